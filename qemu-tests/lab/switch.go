@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"bufio"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -29,16 +30,20 @@ type Rule struct {
 	Twice float64
 }
 
-// Switch is the network between machines: an Ethernet switch that floods (with
-// three machines learning would save nothing) and obeys a Rule per direction.
+// Switch is the network between machines: an Ethernet switch that obeys a Rule per direction.
+// It learns who is where, or each frame between the replicas would wake every emulator.
 // Each machine's QEMU connects to its own unix socket with `-netdev stream`,
 // again after each power cut.
 type Switch struct {
 	mu     sync.Mutex
 	ports  map[string]*port
 	rules  map[Link]Rule
+	learnt map[station]*port
 	random *rand.Rand
 }
+
+// station is a MAC address. A frame begins with that of its destination, and that of its source.
+type station [6]byte
 
 // queueLength is how many frames wait for a machine before more are dropped,
 // as a real switch does: a paused machine must not hold up the others.
@@ -65,6 +70,7 @@ func NewSwitch(seed uint64) *Switch {
 	return &Switch{
 		ports:  map[string]*port{},
 		rules:  map[Link]Rule{},
+		learnt: map[station]*port{},
 		random: rand.New(rand.NewPCG(seed, seed)),
 	}
 }
@@ -137,13 +143,13 @@ func (s *Switch) serve(p *port) {
 		}
 
 		p.attach(conn)
-		s.pump(p, conn)
+		s.pump(p, bufio.NewReaderSize(conn, maxFrame))
 		p.attach(nil)
 	}
 }
 
 // pump forwards what one machine sends until its QEMU is gone.
-func (s *Switch) pump(from *port, conn net.Conn) {
+func (s *Switch) pump(from *port, conn io.Reader) {
 	frame := make([]byte, 4+maxFrame)
 
 	for {
@@ -162,18 +168,20 @@ func (s *Switch) pump(from *port, conn net.Conn) {
 			return
 		}
 
-		s.flood(from, frame[:4+length])
+		s.forward(from, frame[:4+length])
 	}
 }
 
-func (s *Switch) flood(from *port, frame []byte) {
+func (s *Switch) forward(from *port, frame []byte) {
 	frame = append([]byte(nil), frame...)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	only := s.learn(from, frame[4:])
+
 	for name, to := range s.ports {
-		if to == from {
+		if to == from || only != nil && to != only {
 			continue
 		}
 
@@ -189,6 +197,20 @@ func (s *Switch) flood(from *port, frame []byte) {
 			s.carry(frame, to, rule)
 		}
 	}
+}
+
+// learn where the frame's source is, and return where its destination is: nil for one that has sent nothing, as no group
+// does. The lock is held.
+func (s *Switch) learn(from *port, frame []byte) *port {
+	const size = len(station{})
+
+	if len(frame) < 2*size {
+		return nil
+	}
+
+	s.learnt[station(frame[size:])] = from
+
+	return s.learnt[station(frame)]
 }
 
 // carry the frame, which may take time. The lock is held.

@@ -124,3 +124,20 @@ func TestSwitchAfterAPowerCut(t *testing.T) {
 	send(t, a, "welcome")
 	require.Equal(t, "welcome", receive(t, again), "and not what was sent meanwhile")
 }
+
+func TestSwitchLearnsWhoIsWhere(t *testing.T) {
+	s := NewSwitch(1)
+	defer s.Close()
+
+	a, b, c := plug(t, s, "a"), plug(t, s, "b"), plug(t, s, "c")
+
+	const aToB, bToA, bToAll = "bbbbbbaaaaaa", "aaaaaabbbbbb", "\xff\xff\xff\xff\xff\xffbbbbbb"
+
+	send(t, a, aToB)
+	require.Equal(t, aToB, receive(t, c), "b has not been heard yet")
+
+	send(t, b, bToA)
+	send(t, b, bToAll)
+	require.Equal(t, bToA, receive(t, a))
+	require.Equal(t, bToAll, receive(t, c), "and not what was for a")
+}
