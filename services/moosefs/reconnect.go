@@ -32,9 +32,9 @@ type Sockets interface {
 
 // Hastener makes connections quicker.
 type Hastener interface {
-	// Hasten has this host try the ports of remote from first to last again and again,
+	// Hasten has this host try the ports of the master at remote again and again,
 	// without the pause of a second that TCP makes, until the closer is closed.
-	Hasten(remote netip.Addr, first, last uint16) (io.Closer, error)
+	Hasten(remote netip.Addr) (io.Closer, error)
 }
 
 // Neighbours tells which machine of the local network has an address.
@@ -206,7 +206,7 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 
 // hasten returns what ends it.
 func (c *Reconnector) hasten(floating netip.Addr, logger *zap.Logger) func() {
-	hastened, err := c.Hastener.Hasten(floating, config.MasterMetaloggerPort, config.MasterClientPort)
+	hastened, err := c.Hastener.Hasten(floating)
 	if err != nil {
 		logger.Warn("the new master will be found up to a second later", zap.Error(err))
 

@@ -49,7 +49,7 @@ func (f *fakeSockets) Destroy(remote netip.Addr, ports []uint16, since time.Time
 	return 2, nil
 }
 
-func (f *fakeSockets) Hasten(netip.Addr, uint16, uint16) (io.Closer, error) {
+func (f *fakeSockets) Hasten(netip.Addr) (io.Closer, error) {
 	f.hastened.Add(1)
 
 	return f, nil

@@ -2,6 +2,7 @@ package moosefs
 
 import (
 	"errors"
+	"io"
 	"net/netip"
 	"testing"
 	"time"
@@ -14,20 +15,50 @@ import (
 
 // The kernel says how long it waits before it sends the SYN again. It needs root.
 func TestHastenShortensThePauseOfTheMastersPorts(t *testing.T) {
-	loopback := netip.MustParseAddr("127.0.0.1")
 	full, other := silentPort(t), silentPort(t)
+	hastened := hasten(t, masterPorts{first: full, last: full})
 
-	hastened, err := hastenIn(allProcesses(t), loopback, full, full)
-	if errors.Is(err, unix.EPERM) || errors.Is(err, ebpf.ErrNotSupported) || errors.Is(err, unix.ENOSYS) {
-		t.Skipf("no programs for the kernel here: %v", err)
-	}
-
-	require.NoError(t, err)
 	assert.Equal(t, synEvery, pause(t, full))
 	assert.Equal(t, time.Second, pause(t, other), "another port")
 
 	require.NoError(t, hastened.Close())
 	assert.Equal(t, time.Second, pause(t, full), "and no longer than it is wanted")
+}
+
+func TestHastenLimitsAChunkserversAttemptAndNotItsConnection(t *testing.T) {
+	limit := func(fd int) time.Duration {
+		ms, err := unix.GetsockoptInt(fd, unix.SOL_TCP, unix.TCP_USER_TIMEOUT)
+		require.NoError(t, err)
+
+		return time.Duration(ms) * time.Millisecond
+	}
+
+	port, clients := listeningPort(t), silentPort(t)
+	hasten(t, masterPorts{first: port, last: port, chunkservers: port})
+	hasten(t, masterPorts{first: clients, last: clients})
+
+	made := connect(t, port)
+	assert.Eventually(t, func() bool { return limit(made) == 0 }, 5*time.Second, time.Millisecond)
+
+	// The listener's queue is full now.
+	connect(t, port)
+	assert.Equal(t, attemptTime, limit(connect(t, port)))
+	assert.Zero(t, limit(connect(t, clients)), "a client that gives up sleeps for two seconds")
+}
+
+// hasten ports of the loopback address, until the test ends at the latest.
+func hasten(t *testing.T, ports masterPorts) io.Closer {
+	t.Helper()
+
+	hastened, err := hastenIn(allProcesses(t), netip.MustParseAddr("127.0.0.1"), ports)
+	if errors.Is(err, unix.EPERM) || errors.Is(err, ebpf.ErrNotSupported) || errors.Is(err, unix.ENOSYS) {
+		t.Skipf("no programs for the kernel here: %v", err)
+	}
+
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = hastened.Close() })
+
+	return hastened
 }
 
 // allProcesses is where their control group is mounted for the test.
@@ -46,8 +77,8 @@ func allProcesses(t *testing.T) string {
 	return dir
 }
 
-// silentPort is one at which nobody answers a SYN: a listener's whose queue is full.
-func silentPort(t *testing.T) uint16 {
+// listeningPort is that of a listener that accepts nobody.
+func listeningPort(t *testing.T) uint16 {
 	t.Helper()
 
 	listener := socket(t)
@@ -57,7 +88,14 @@ func silentPort(t *testing.T) uint16 {
 	bound, err := unix.Getsockname(listener)
 	require.NoError(t, err)
 
-	port := uint16(bound.(*unix.SockaddrInet4).Port)
+	return uint16(bound.(*unix.SockaddrInet4).Port)
+}
+
+// silentPort is one at which nobody answers a SYN: a listener's whose queue is full.
+func silentPort(t *testing.T) uint16 {
+	t.Helper()
+
+	port := listeningPort(t)
 
 	// One more than its length fits in.
 	for range 2 {
