@@ -77,6 +77,13 @@ func cutTornEnd(path string) (int64, error) {
 		return 0, err
 	}
 
+	// There may be a week of changelogs, none of them in memory, and clients wait: a byte tells of one that is whole.
+	var last [1]byte
+
+	if _, err = file.ReadAt(last[:], max(0, info.Size()-1)); err == nil && last[0] == '\n' {
+		return 0, nil
+	}
+
 	tail := make([]byte, min(info.Size(), tailSize))
 
 	_, err = file.ReadAt(tail, info.Size()-int64(len(tail)))

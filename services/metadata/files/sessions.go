@@ -51,6 +51,8 @@ func IdleUnknownSessions(dir string) (int, error) {
 		return 0, err
 	}
 
+	logs = slices.DeleteFunc(logs, func(log string) bool { return endsBefore(log, source.Version) })
+
 	unknown, err := unknownSessions(logs, source.Version, sessions)
 	if err != nil || len(unknown) == 0 {
 		return 0, err

@@ -158,8 +158,7 @@ func readChanges(dir string, from uint64) ([]span, error) {
 	var all []span
 
 	for _, file := range files {
-		last, err := lastLine(file)
-		if err == nil && last.version > 0 && last.version < from {
+		if endsBefore(file, from) {
 			continue
 		}
 

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
 	"errors"
@@ -181,11 +180,23 @@ const tailSize = 256 << 10
 func lastLine(path string) (change, error) {
 	var last change
 
-	err := eachChange(path, func(version uint64, at int64, _ string) {
+	err := eachChange(path, tailSize, func(version uint64, at int64, _ string) {
 		last = change{version, max(last.at, at)}
 	})
 
 	return last, err
+}
+
+// endsBefore reports whether a glance shows that the changelog has nothing from the version on. So it is with nearly all of
+// a week's, while clients may wait.
+func endsBefore(path string, version uint64) bool {
+	const glance = 1024
+
+	var last uint64
+
+	err := eachChange(path, glance, func(found uint64, _ int64, _ string) { last = found })
+
+	return err == nil && last > 0 && last < version
 }
 
 // ChangedSince reports whether the newest changelog has a change by anybody, from the one with
@@ -194,7 +205,7 @@ func lastLine(path string) (change, error) {
 func ChangedSince(dir string, version uint64) (bool, error) {
 	oldest, changed := uint64(math.MaxUint64), false
 
-	err := eachChange(filepath.Join(dir, "changelog.0.mfs"), func(found uint64, _ int64, what string) {
+	err := eachChange(filepath.Join(dir, "changelog.0.mfs"), tailSize, func(found uint64, _ int64, what string) {
 		oldest = min(oldest, found)
 		changed = changed || found >= version && what != idle
 	})
@@ -202,9 +213,9 @@ func ChangedSince(dir string, version uint64) (bool, error) {
 	return changed || oldest > version, err
 }
 
-// eachChange tells the version, the time and what was done of each complete line at the end
-// of a changelog.
-func eachChange(path string, tell func(version uint64, at int64, what string)) error {
+// eachChange tells the version, the time and what was done of each complete line in the last bytes
+// of a changelog, size at most.
+func eachChange(path string, size int64, tell func(version uint64, at int64, what string)) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -216,24 +227,20 @@ func eachChange(path string, tell func(version uint64, at int64, what string)) e
 		return err
 	}
 
-	_, err = file.Seek(max(0, info.Size()-tailSize), io.SeekStart)
-	if err != nil {
+	tail := make([]byte, min(info.Size(), size))
+
+	n, err := file.ReadAt(tail, info.Size()-int64(len(tail)))
+	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 
-	lines := bufio.NewReader(file)
+	// Without its end a line is torn; without its beginning it may seem to have a lower version.
+	lines := string(tail[:bytes.LastIndexByte(tail[:n], '\n')+1])
+	if info.Size() > size {
+		_, lines, _ = strings.Cut(lines, "\n")
+	}
 
-	for {
-		line, err := lines.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			// Without its end a line is torn.
-			return nil
-		}
-
-		if err != nil {
-			return err
-		}
-
+	for line := range strings.Lines(lines) {
 		number, rest, found := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 
 		version, err := strconv.ParseUint(number, 10, 64)
@@ -246,4 +253,6 @@ func eachChange(path string, tell func(version uint64, at int64, what string)) e
 
 		tell(version, at, what)
 	}
+
+	return nil
 }

@@ -2,12 +2,14 @@ package files
 
 import (
 	"encoding/binary"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/require"
 )
 
@@ -172,6 +174,40 @@ func TestLogged(t *testing.T) {
 	require.Equal(t, time.Unix(1795402287, 0), at)
 }
 
+// Clients wait for it, and on the node that takes over it all comes from the disk.
+func TestAWeekOfWholeChangelogsIsNotRead(t *testing.T) {
+	dir, hour := t.TempDir(), []byte(changes(1, 20_000))
+
+	for age := range 168 {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("changelog.%d.mfs", age)), hour, 0o600))
+	}
+
+	read := func() uint64 {
+		self, err := procfs.Self()
+		require.NoError(t, err)
+
+		counts, err := self.IO()
+		if err != nil {
+			t.Skipf("this kernel doesn't count: %v", err)
+		}
+
+		return counts.RChar
+	}
+
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), saved(20_001, sessionsSection), 0o600))
+
+	for step, take := range map[string]func() (any, error){
+		"each start":                    func() (any, error) { return CutTornChange(dir) },
+		"mend":                          func() (any, error) { return IdleUnknownSessions(dir) },
+		"a start after one that failed": func() (any, error) { return ReadStored(dir, true) },
+	} {
+		before := read()
+		_, err := take()
+		require.NoError(t, err, step)
+		require.Less(t, read()-before, uint64(len(hour)), step)
+	}
+}
+
 func TestChangedSince(t *testing.T) {
 	for name, c := range map[string]struct {
 		changelog string
@@ -186,6 +222,8 @@ func TestChangedSince(t *testing.T) {
 		"it was rotated meanwhile":    {"43: 1|IDLE()\n", 42, true},
 		"it is empty":                 {"", 42, true},
 		"another line is torn":        {"41: 1|A()\n42: 1|IDLE()\n43: 1|CRE", 42, false},
+
+		"what is read begins within a version": {"41: 1|A()\n43: 1|IDLE()\n" + strings.Repeat("\n", tailSize-len("3: 1|IDLE()\n")), 41, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
