@@ -3,11 +3,13 @@
 package faults
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -71,8 +73,46 @@ const nothingLost = "nothing that was acknowledged is lost or altered"
 
 // firstSteps are events of a first boot, in order.
 var firstSteps = []string{
-	"authority.consent", "replication.created", "authority.granted", "replication.promoted", "metadata.formatted",
+	"authority.consent", "replication.created", "authority.granted", "replication.promoted", inMkfs, "metadata.formatted",
 	"metadata.mounted", "metadata.master-started", "authority.formed", "address.announced",
+}
+
+// inMkfs is no event: it is seen on a replica's disk.
+const inMkfs = "mkfs"
+
+// formatted reports whether something is at the beginning of the machine's replica, and whether ext4's superblock is.
+func formatted(m *lab.Machine) (begun, whole bool) {
+	const magicAt, magic = 1024 + 0x38, "\x53\xef"
+
+	disk, err := os.Open(filepath.Join(m.Dir, "replica.img"))
+	if err != nil {
+		return false, false
+	}
+	defer disk.Close()
+
+	head := make([]byte, 64<<10)
+	_, _ = disk.ReadAt(head, 0)
+
+	return bytes.Count(head, []byte{0}) < len(head), bytes.HasPrefix(head[magicAt:], []byte(magic))
+}
+
+// awaitStep of a first boot on the machine.
+func awaitStep(ctx context.Context, m *lab.Machine, step string) error {
+	if step != inMkfs {
+		return lab.AwaitEvent(ctx, m, 0, step)
+	}
+
+	err := lab.AwaitEvent(ctx, m, 0, "replication.promoted")
+
+	for ; err == nil; err = ctx.Err() {
+		if begun, _ := formatted(m); begun {
+			break
+		}
+
+		time.Sleep(time.Millisecond)
+	}
+
+	return err
 }
 
 // TestFirstBoot cuts the power of all machines in each step of making a cluster of blank
@@ -121,13 +161,18 @@ func (r *run) firstBoot(step string) {
 	for _, m := range cluster.Machines {
 		require.NoError(r, m.PowerOn())
 
-		go func() { told <- lab.AwaitEvent(ctx, m, 0, step) }()
+		go func() { told <- awaitStep(ctx, m, step) }()
 	}
 
 	require.NoError(r, <-told)
 
 	for _, m := range cluster.Machines {
 		cluster.PowerCut(m)
+	}
+
+	for _, m := range cluster.Machines {
+		_, whole := formatted(m)
+		require.False(r, step == inMkfs && whole, "the power cut came too late")
 	}
 
 	r.cluster, err = cluster.Boot(ctx)

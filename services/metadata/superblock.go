@@ -11,8 +11,9 @@ const (
 	superOffset = 1024
 	superMagic  = 0xEF53
 
-	superMagicAt = 0x38
-	superStateAt = 0x3A
+	superMountTimeAt = 0x2C
+	superMagicAt     = 0x38
+	superStateAt     = 0x3A
 
 	// stateClean is always set on a file system with a journal, mounted or not;
 	// stateErrors is set when the kernel sees an inconsistency.
@@ -25,6 +26,8 @@ type superblock struct {
 	// ext4 is false for anything else.
 	ext4   bool
 	faulty bool
+	// used: it was mounted at some time.
+	used bool
 }
 
 func readSuperblock(device io.ReaderAt) (superblock, error) {
@@ -40,6 +43,7 @@ func readSuperblock(device io.ReaderAt) (superblock, error) {
 	}
 
 	state := binary.LittleEndian.Uint16(block[superStateAt:])
+	used := binary.LittleEndian.Uint32(block[superMountTimeAt:]) != 0
 
-	return superblock{ext4: true, faulty: state&stateClean == 0 || state&stateErrors != 0}, nil
+	return superblock{ext4: true, used: used, faulty: state&stateClean == 0 || state&stateErrors != 0}, nil
 }

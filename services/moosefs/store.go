@@ -139,9 +139,12 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 
 	if blank {
 		err = h.format(ctx, device, point)
-		if err != nil {
-			return err
-		}
+	} else {
+		err = unmark(point)
+	}
+
+	if err != nil {
+		return err
 	}
 
 	// 0 is clean, 1 is repaired.
@@ -257,6 +260,11 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 		err = os.WriteFile(filepath.Join(content, ownerFile), []byte(h.Cluster+"\n"), 0o644)
 	}
 
+	// The mark is for after a power cut.
+	if err == nil {
+		err = syncFileSystem(mark)
+	}
+
 	if err != nil {
 		return fmt.Errorf("prepare to format %s: %w", device, err)
 	}
@@ -268,7 +276,30 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 
 	unix.Sync()
 
-	return os.RemoveAll(mark)
+	return unmark(point)
+}
+
+// unmark a store that is whole, before any chunk is on it. A mark that a power cut has left would have it formatted on the
+// day on which it loses its superblock.
+func unmark(point string) error {
+	mark := formattingMark(point)
+
+	_, err := os.Stat(mark)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+
+	return errors.Join(os.RemoveAll(mark), syncFileSystem(filepath.Dir(mark)))
+}
+
+// syncFileSystem has all on the disk that was written to the file system with that directory.
+func syncFileSystem(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+
+	return errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close())
 }
 
 func (h HostStores) checkOwner(device, point string) error {

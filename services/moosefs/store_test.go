@@ -103,6 +103,18 @@ func TestFormatKeepsItsMarkUntilItIsDone(t *testing.T) {
 	require.Len(t, run.ran, 2)
 }
 
+func TestAMarkThatAPowerCutHasLeftOfAWholeStoreGoes(t *testing.T) {
+	point := filepath.Join(t.TempDir(), "0")
+	require.NoError(t, os.Mkdir(formattingMark(point), 0o755))
+
+	stores := HostStores{Device: fakeDevice{}, Runner: &fakeRunner{answers: map[string]string{
+		"wipefs --json --no-act /dev/none": `{"signatures":[{"offset":"0x438","type":"ext4","label":"antler-chunks"}]}`,
+	}}}
+
+	require.ErrorContains(t, stores.bring(t.Context(), "/dev/none", point), "mount /dev/none")
+	assert.NoDirExists(t, formattingMark(point))
+}
+
 func TestForeignStoreIsRefused(t *testing.T) {
 	point := t.TempDir()
 	stores := HostStores{Cluster: "5d1c"}

@@ -103,3 +103,16 @@ func syncDir(path string) error {
 
 	return errors.Join(dir.Sync(), dir.Close())
 }
+
+// finish notes that the replica is created, before anything is on it. A power cut may have come between the two, and
+// while it isn't noted whatever is on the device without a signature counts as ours to overwrite.
+func (m markerFile) finish() error {
+	mark, err := m.read()
+	if err != nil || mark.ConsentID == "" || mark.Created {
+		return err
+	}
+
+	mark.Created = true
+
+	return m.write(mark)
+}

@@ -238,6 +238,20 @@ func TestFirstBoot(t *testing.T) {
 	assert.Contains(t, b.events.all(), "replication.promoted")
 }
 
+func TestAReplicaThatWasCreatedJustBeforeAPowerCutIsNotedAsCreated(t *testing.T) {
+	b := newBench(t)
+	b.drbd.wipefs = drbdSignature
+	require.NoError(t, b.marker.write(marker{ConsentID: "consent", Device: "/dev/vdb"}))
+
+	b.want(func(*ReplicaSpecSpec) {})
+	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal(PhaseUp, s.Phase) })
+
+	mark, err := b.marker.read()
+	require.NoError(t, err)
+	assert.True(t, mark.Created)
+	assert.False(t, b.device.zeroed)
+}
+
 func TestAPeerThatIsNotWrittenToIsOutdatedFirst(t *testing.T) {
 	peer := running(RolePrimary)
 	peer[3] = strings.Replace(peer[3], "peer-disk:UpToDate", "peer-disk:Inconsistent", 1)

@@ -152,9 +152,7 @@ func (a actions) create(ctx context.Context, spec ReplicaSpecSpec) error {
 		return err
 	}
 
-	mark.Created = true
-
-	return a.inspector.marker.write(mark)
+	return a.inspector.marker.finish()
 }
 
 // configure writes the configuration that drbdadm reads.
@@ -170,10 +168,15 @@ func (a actions) configure(path string, spec ReplicaSpecSpec) error {
 // up makes what is in force what is wanted. The file of that name is what is in force, and
 // with whom DRBD is connected: it is replaced only when that is so.
 func (a actions) up(ctx context.Context, spec ReplicaSpecSpec) error {
+	err := a.inspector.marker.finish()
+	if err != nil {
+		return err
+	}
+
 	next := a.drbd
 	next.Config += ".next"
 
-	err := a.configure(next.Config, spec)
+	err = a.configure(next.Config, spec)
 	if err != nil {
 		return err
 	}

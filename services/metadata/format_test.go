@@ -1,0 +1,82 @@
+package metadata
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// blankReplica is a file for the real mkfs, which is not on everybody's PATH.
+func blankReplica(t *testing.T) string {
+	t.Helper()
+	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
+
+	device := filepath.Join(t.TempDir(), "replica")
+	require.NoError(t, os.WriteFile(device, nil, 0o600))
+	require.NoError(t, os.Truncate(device, 32<<20))
+
+	return device
+}
+
+func hasFileSystem(t *testing.T, device string) bool {
+	t.Helper()
+
+	there, err := HostDisk{}.HasFileSystem(device)
+	require.NoError(t, err)
+
+	return there
+}
+
+func loseSuperblock(t *testing.T, device string) {
+	t.Helper()
+
+	file, err := os.OpenFile(device, os.O_WRONLY, 0)
+	require.NoError(t, err)
+
+	_, err = file.WriteAt(make([]byte, 1024), superOffset)
+	require.NoError(t, err)
+	require.NoError(t, file.Close())
+}
+
+func TestAFormatThatWasCutOffIsBegunAnew(t *testing.T) {
+	for name, superblockWritten := range map[string]bool{"in the middle": false, "at the end": true} {
+		t.Run(name, func(t *testing.T) {
+			device := blankReplica(t)
+
+			mkfs, err := exec.LookPath("mkfs.ext4")
+			require.NoError(t, err)
+
+			cutOff := filepath.Join(t.TempDir(), "mkfs.ext4")
+			require.NoError(t, os.WriteFile(cutOff, []byte("#!/bin/sh\n"+mkfs+" \"$@\" && kill -9 $$\n"), 0o700))
+			t.Setenv("PATH", filepath.Dir(cutOff)+":"+os.Getenv("PATH"))
+			require.ErrorContains(t, HostDisk{}.Format(t.Context(), device), "killed")
+			require.NoError(t, os.Remove(cutOff))
+
+			if !superblockWritten {
+				loseSuperblock(t, device)
+			}
+
+			require.False(t, hasFileSystem(t, device))
+			require.NoError(t, HostDisk{}.Format(t.Context(), device))
+			require.True(t, hasFileSystem(t, device))
+			require.NoError(t, command(t.Context(), "e2fsck", "-fn", device))
+		})
+	}
+}
+
+func TestAFileSystemThatHasLostItsSuperblockIsNotFormatted(t *testing.T) {
+	device := blankReplica(t)
+	require.NoError(t, HostDisk{}.Format(t.Context(), device))
+	loseSuperblock(t, device)
+
+	before, err := os.Stat(device)
+	require.NoError(t, err)
+	require.ErrorContains(t, HostDisk{}.Format(t.Context(), device), "nothing is written to it")
+
+	after, err := os.Stat(device)
+	require.NoError(t, err)
+	require.Equal(t, before.ModTime(), after.ModTime())
+}
