@@ -128,7 +128,7 @@ type Timing struct {
 
 	// The deadlines of the steps of taking over, in order. A step that misses
 	// its own ends the attempt with a reason.
-	PromoteDeadline, FsckDeadline, MountDeadline, RecoverDeadline, StartDeadline time.Duration
+	PromoteDeadline, FsckDeadline, MountDeadline, StartDeadline time.Duration
 	// ContainerDeadline is for making mfsmaster's container where containerd has yet
 	// to do it: a node that boots, or is busy with a resync, took most of a minute
 	// under emulation. LoadDeadline is for a start in which mfsmaster is at work all
@@ -204,7 +204,6 @@ func DefaultTiming() Timing {
 		PromoteDeadline: 10 * time.Second,
 		FsckDeadline:    60 * time.Second,
 		MountDeadline:   10 * time.Second,
-		RecoverDeadline: 60 * time.Second,
 		StartDeadline:   30 * time.Second,
 		StopDeadline:    10 * time.Second,
 
@@ -380,7 +379,7 @@ func (t Timing) positive() bool {
 		t.GiveUpBackOff, t.GiveUpBackOffMax, t.ReplicaPingInterval, t.ReplicaPingTimeout, t.ReplicaTimeout,
 		t.CompareAfter, t.CompareEvery,
 		t.ProbeInterval, t.ProbeTimeout, t.PromoteDeadline, t.FsckDeadline, t.MountDeadline,
-		t.RecoverDeadline, t.StartDeadline, t.ContainerDeadline, t.LoadDeadline, t.StopDeadline, t.SettleTime,
+		t.StartDeadline, t.ContainerDeadline, t.LoadDeadline, t.StopDeadline, t.SettleTime,
 		t.DrainTime, t.ChunkserverWait, t.VersionInterval,
 	} {
 		if d <= 0 {

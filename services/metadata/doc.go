@@ -9,7 +9,7 @@
 //
 // The master is judged by its own protocol. One that runs and doesn't answer is
 // killed and started again in place, where that is quicker than moving; after
-// MaxRestarts in one epoch this node says that it can't serve. A restart goes the
+// MaxRestarts in a row this node says that it can't serve. A restart goes the
 // way of a takeover from where the directory is prepared, and not before the end of
 // the last process is certain: it may have been killed in the middle of a line.
 //

@@ -87,8 +87,12 @@ type Disk interface {
 	Unmount(ctx context.Context) error
 }
 
-// MaxRestarts in place in one epoch; then this node says that it can't serve.
+// MaxRestarts in place in a row; then this node says that it can't serve.
 const MaxRestarts = 5
+
+// steadyAfter is for how long a master has to serve to end such a row: an epoch may last for years. kubelet forgets a
+// container's crashes after the same time.
+const steadyAfter = 10 * time.Minute
 
 // slowPatience is for how long a master may answer nothing while it is at work,
 // waits for its disk or for a processor: killing it would only add a restart to
@@ -227,6 +231,8 @@ type master struct {
 	// opened, and the log says so.
 	holding, stuck bool
 	answeredAt     time.Time
+	// inARow is how many restarts there were since a master was steady.
+	inARow int
 	// stumbled: the last start ended before the master answered.
 	stumbled bool
 	// frozen: the replica's I/O waits for the quorum's word. A master that waits

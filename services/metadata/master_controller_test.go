@@ -697,6 +697,28 @@ func TestRestartInPlacePreparesWhenNobodyIsAliveAnyMore(t *testing.T) {
 	require.Equal(t, []string{"mount"}, m.only("mount", "unmount"))
 }
 
+func TestOnlyRestartsInARowMakeANodeGiveUp(t *testing.T) {
+	for served, want := range map[time.Duration]metadata.Phase{time.Minute: metadata.PhaseFailed, time.Hour: metadata.PhaseRestarting} {
+		t.Run(served.String(), func(t *testing.T) {
+			m := aged()
+			serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+
+			for restart := uint64(1); restart <= metadata.MaxRestarts; restart++ {
+				require.NoError(t, m.running(false))
+				m.standsBy(t, 2*restart)
+				m.started(t, 2*restart+1)
+				m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+			}
+
+			m.set(func() { m.ahead += served })
+			m.looksAgain(t)
+			m.looksAgain(t)
+			require.NoError(t, m.running(false))
+			m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(want, s.Phase) })
+		})
+	}
+}
+
 // What mfsmaster stumbles over in its own metadata is mended, and only then looked for: it
 // takes as long as reading all changes.
 func TestWhatAStartEndedAtIsMended(t *testing.T) {

@@ -73,6 +73,10 @@ func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, 
 		m.emit("master-answering", "mfsmaster %s answers, metadata version %d", info.Version, info.MetaVersion)
 	}
 
+	if m.Now().Sub(m.answeredAt) >= steadyAfter {
+		m.inARow = 0
+	}
+
 	if m.failures > 0 {
 		m.logger.Info("mfsmaster answers again", zap.String("since", m.Activity(m.running.PID).Since(m.silent)))
 	}
@@ -229,12 +233,13 @@ func (m *master) restart(ctx context.Context, why string) (time.Duration, error)
 
 	m.status.Answering = false
 
-	if m.status.Restarts >= MaxRestarts {
-		m.fail(fmt.Errorf("%s, after %d restarts: see `antlerctl logs mfsmaster`", why, m.status.Restarts))
+	if m.inARow >= MaxRestarts {
+		m.fail(fmt.Errorf("%s, after %d restarts: see `antlerctl logs mfsmaster`", why, m.inARow))
 
 		return 0, m.unwant(ctx)
 	}
 
+	m.inARow++
 	m.status.Restarts++
 	m.status.Error = why
 

@@ -14,7 +14,7 @@ import (
 func (m *master) takeOver(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
 	if m.status.Epoch != spec.Epoch {
 		m.status.Epoch, m.status.Restarts, m.status.Error = spec.Epoch, 0, ""
-		m.status.Formatted = false
+		m.status.Formatted, m.inARow = false, 0
 
 		if m.status.Phase == PhaseFailed {
 			m.status.Phase = PhaseStopped
@@ -79,6 +79,9 @@ func (m *master) mount(ctx context.Context, spec *MasterSpecSpec) error {
 	if err != nil {
 		return err
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, m.Timing.FsckDeadline+m.Timing.MountDeadline)
+	defer cancel()
 
 	err = m.Disk.Mount(ctx, spec.Device)
 	if err != nil {

@@ -21,8 +21,9 @@ const (
 	registerSupervisor = 4
 	// supervisorTimeout in seconds; the master wants at least 10.
 	supervisorTimeout = 10
-	// savePoll is how often the master is asked whether it has finished.
-	savePoll = 50 * time.Millisecond
+	// savePoll is how often the master is asked whether it has finished. Each time is a connection, for which a small
+	// node takes the processor from the child that saves, and from clients.
+	savePoll = 200 * time.Millisecond
 )
 
 // Save has the master write all of its metadata to metadata.mfs, and returns
