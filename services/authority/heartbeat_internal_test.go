@@ -184,3 +184,15 @@ func TestOnlyHeartbeatsAreHeldBack(t *testing.T) {
 		require.False(t, isHeartbeat(&request), name)
 	}
 }
+
+func TestANodeThatIsAwayDoesNotFillTheLog(t *testing.T) {
+	core, logged := observer.New(zap.InfoLevel)
+	logger := newRaftLogger(zap.New(core))
+
+	for range 100 {
+		logger.Error("failed to heartbeat to", "peer", "n1")
+	}
+
+	logger.Error("failed to take snapshot")
+	require.Equal(t, raftRepeats+1, logged.Len())
+}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/zap"
@@ -23,7 +24,17 @@ type raftLogger struct {
 
 var _ hclog.Logger = (*raftLogger)(nil)
 
-func newRaftLogger(logger *zap.Logger) *raftLogger { return &raftLogger{zap: logger, name: "raft"} }
+// raftRepeats is how often a minute the same message is logged. For as long as a node is away Raft says so each second, and
+// what had led to it would soon be gone from the console and from the journal.
+const raftRepeats = 3
+
+func newRaftLogger(logger *zap.Logger) *raftLogger {
+	sampled := zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(core, time.Minute, raftRepeats, 0)
+	})
+
+	return &raftLogger{zap: logger.WithOptions(sampled), name: "raft"}
+}
 
 // Log implements hclog.Logger.
 func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
