@@ -172,10 +172,15 @@ func (d *antlerd) blockDevice() replication.BlockDevice {
 func (d *antlerd) backups() controller.Controller {
 	settings := d.config.Cluster.Metadata.Backup
 
-	return &metadata.BackupController{
+	backups := &metadata.BackupController{
 		Backups: metadata.HostBackups{Config: settings, Places: d.places(), Master: metadata.NewLocalMaster(), Now: time.Now},
 		Every:   settings.Every, Events: d.events, Now: time.Now,
 	}
+	if settings.Volume != "" {
+		backups.Export = d.exportBackup
+	}
+
+	return backups
 }
 
 // storage are those of chunkservers, metaloggers and mounts.

@@ -65,7 +65,7 @@ func command() *cobra.Command {
 	load := func() (*config.Config, error) { return config.LoadFile(path(), time.Now()) }
 
 	root.AddCommand(validateCommand(load), runCommand(path, load), prepareCommand(&configPath, load), trialCommand(load), talosCommand(load),
-		awaitMountCommand(load), ledCommand(load))
+		awaitMountCommand(load), ledCommand(load), exportCommand())
 
 	return root
 }

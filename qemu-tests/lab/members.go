@@ -84,4 +84,11 @@ func (c *Cluster) Readdress(m *Machine, known netip.Prefix, has ...netip.Prefix)
 	return c.configureAnew(c.file)
 }
 
+// ScheduleBackups has the metadata backed up like that; the zero value: not at all.
+func (c *Cluster) ScheduleBackups(backup config.Backup) error {
+	c.file.Metadata.Backup = backup
+
+	return c.configureAnew(c.file)
+}
+
 func (c *Cluster) node(m *Machine) *gen.Node { return &c.file.Nodes[slices.Index(c.Machines, m)] }

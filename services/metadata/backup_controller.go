@@ -31,9 +31,11 @@ const (
 // serves and nowhere else.
 type BackupController struct {
 	Backups Backups
-	Every   time.Duration
-	Events  Events
-	Now     func() time.Time
+	// Export copies one that was made into a volume; nil where none is named.
+	Export func(context.Context, files.Source) error
+	Every  time.Duration
+	Events Events
+	Now    func() time.Time
 }
 
 // Name implements controller.Controller.
@@ -51,7 +53,7 @@ func (*BackupController) Outputs() []controller.Output {
 
 // Run implements controller.Controller.
 func (c *BackupController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	b := &backups{BackupController: c, logger: logger, done: make(chan made, 1), timer: time.NewTimer(0)}
+	b := &backups{BackupController: c, logger: logger, done: make(chan made, 1), exported: make(chan error, 1), timer: time.NewTimer(0)}
 	defer b.timer.Stop()
 	defer b.cancel()
 
@@ -62,7 +64,9 @@ func (c *BackupController) Run(ctx context.Context, r controller.Runtime, logger
 		case <-r.EventCh():
 		case <-b.timer.C:
 		case result := <-b.done:
-			b.over(result)
+			b.over(ctx, result)
+		case err := <-b.exported:
+			b.exportOver(err)
 		}
 
 		master, err := Serving(ctx, r)
@@ -91,6 +95,9 @@ type backups struct {
 	// stop ends the attempt that is under way since begun; nil if there is none.
 	stop  context.CancelFunc
 	begun time.Time
+	// exported and stopExport are done and stop of an export.
+	exported   chan error
+	stopExport context.CancelFunc
 
 	epoch   uint64
 	serving bool
@@ -112,7 +119,7 @@ func (b *backups) step(ctx context.Context, master *MasterStatusSpec) {
 	if master == nil {
 		// The replica is about to be unmounted.
 		b.cancel()
-		b.serving, b.status.Next, b.status.Error = false, time.Time{}, ""
+		b.serving, b.status.Next, b.status.Error, b.status.ExportError = false, time.Time{}, "", ""
 
 		return
 	}
@@ -172,17 +179,22 @@ func (b *backups) cancel() {
 	if b.stop != nil {
 		b.stop()
 	}
+
+	if b.stopExport != nil {
+		b.stopExport()
+	}
 }
 
 // over notes what came of an attempt.
-func (b *backups) over(result made) {
+func (b *backups) over(ctx context.Context, result made) {
 	b.stop()
 	b.stop = nil
 
 	switch {
 	case result.err == nil:
-		b.status = BackupStatusSpec{Last: result.begun, Next: result.begun.Add(b.Every)}
+		b.status.Last, b.status.Next, b.status.Error = result.begun, result.begun.Add(b.Every), ""
 		b.Events.Emit("metadata.backed-up", b.epoch, fmt.Sprintf("%s reaches version %d", result.source.Name, result.source.Version))
+		b.export(ctx, result.source)
 	case result.givenUp:
 		b.status.Next = b.Now().Add(backupSettle)
 	default:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +31,10 @@ type fakeBackups struct {
 	err    error
 	hang   bool
 	log    []string
+	// noVolume: what was made can't be exported.
+	noVolume atomic.Bool
+	// stuck holds an export up until it is closed, whatever its context says.
+	stuck chan struct{}
 }
 
 func (f *fakeBackups) note(format string, args ...any) {
@@ -55,6 +60,18 @@ func (f *fakeBackups) Make(ctx context.Context, version uint64) (files.Source, e
 	defer f.mu.Unlock()
 
 	return files.Source{Name: "n1/backup-x", Version: version}, f.err
+}
+
+func (f *fakeBackups) export(context.Context, files.Source) error {
+	if f.stuck != nil {
+		<-f.stuck
+	}
+
+	if f.noVolume.Load() {
+		return errors.New("there is no such volume")
+	}
+
+	return nil
 }
 
 func (f *fakeBackups) fails(err error) {
@@ -84,7 +101,7 @@ func onBackups(t *testing.T, run func(*backupTest)) {
 
 		rt, err := runtime.NewRuntime(b.state, zaptest.NewLogger(t))
 		require.NoError(t, err)
-		require.NoError(t, rt.RegisterController(&BackupController{Backups: b.fake, Every: time.Hour, Events: b.fake, Now: time.Now}))
+		require.NoError(t, rt.RegisterController(&BackupController{Backups: b.fake, Export: b.fake.export, Every: time.Hour, Events: b.fake, Now: time.Now}))
 		require.NoError(t, b.state.Create(t.Context(), NewMasterStatus()))
 
 		ctx, cancel := context.WithCancel(t.Context())
@@ -203,6 +220,33 @@ func TestABackupThatFailsIsAProblemUntilOneSucceeds(t *testing.T) {
 
 		b.pass(backupRetry)
 		require.Equal(b, []string{"10m30s make 7", "10m30s metadata.backed-up@5: n1/backup-x reaches version 7"}, b.happened())
+		require.Empty(b, b.status().Error)
+	})
+}
+
+func TestABackupThatIsNotExportedIsOneAllTheSame(t *testing.T) {
+	onBackups(t, func(b *backupTest) {
+		b.fake.noVolume.Store(true)
+		b.master(PhaseServing, 7)
+		b.pass(time.Hour)
+		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: n1/backup-x reaches version 7"}, b.happened())
+		require.Equal(b, "there is no such volume", b.status().ExportError)
+
+		b.fake.noVolume.Store(false)
+		b.pass(backupSettle)
+		require.Empty(b, b.status().ExportError)
+	})
+}
+
+func TestAnExportThatHangsHoldsNoBackupUp(t *testing.T) {
+	onBackups(t, func(b *backupTest) {
+		b.fake.stuck = make(chan struct{})
+		defer close(b.fake.stuck)
+
+		b.master(PhaseServing, 7)
+		b.pass(time.Hour + backupSettle)
+		require.Contains(b, b.happened(), "1h0m30s metadata.backed-up@5: n1/backup-x reaches version 7")
+		require.Contains(b, b.status().ExportError, "still being written")
 		require.Empty(b, b.status().Error)
 	})
 }

@@ -44,6 +44,8 @@ type BackupStatusSpec struct {
 	// Error says why the last attempt came to nothing. Where this node doesn't
 	// serve there is none: another one makes the backups.
 	Error string `yaml:"error,omitempty"`
+	// ExportError says why the last one is in its directory only, and not in the volume that is named for it.
+	ExportError string `yaml:"exportError,omitempty"`
 }
 
 // DeepCopy implements typed.DeepCopyable.

@@ -201,7 +201,7 @@ const mountConfig = "mfs/mfsmount.cfg"
 const (
 	writeCache       = 64
 	volumeWriteCache = 32
-	// adminWriteCache is mfsmount's least: no data go through that mount.
+	// adminWriteCache is mfsmount's least: no data but copies of backups go through that mount.
 	adminWriteCache = 16
 )
 

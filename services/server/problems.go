@@ -342,6 +342,12 @@ func (s snapshot) ownProblems(list *problemList) {
 
 // backupProblem is that of the node that makes the backups, if any.
 func (s snapshot) backupProblem(list *problemList) {
+	if s.backup.ExportError != "" {
+		list.warn(s.self, fmt.Sprintf("the last backup of the metadata is on %s, and not in its volume: %s", s.self, s.backup.ExportError),
+			"the volume has to be there (`antlerctl volume create`), with room for one backup more than are kept (`antlerctl volume expand`); "+
+				"the next backup is copied again").Reason = "BACKUP_NOT_EXPORTED"
+	}
+
 	if s.backup.Error == "" {
 		return
 	}

@@ -116,6 +116,10 @@ func TestProblems(t *testing.T) {
 		{"the first backup failed", func(s *snapshot) { s.backup.Error = "the disk is full" }, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"no backup of the metadata is being made on n1: the disk is full", "there is none on this node yet; it is tried again by itself within minutes"},
 		}},
+		{"a backup is not in its volume", func(s *snapshot) { s.backup.ExportError = "disk quota exceeded" }, antlerv1.Health_HEALTH_DEGRADED, [][2]string{{
+			"the last backup of the metadata is on n1, and not in its volume: disk quota exceeded",
+			"the volume has to be there (`antlerctl volume create`), with room for one backup more than are kept (`antlerctl volume expand`); the next backup is copied again",
+		}}},
 		{"a later backup failed", func(s *snapshot) {
 			s.backup.Error, s.backup.Last = "the disk is full", testTime().Add(-time.Hour)
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{

@@ -29,7 +29,9 @@ const backupTime = "20060102T150405Z"
 
 // unfinished is where a backup is gathered, and from where one is removed. It
 // begins with a dot: it is no source.
-func (b Backups) unfinished() string { return filepath.Join(b.Dir, ".unfinished-"+b.Places.Node) }
+func (b Backups) unfinished() string { return filepath.Join(b.Dir, unfinishedPrefix+b.Places.Node) }
+
+const unfinishedPrefix = ".unfinished-"
 
 // made returns this node's backups, the newest first.
 func (b Backups) made() ([]string, error) {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -27,6 +28,9 @@ type Backup struct {
 	Every time.Duration `yaml:"every,omitempty"`
 	// Keep is how many stay; older ones are removed.
 	Keep int `yaml:"keep,omitempty"`
+	// Volume of this cluster that gets a copy of each, so that a pod can carry them elsewhere; none if it is empty.
+	// Keep counts there for those of all nodes together.
+	Volume string `yaml:"volume,omitempty"`
 }
 
 // DefaultBackupDir is also where a person puts the copies that are to be
@@ -39,6 +43,9 @@ const (
 	minBackupInterval = time.Minute
 	maxBackups        = 10_000
 )
+
+// volumeName is their alphabet. Whether there is such a volume only a cluster that serves can tell.
+var volumeName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
 // Enabled reports whether backups are made.
 func (b Backup) Enabled() bool { return b.Every > 0 }
@@ -66,6 +73,10 @@ func (c Cluster) validateBackup(p *Problems) {
 
 	if b.Keep < 1 || b.Keep > maxBackups {
 		p.add(path+".keep", fmt.Sprintf("%d is not in 1..%d", b.Keep, maxBackups), "write how many backups are to stay, for example 24")
+	}
+
+	if b.Volume != "" && !volumeName.MatchString(b.Volume) {
+		p.add(path+".volume", fmt.Sprintf("%q is not a volume's name", b.Volume), "write one that `antlerctl volume list` shows")
 	}
 
 	dir := b.Dir()

@@ -117,6 +117,11 @@ func TestRefusesBadConfigurations(t *testing.T) {
 			"cluster.metadata.backup.directory: /var/lib/antler/mnt/backup is on the MooseFS that it is to bring back: " +
 				"write a directory on another disk, for example /var/lib/antler/backups",
 		}},
+		{"a path for the volume of backups", func(c *config.Config) {
+			c.Cluster.Metadata.Backup = config.Backup{Volume: "/volumes/backups", Every: time.Hour, Keep: 24}
+		}, []string{
+			"cluster.metadata.backup.volume: \"/volumes/backups\" is not a volume's name: write one that `antlerctl volume list` shows",
+		}},
 		{"a backup nowhere", func(c *config.Config) {
 			c.Cluster.Metadata.Backup = config.Backup{Directory: "../backup", Every: time.Hour, Keep: 24}
 		}, []string{

@@ -1,0 +1,39 @@
+//go:build vm
+
+package failover
+
+import (
+	"fmt"
+	"regexp"
+	"testing"
+	"time"
+
+	"antler/services/node/config"
+)
+
+func TestPlannedBackupsIntoAVolume(t *testing.T) {
+	s := begin(t, "scheduled backups are copied into a volume, and one that another node carries out of it is a source")
+	witness := s.cluster.Machine("n3")
+
+	s.must(s.cluster.ScheduleBackups(config.Backup{Every: time.Minute, Keep: 1, Volume: "backups"}))
+	s.configures(s.cluster.Machines...)
+	s.must(s.cluster.AwaitProblem(s.ctx, "there is no volume backups"))
+
+	volume, err := s.cluster.CreateVolume(s.ctx, witness, "backups", 1<<30)
+	s.must(err)
+
+	const old = "20200101T000000Z-n9"
+
+	// The next one takes its place.
+	s.run(witness, fmt.Sprintf("mkdir %s/%s; while [ -d %[1]s/%[2]s ]; do sleep 1; done; echo gone", volume, old))
+	s.run(witness, fmt.Sprintf("mkdir -p %s && cp -a %s/2* %[1]s/carried && echo carried", config.DefaultBackupDir, volume))
+
+	if sources := s.says("", "metadata", "sources"); !regexp.MustCompile(`n3/backup-carried +[1-9]`).MatchString(sources) {
+		s.Errorf("what was carried out of the volume reaches no version: %s", sources)
+	}
+
+	s.must(s.cluster.ScheduleBackups(config.Backup{}))
+	s.configures(s.cluster.Machines...)
+	s.healthy()
+	s.nothingLost()
+}
