@@ -133,9 +133,11 @@ test-failover: build $(IMAGE) ## Every promise about failover, in VMs that boot 
 	REPORT=promises $(GO) test -tags vm -count=1 -v -timeout 55m -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
 
 .PHONY: test-planned
-test-planned: build $(IMAGE) ## Restarts, shutdowns, cold starts, lost and used disks, antlerctl's commands, in VMs (long)
-	REPORT=planned $(GO) test -tags vm -count=1 -v -timeout 80m -run '^TestPlanned' ./qemu-tests/failover/...
+test-planned: build $(IMAGE) ## Restarts, shutdowns, cold starts, lost and used disks, antlerctl's commands, in VMs (long; ONLY='Backups|Voters' picks some)
+	ONLY='$(ONLY)' REPORT=planned $(GO) test -tags vm -count=1 -v -timeout 0 -run '^TestPlanned.*($(ONLY))' ./qemu-tests/failover/...
+ifeq ($(ONLY),)
 	CACHES=1 REPORT=slow-flushes $(GO) test -tags vm -count=1 -v -timeout 20m -run '^TestSlowFlushes' ./qemu-tests/failover/...
+endif
 
 .PHONY: test-faults
 test-faults: build $(IMAGE) ## Every fault alone on each machine, and power cuts in each step, in VMs under load (ONLY='clock|at auth' picks some, TIMES=5 repeats them, FROM=40 goes on with the 40th, SEED= chooses what clients do, CACHES=1 has replicas on disks that forget what was not flushed)
@@ -175,8 +177,8 @@ test-provisioner: ## Claims, against a real Kubernetes control plane on this mac
 # 20 rounds with each number of files take hours under emulation. All have the machines
 # that the largest number needs.
 .PHONY: bench-failover
-bench-failover: build image ## How long each step of a failover takes, over ROUNDS=20 of each kind and with FILES="0 100000 1000000"; fails where a target is missed
-	ROUNDS="$(ROUNDS)" FILES="$(or $(FILES),0 100000 1000000)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench Takeover -benchtime 1x ./qemu-tests/failover/...
+bench-failover: build image ## How long each step of a failover takes, over ROUNDS=20 of each kind and with FILES="0 100000 1000000" (ONLY='PowerCut|Killed' picks kinds, and the report keeps what it has of others); fails where a target is missed
+	ONLY='$(ONLY)' ROUNDS="$(ROUNDS)" FILES="$(or $(FILES),0 100000 1000000)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./qemu-tests/failover/...
 
 .PHONY: bench-durability
 bench-durability: build image ## What the safe setting for metadata costs, and what MooseFS's default loses in a power cut

@@ -69,6 +69,16 @@ type trial struct {
 // promises that nothing is lost, where both disks don't lose what one of them only said it had.
 func (t trial) promises() bool { return t.mode == flushed && (t.on == honest || !t.both) }
 
+// expects that many to be lost. MooseFS's default leaves the last seconds in the page cache: to miss nothing would
+// mean that this test can't see a loss.
+func (t trial) expects(lost int) bool {
+	if t.mode == background {
+		return lost > 0
+	}
+
+	return lost == 0 || !t.promises()
+}
+
 // trials of each mode on each disk. Only what is shipped promises anything: the others are tried
 // in the same way, so that it can be seen what they lose, and what safety costs.
 var trials = []trial{
@@ -97,7 +107,7 @@ func TestSafeLosesNothing(t *testing.T) {
 
 			record(t, lab.Case{
 				Name: trial.name, Promise: trial.promise, Figures: o.figures(),
-				Passed: o.acknowledged > 0 && (o.lost == 0 || !trial.promises()),
+				Passed: o.acknowledged > 0 && trial.expects(o.lost),
 			})
 		})
 	}
@@ -163,6 +173,11 @@ func measure(t *testing.T, trial trial) outcome {
 		require.NoError(t, reload(ctx, serving, foreground))
 	}
 
+	// Only a replica that was found to be sound mends the other one.
+	if trial.promises() && trial.on == forgetful {
+		require.NoError(t, c.AwaitCompared(ctx, serving))
+	}
+
 	if trial.on == forgetful {
 		require.NoError(t, serving.LieAboutFlushes("replica"))
 	}
@@ -191,11 +206,12 @@ func measure(t *testing.T, trial trial) outcome {
 		restore(ctx, t, c)
 	}
 
-	_, err = c.AwaitServing(ctx, not)
+	// It has none of what was written in its page cache.
+	reader, err := c.AwaitServing(ctx, not)
 	require.NoError(t, err)
 	require.NoError(t, workload.Stop(ctx))
 
-	result, err := workload.Check(ctx, c.Machine("n3"), history.Window{From: cut, To: time.Now()})
+	result, err := workload.Check(ctx, reader, history.Window{From: cut, To: time.Now()})
 	require.NoError(t, err)
 
 	lost := len(result.Lost) + len(result.Altered) + len(result.Undone)
@@ -218,10 +234,14 @@ func lostOn(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine, w
 
 	witness := c.Machine("n3")
 	require.NoError(t, c.PowerOn(ctx, m))
-	require.NoError(t, c.AwaitCopies(ctx))
+	require.NoError(t, c.AwaitSettled(ctx))
+
+	serving, err := c.AwaitServing(ctx, m.Name)
+	require.NoError(t, err)
+	require.NoError(t, c.AwaitCompared(ctx, serving))
 	require.NoError(t, c.Switchover(ctx, witness, m.Name))
 
-	result, err := workload.Check(ctx, witness)
+	result, err := workload.Check(ctx, m)
 	require.NoError(t, err)
 
 	return len(result.Lost) + len(result.Altered) + len(result.Undone)

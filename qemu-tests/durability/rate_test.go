@@ -63,7 +63,7 @@ func TestRate(t *testing.T) {
 
 	// While DRBD compares the replicas, emulated processors have time for little else.
 	c.Say("the replicas are compared first")
-	require.NoError(t, lab.AwaitEvent(ctx, serving, 0, "replication.compared"))
+	require.NoError(t, c.AwaitCompared(ctx, serving))
 
 	_, err = serving.Console().Run(ctx, "test -s "+filepath.Join(metadata.DataPath, files.Journal))
 	require.NoError(t, err, "the disks can write through their caches, so there should be a journal")

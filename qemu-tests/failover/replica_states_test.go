@@ -12,7 +12,7 @@ import (
 
 // replicaStates are what a hand can leave the two replicas in: a command to drbdadm on either
 // side or both, and what DRBD says there of the state that is meant. Split brain, which needs a
-// person, is in `make test-recovery`; a side without power is in most tests.
+// person, is below and in `make test-recovery`; a side without power is in most tests.
 var replicaStates = []struct {
 	name             string
 	serving, standby string
@@ -68,6 +68,33 @@ func TestPlannedReplicaStates(t *testing.T) {
 	}
 
 	s.result.Figures["states"] = len(replicaStates)
+	s.nothingLost()
+}
+
+// Primary/Unknown on both sides, and both StandAlone once they have met again.
+func TestPlannedForcedPromotion(t *testing.T) {
+	s := begin(t, "a replica that a hand makes primary beside the one that serves never serves, and stays apart until a person decides")
+	other := s.otherReplica()
+
+	cut := s.cut(s.serving, other)
+	s.must(s.cluster.AwaitProblem(s.ctx, "the replica on "+other.Name+" lacks acknowledged writes"))
+	s.harm(other, "drbdsetup primary 0 --force")
+	s.cluster.Switch.HealAll()
+
+	s.must(s.cluster.AwaitProblem(s.ctx, "antlerctl replication resolve"))
+	s.goesOn(cut, gapPowerCut)
+	s.servedBy(s.serving)
+	s.neverSaw("metadata.mounted")
+	s.neverSaw("replication.resync-started")
+
+	s.cluster.Say("%s", s.says("--discard "+other.Name, "replication", "resolve", "--keep", s.serving.Name))
+	s.says("", "replication", "resolve", "--keep", s.serving.Name, "--discard", other.Name, "--reason", "a hand has slipped")
+	s.must(s.cluster.AwaitSettled(s.ctx))
+	s.says(other.Name+"/backup-replica-", "metadata", "sources")
+
+	// It has all that was acknowledged without it.
+	s.switchOver()
+	s.servedBy(other)
 	s.nothingLost()
 }
 

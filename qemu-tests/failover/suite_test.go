@@ -55,6 +55,8 @@ func runSuite(ctx context.Context, m *testing.M) int {
 	defer stop()
 
 	suite.report.Name = cmp.Or(os.Getenv("REPORT"), "failover")
+	suite.report.Partial = os.Getenv("ONLY") != ""
+
 	if err := suite.report.Begin(root + "reports"); err != nil {
 		fmt.Println(err)
 

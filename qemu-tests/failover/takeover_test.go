@@ -17,6 +17,7 @@ import (
 
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
+	"antler/services/metadata"
 )
 
 // A kind of failover, with the steps that it takes.
@@ -29,6 +30,8 @@ type takeover struct {
 	steps            []lab.Step
 	// heal ends the fault.
 	heal func(*scenario)
+	// inPlace: mfsmaster is started again on the same node.
+	inPlace bool
 }
 
 const (
@@ -79,12 +82,12 @@ var takeovers = []takeover{
 		heal:  func(s *scenario) { s.cluster.Switch.HealAll() },
 	},
 	{
-		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, promised: gapKill,
+		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, promised: gapKill, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("KILL") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-stopped"}}, started, answering, clientStep},
 	},
 	{
-		name: "MasterSilent", promise: "an mfsmaster that doesn't answer", target: 4 * time.Second, promised: gapPowerCut,
+		name: "MasterSilent", promise: "an mfsmaster that doesn't answer", target: 4 * time.Second, promised: gapPowerCut, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("STOP") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-killed"}}, started, answering, clientStep},
 	},
@@ -222,10 +225,11 @@ func (k takeover) round(s *scenario) measured {
 
 	s.ctx = ctx
 
-	serving, err := s.cluster.AwaitServing(ctx, "")
-	s.must(err)
+	if k.inPlace {
+		s.restartLeft()
+	}
 
-	s.serving, s.began = serving, time.Now()
+	s.serving, s.began = s.served(), time.Now()
 	marks := s.cluster.Marks()
 
 	s.must(s.workload.AwaitAcknowledged(ctx, s.began, answeredOps))
@@ -237,19 +241,38 @@ func (k takeover) round(s *scenario) measured {
 		k.heal(s)
 	}
 
-	s.must(s.cluster.AwaitSettled(ctx))
+	over := s.rested()
+	during := history.Since(s.workload.Ops(), s.faultAt)
+	m.gap, m.longest = history.GapAround(s.workload.Ops(), s.faultAt, over), history.LongestOp(during)
+
+	return m
+}
+
+// rested waits until a failover is over, and all that was under way then is answered. It returns when it was over.
+func (s *scenario) rested() time.Time {
+	s.must(s.cluster.AwaitSettled(s.ctx))
 	s.awaitSpares()
 	time.Sleep(restTime)
 
 	over := time.Now()
 	for history.Open(s.workload.Ops(), over) {
-		s.must(s.workload.AwaitAcknowledged(ctx, time.Now(), 1))
+		s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now(), 1))
 	}
 
-	during := history.Since(s.workload.Ops(), s.faultAt)
-	m.gap, m.longest = history.GapAround(s.workload.Ops(), s.faultAt, over), history.LongestOp(during)
+	return over
+}
 
-	return m
+// restartLeft has the other node serve where this one would rather give up than restart mfsmaster once more: that is
+// another kind of failover.
+func (s *scenario) restartLeft() {
+	status, err := s.cluster.Status(s.ctx)
+	s.must(err)
+
+	if status.GetServing().GetRestarts() >= metadata.MaxRestarts {
+		s.serving = s.served()
+		s.switchOver()
+		s.rested()
+	}
 }
 
 // awaitSpares waits until each replica has the container in which mfsmaster would start next. It is made

@@ -47,6 +47,9 @@ var signs = map[Kind]string{
 // Longer than a failover takes, so that what follows from a fault has followed.
 const long = 12 * time.Second
 
+// Longer than the watchdog waits, which resets the machine.
+const untilReset = 20 * time.Second
+
 var singles = []entry{
 	{PowerCut, slices.Concat(anyOne, anyPair, [][]Role{{Serving, Standby, Witness}}), long},
 	{LinkCut, anyPair, long},
@@ -62,8 +65,7 @@ var singles = []entry{
 	{ChunkserverKilled, anyOne, long},
 	{ChunkserverStopped, anyOne, long},
 	{AntlerdKilled, anyOne, long},
-	// Longer than the watchdog waits, which resets the machine.
-	{AntlerdStopped, anyOne, 20 * time.Second},
+	{AntlerdStopped, anyOne, untilReset},
 	{ContainerdKilled, anyOne, long},
 	{ContainerdStopped, anyOne, long},
 	{Paused, anyOne, time.Second},
@@ -181,7 +183,8 @@ func Orders() []Round {
 		sequence(on(ClockLost, Serving), on(ClockLost, Standby), on(ClockLost, Witness)),
 		lasting(on(LinkCut, Serving, Standby), on(PowerCut, Witness)),
 		lasting(on(LinkCut, Serving, Standby), on(Isolated, Witness)),
-		lasting(on(Isolated, Standby), on(Heal), on(Isolated, Serving), on(Served), on(Heal), on(Isolated, Standby)),
+		// One that has been away serves only once it has caught up.
+		lasting(on(Isolated, Standby), on(Heal), on(Whole), on(Isolated, Serving), on(Served), on(Heal), on(Isolated, Standby)),
 		// The witness changes sides, to a replica that lacks what was acknowledged without it.
 		lasting(on(LinkCut, Serving, Standby), on(LinkCut, Standby, Witness), on(Heal, Standby, Witness), on(LinkCut, Serving, Witness), on(Unserved)),
 	)

@@ -60,7 +60,7 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 		// Nobody lets it go on: antlerd replaces it.
 		r.harm(on[0], "kill -STOP $(pidof mfsmaster)")
 	case MasterOOM:
-		r.harm(on[0], "for p in $(pidof mfsmaster); do echo 1000 > /proc/$p/oom_score_adj; done; echo f > /proc/sysrq-trigger")
+		r.harm(on[0], "all=$(pidof mfsmaster) && for p in $all; do echo 1000 > /proc/$p/oom_score_adj; done && echo f > /proc/sysrq-trigger")
 	case ChunkserverKilled:
 		r.harm(on[0], "kill -KILL $(pidof mfschunkserver)")
 	case AntlerdKilled:

@@ -83,7 +83,7 @@ func (r *run) promptly(figures map[string]any) {
 
 // shown fails unless antlerd has told on the machine that it met the fault, and where a machine has reset itself
 // that had no reason to: its client would be replaced.
-func (r *run) shown(f Fault, m *lab.Machine, marks map[string]int) {
+func (r *run) shown(f Fault, held time.Duration, m *lab.Machine, marks map[string]int) {
 	if sign, known := signs[f.Kind]; known && !r.told(sign, marks, m) {
 		r.Errorf("%s: %s has told of no %s", f, m.Name, sign)
 	}
@@ -98,7 +98,7 @@ func (r *run) shown(f Fault, m *lab.Machine, marks map[string]int) {
 		reset = reset || event.Kind == "lab.reset" && event.Node == m.Name
 	}
 
-	if f.Kind == AntlerdStopped && !reset {
+	if f.Kind == AntlerdStopped && held >= untilReset && !reset {
 		r.Errorf("%s: the watchdog has not reset %s", f, m.Name)
 	}
 }

@@ -106,7 +106,7 @@ func (r *run) round(plan Round) {
 	}
 
 	if f := plan.Faults[0]; shows {
-		r.shown(f, roles[f.On[0]], marks)
+		r.shown(f, plan.Hold, roles[f.On[0]], marks)
 	}
 
 	window := history.Window{From: from, To: time.Now()}

@@ -368,12 +368,12 @@ func waitedFrom(ops []Op, from, to int64) int64 {
 	return max(from, first)
 }
 
-// LongestOp returns how long the slowest acknowledged operation took.
+// LongestOp returns how long the slowest operation took until it was answered, be it with an error.
 func LongestOp(ops []Op) time.Duration {
 	var longest time.Duration
 
 	for _, op := range ops {
-		if op.Acknowledged() {
+		if op.Done {
 			longest = max(longest, time.Duration(op.End-op.Start))
 		}
 	}
