@@ -18,8 +18,8 @@ const (
 	// chapter is how many rounds clients work before their records are checked and they
 	// begin anew: a record, and what it tells of, doesn't grow with the length of a run.
 	chapter = 8
-	// checkTime is for reading back what one client did.
-	checkTime = 4 * time.Minute
+	// checkTime is for reading back what one client did, with checkTimePerOp more for each operation: a round may last 20 minutes.
+	checkTime, checkTimePerOp = 4 * time.Minute, 200 * time.Millisecond
 	// manyOps are so many that each kind must be among them.
 	manyOps = 1000
 	// mendTime is for MooseFS to mend chunks that can't be read after a power cut of all.
@@ -133,7 +133,7 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 
 // checkOf reads back what the client did, on a machine that has nothing of it in its memory.
 func (r *run) checkOf(w *lab.Workload) (history.Result, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, checkTime)
+	ctx, cancel := context.WithTimeout(r.ctx, checkTime+time.Duration(len(w.Ops()))*checkTimePerOp)
 	defer cancel()
 
 	reader := r.cluster.Machine("n3")
