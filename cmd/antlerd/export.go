@@ -74,7 +74,7 @@ func exportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer to.Close()
+			defer func() { _ = to.Close() }()
 
 			return files.Export(args[0], to, keep)
 		},
