@@ -98,6 +98,10 @@ test-talos: talos-node-next ## The extension on real Talos, in VMs: a cluster, a
 unit: ## Unit tests with the race detector
 	$(GO) test -race -timeout 4m $(UNIT)
 
+.PHONY: test-interrupted
+test-interrupted: packages ## Kill Debian's mfsmaster at each packet of a write, on this machine (needs root and FUSE)
+	$(GO) test -tags packages -count=1 -v -parallel 4 ./image/preload
+
 .PHONY: test-powercut
 test-powercut: build image ## First boot from blank disks, and a power cut of the serving node, in VMs
 	REPORT=powercut $(GO) test -tags vm -count=1 -v -timeout 30m -run 'TestPowerCutOfTheServingNode' ./qemu-tests/failover/...
@@ -190,7 +194,7 @@ bench-idle: build image ## Measure antlerd's binary, memory and processor use in
 	IDLE=$(IDLE) $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench Idle -benchtime 1x ./qemu-tests/failover/...
 
 .PHONY: test-all
-test-all: test test-planned test-image test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite but test-talos, the long ones too
+test-all: test test-interrupted test-planned test-image test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite but test-talos, the long ones too
 
 
 

@@ -1,5 +1,6 @@
 // Package preload builds the libraries that are loaded into mfsmaster: one has it flush the
-// changes of several clients at once, one keeps its empty tables out of memory, one ends it with the node's lease. What
+// changes of several clients at once and go on with interrupted writes,
+// one keeps its empty tables out of memory, one ends it with the node's lease. What
 // each does, and why that is safe, is said in src.
 package preload
 
@@ -8,6 +9,7 @@ import (
 	"debug/elf"
 	"embed"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,7 +39,7 @@ func Build(ctx context.Context, root, arch string) (map[string][]byte, error) {
 	}
 	libraries := map[string][]byte{}
 	for _, path := range []string{GroupCommit, Tables, Lease} {
-		library, err := compile(ctx, strings.TrimSuffix(filepath.Base(path), ".so")+".c", arch)
+		library, err := compile(ctx, strings.TrimSuffix(filepath.Base(path), ".so"), arch)
 		if err != nil {
 			return nil, err
 		}
@@ -46,8 +48,13 @@ func Build(ctx context.Context, root, arch string) (map[string][]byte, error) {
 	return libraries, nil
 }
 
+// compile all that is in the directory of that name in src.
 func compile(ctx context.Context, name, arch string) ([]byte, error) {
-	source, err := sources.ReadFile("src/" + name)
+	source, err := fs.Sub(sources, "src/"+name)
+	if err != nil {
+		return nil, err
+	}
+	files, err := fs.Glob(source, "*.c")
 	if err != nil {
 		return nil, err
 	}
@@ -60,28 +67,32 @@ func compile(ctx context.Context, name, arch string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	if err := os.CopyFS(dir, source); err != nil {
+		return nil, err
+	}
 	library := filepath.Join(dir, "library.so")
-	cmd := exec.CommandContext(ctx, compiler, "-x", "c", "-shared", "-fPIC", "-O2", "-Wall", "-Wextra", "-Werror",
-		"-fno-builtin", "-fno-stack-protector", "-nostdlib", "-s", "-o", library, "-")
-	cmd.Stdin = strings.NewReader(string(source))
+	cmd := exec.CommandContext(ctx, compiler, append(files, "-shared", "-fPIC", "-O2", "-Wall", "-Wextra", "-Werror",
+		"-fno-builtin", "-fno-stack-protector", "-nostdlib", "-s", "-o", library)...)
+	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%s: %s: %w: %s", compiler, name, err, out)
 	}
 	return os.ReadFile(library)
 }
 
-// others are ways to tell somebody of a change, or to make it meanwhile, that groupcommit.c knows
+// others are ways to tell somebody of a change, to make it meanwhile or to hear a request that src/groupcommit knows
 // nothing of.
 var others = []string{
 	"pthread_create", "thrd_create", "clone", "vfork", "posix_spawn", "popen", "execve", "syscall", "fdopen",
 	"send", "sendmsg", "sendmmsg", "sendfile", "sendfile64", "splice", "vmsplice", "tee",
 	"pwritev", "pwritev2", "pwritev64", "pwritev64v2",
+	"accept4", "readv", "recv", "recvmsg", "__read_chk", "dup2", "dup3",
 }
 
 // needed are what the libraries stand in for, without which they do nothing.
-var needed = []string{"fflush", "fopen64", "fsync", "memset", "poll", "write", "writev"}
+var needed = []string{"accept", "close", "fflush", "fopen64", "fsync", "memset", "poll", "read", "write", "writev"}
 
-// Check fails where mfsmaster has more threads than one, or ways out that groupcommit.c doesn't know.
+// Check fails where mfsmaster has more threads than one, or ways out that src/groupcommit doesn't know.
 func Check(mfsmaster string) error {
 	file, err := elf.Open(mfsmaster)
 	if err != nil {
@@ -96,7 +107,7 @@ func Check(mfsmaster string) error {
 	for _, symbol := range symbols {
 		missing = slices.DeleteFunc(missing, func(name string) bool { return name == symbol.Name })
 		if slices.Contains(others, symbol.Name) {
-			return fmt.Errorf("%s calls %s: see whether image/preload/src/groupcommit.c is still right, and correct it", mfsmaster, symbol.Name)
+			return fmt.Errorf("%s calls %s: see whether image/preload/src/groupcommit is still right, and correct it", mfsmaster, symbol.Name)
 		}
 	}
 	if len(missing) > 0 {

@@ -24,26 +24,34 @@ func TestChangesAreFlushedOnceBeforeAnybodyIsTold(t *testing.T) {
 change
 change
 change
+write changelog.journal
+write changelog.0.mfs
 fsync changelog.0.mfs
-send
-send
+send 2
 # the next changelog begins
 change
+write changelog.journal
+write changelog.0.mfs
 fsync changelog.0.mfs
 rename changelog.0.mfs
 change
+write changelog.0.mfs
 fsync changelog.0.mfs
-send
+send 1
 # a child dumps all metadata
 change
-changelog.journal
-write
+write changelog.journal
+write changelog.0.mfs
+write metadata.mfs.back
 # something is written
 change
-changelog.journal
-write
+write changelog.journal
+write changelog.0.mfs
+write stats.mfs
 # the end
 change
+write changelog.journal
+write changelog.0.mfs
 fsync changelog.0.mfs
 `, "\n"+story(t))
 }
@@ -54,6 +62,8 @@ func TestNobodyIsToldOfChangesThatDontReachTheDisk(t *testing.T) {
 change
 change
 change
+write changelog.journal
+write changelog.0.mfs
 fsync changelog.0.mfs fails
 `, "\n"+story(t, "broken"))
 }
@@ -64,6 +74,10 @@ func TestNobodyIsToldOfChangesThatTheDiskHasNoRoomFor(t *testing.T) {
 # three changes, two answers
 change
 change
+change
+write changelog.journal
+write changelog.0.mfs
+write changelog.0.mfs
 `, "\n"+story(t, "full"))
 }
 
@@ -76,7 +90,7 @@ func TestNobodyIsToldOfAChangeForWhichThereIsNoChangelog(t *testing.T) {
 // After a power cut antlerd finds each change that somebody was told of: in the changelog, as it was
 // flushed last, or in its journal. The next mfsmaster goes on with both.
 func TestNoAnsweredChangeIsLostInAPowerCut(t *testing.T) {
-	for _, answers := range []int{1, 2, 6, 7, 8, 63, 64, 65, 66, 67, 150} {
+	for _, answers := range []int{1, 2, 6, 7, 8, 63, 133, 134, 135, 136, 220} {
 		dir, program := compiled(t)
 		path := filepath.Join(dir, "changelog.0.mfs")
 
@@ -131,7 +145,7 @@ func TestEmptyTablesTakeNoMemory(t *testing.T) {
 	dir := t.TempDir()
 	library, path := filepath.Join(dir, "tables.so"), filepath.Join(dir, "tables")
 
-	compile(t, "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-fno-builtin", "-o", library, "src/tables.c")
+	compile(t, "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-fno-builtin", "-o", library, "src/tables/tables.c")
 	compile(t, "-fno-builtin", "-o", path, "testdata/tables.c")
 
 	cmd := exec.CommandContext(t.Context(), path)
@@ -147,7 +161,7 @@ func TestAMasterEndsWithItsLease(t *testing.T) {
 	dir := t.TempDir()
 	library, path := filepath.Join(dir, "lease.so"), filepath.Join(dir, "serve")
 
-	compile(t, "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-fno-builtin", "-o", library, "src/lease.c")
+	compile(t, "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-fno-builtin", "-o", library, "src/lease/lease.c")
 	compile(t, "-O2", "-D_FORTIFY_SOURCE=2", "-o", path, "testdata/lease.c")
 
 	lease := authority.LeaseFile(filepath.Join(dir, "lease"))
@@ -201,7 +215,10 @@ func compiled(t *testing.T) (dir string, program func(args ...string) *exec.Cmd)
 
 	library, path := filepath.Join(dir, "groupcommit.so"), filepath.Join(dir, "story")
 
-	compile(t, "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-o", library, "src/groupcommit.c")
+	sources, err := filepath.Glob("src/groupcommit/*.c")
+	require.NoError(t, err)
+
+	compile(t, append([]string{"-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", "-o", library}, sources...)...)
 	compile(t, "-rdynamic", "-o", path, "testdata/story.c")
 
 	return dir, func(args ...string) *exec.Cmd {

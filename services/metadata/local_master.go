@@ -31,7 +31,8 @@ type LocalMaster struct {
 // line is a protocol.Line, but in tests.
 type line interface {
 	Info(ctx context.Context) (protocol.Info, error)
-	// Chunkservers asks over a connection of its own: clients make some, too.
+	// Chunkservers asks over a connection of its own: clients make some, too. And until one has ended, or
+	// for a second, mfsmaster 4.57.5 crashes at a request that has to wait for a chunk (lwchunkshashtail in matoclserv.c).
 	Chunkservers(ctx context.Context) ([]protocol.Chunkserver, error)
 	// Connections is how many were made for Info.
 	Connections() int

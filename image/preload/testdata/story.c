@@ -4,21 +4,23 @@
 // changelog is left as it was flushed last.
 #define _GNU_SOURCE
 #define _FILE_OFFSET_BITS 64
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-static int broken;
+static int broken, full, client;
 static off_t flushed;
 
 // name of the file, as it is called now.
@@ -36,36 +38,58 @@ static const char *name(int fd)
 
 long syscall(long number, ...)
 {
-	const char *from, *to;
-	va_list args;
-	int fd, flags;
-	void *data;
-	size_t size;
+	va_list list;
+	long args[6];
 
-	va_start(args, number);
+	va_start(list, number);
+	for (int i = 0; i < 6; i++)
+		args[i] = va_arg(list, long);
 	switch (number) {
 	case SYS_fsync:
-		fd = va_arg(args, int);
-		flushed = lseek(fd, 0, SEEK_END);
-		printf("fsync %s%s\n", name(fd), broken ? " fails" : "");
+		flushed = lseek(args[0], 0, SEEK_END);
+		printf("fsync %s%s\n", name(args[0]), broken ? " fails" : "");
 		errno = EIO;
 		return broken ? -1 : 0;
-	case SYS_close:
-		return close(va_arg(args, int));
 	case SYS_openat:
-		va_arg(args, int), from = va_arg(args, const char *), flags = va_arg(args, int);
-		return open(from, flags & ~O_DIRECT, va_arg(args, int)); // not every file system has it
+		args[2] &= ~O_DIRECT; // not every file system has it
+		break;
 	case SYS_pwrite64:
-		fd = va_arg(args, int), data = va_arg(args, void *), size = va_arg(args, size_t);
-		printf("%s\n", name(fd));
-		return pwrite(fd, data, size, va_arg(args, off_t));
+	case SYS_write:
+		printf("write %s\n", name(args[0]));
+		errno = ENOSPC;
+		if (full && number == SYS_write)
+			return full++ == 1 ? 4 : -1;
+		break;
 	case SYS_renameat2:
-		va_arg(args, int), from = va_arg(args, const char *), va_arg(args, int), to = va_arg(args, const char *);
-		printf("rename %s\n", from);
-		return renameat(AT_FDCWD, from, AT_FDCWD, to);
+		printf("rename %s\n", (const char *)args[1]);
+		break;
+	case SYS_sendto:
+		printf("send %ld\n", args[2] / 8);
+		return args[2];
 	}
-	puts(number == SYS_write ? "write" : "send");
-	return 0;
+	return ((long (*)(long, ...))dlsym(RTLD_NEXT, "syscall"))(number, args[0], args[1], args[2], args[3], args[4], args[5]);
+}
+
+static void accept_client(void)
+{
+	struct sockaddr_un address = {AF_UNIX, "socket"};
+	int listener = socket(AF_UNIX, SOCK_STREAM, 0);
+
+	unlink(address.sun_path);
+	bind(listener, (struct sockaddr *)&address, sizeof address);
+	listen(listener, 1);
+	connect(socket(AF_UNIX, SOCK_STREAM, 0), (struct sockaddr *)&address, sizeof address);
+	client = accept(listener, NULL, NULL);
+}
+
+// answer with so many packets, and wait for requests.
+static void answer(int packets)
+{
+	char empty[8] = "";
+
+	while (packets--)
+		writev(client, &(struct iovec){empty, sizeof empty}, 1);
+	poll(NULL, 0, 0);
 }
 
 static void change(FILE *changelog)
@@ -86,16 +110,18 @@ static void cut(int answers)
 	FILE *out = fdopen(dup(1), "w");
 	int n, lines;
 
+	// antlerd has flushed what there is.
+	flushed = lseek(open("changelog.0.mfs", O_RDONLY), 0, SEEK_END);
 	freopen("/dev/null", "w", stdout);
 	for (n = 0; n < answers; n++) {
-		// Now and then more than a block has room for.
-		for (lines = n % 7 == 6 ? 100 : 1 + n % 3; lines > 0; lines--) {
+		// At first, now and then more than a block has room for.
+		for (lines = n % 7 == 6 && n < 70 ? 100 : 1 + n % 3; lines > 0; lines--) {
 			fprintf(changelog, "%d: the change with %d more before the answer to it\n", n, lines - 1);
 			fprintf(out, "%d: the change with %d more before the answer to it\n", n, lines - 1);
 			fflush(changelog);
 			fsync(fileno(changelog));
 		}
-		sendto(1, "ok", 2, 0, NULL, 0);
+		answer(1);
 	}
 	fflush(out);
 	truncate("changelog.0.mfs", flushed);
@@ -104,10 +130,10 @@ static void cut(int answers)
 
 int main(int count, char **args)
 {
-	struct iovec answer = {"ok", 2};
 	FILE *changelog;
 
 	setvbuf(stdout, NULL, _IONBF, 0);
+	accept_client();
 	broken = count > 1 && !strcmp(args[1], "broken");
 	if (count > 2 && !strcmp(args[1], "cut"))
 		cut(atoi(args[2]));
@@ -116,15 +142,10 @@ int main(int count, char **args)
 	changelog = fopen("changelog.0.mfs", "a");
 	change(changelog);
 	change(changelog);
-	if (count > 1 && !strcmp(args[1], "full")) {
-		struct rlimit room = {ftell(changelog) + 4, RLIM_INFINITY};
-
-		signal(SIGXFSZ, SIG_IGN);
-		setrlimit(RLIMIT_FSIZE, &room);
-	}
+	if (count > 1 && !strcmp(args[1], "full"))
+		full = 1;
 	change(changelog);
-	writev(1, &answer, 1);
-	writev(1, &answer, 1);
+	answer(2);
 
 	puts("# the next changelog begins");
 	change(changelog);
@@ -136,7 +157,7 @@ int main(int count, char **args)
 			;
 	changelog = fopen("changelog.0.mfs", "a");
 	change(changelog);
-	sendto(1, "ok", 2, 0, NULL, 0);
+	answer(1);
 
 	puts("# a child dumps all metadata");
 	change(changelog);
@@ -148,7 +169,7 @@ int main(int count, char **args)
 
 	puts("# something is written");
 	change(changelog);
-	write(1, "ok", 2);
+	write(open("stats.mfs", O_WRONLY | O_CREAT, 0600), "ok", 2);
 
 	puts("# the end");
 	change(changelog);

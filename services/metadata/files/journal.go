@@ -17,7 +17,7 @@ import (
 // Journal of the last changelog is the name of its file.
 const Journal = "changelog.journal"
 
-// The journal is as image/preload/src/groupcommit.c writes it: blocks, each with
+// The journal is as image/preload/src/groupcommit/changelog.c writes it: blocks, each with
 // a sum of what follows, the changelog's first bytes, where in it the data belongs, and how much it is.
 const (
 	journalBlocks = 64

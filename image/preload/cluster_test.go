@@ -1,0 +1,347 @@
+//go:build packages
+
+package preload_test
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+
+	"antler/image/debian"
+	"antler/image/preload"
+	"antler/services/metadata/files"
+	"antler/services/moosefs/protocol"
+)
+
+// patience is less than the 30 s after which mfsmaster tells a client that waits for a lock to ask again.
+const patience = 25 * time.Second
+
+// root has Debian's MooseFS for this machine, and the library.
+var root = os.Getenv("ANTLER_MOOSEFS_ROOT")
+
+// TestMain starts the tests anew with a network, mounts and processes of their own.
+func TestMain(m *testing.M) {
+	if root == "" {
+		if err := runApart(context.Background()); err != nil {
+			log.Fatal(err)
+		}
+
+		return
+	}
+
+	if err := addresses(); err != nil {
+		log.Fatal(err)
+	}
+
+	m.Run()
+}
+
+func runApart(ctx context.Context) error {
+	tree := debian.Tree{
+		Suite: "trixie", Arch: runtime.GOARCH, Sources: debian.Sources("trixie", "main"),
+		Packages: []string{"moosefs-master", "moosefs-chunkserver", "moosefs-client"},
+	}
+
+	dir, err := tree.Kept(ctx, "../../build/cache", "moosefs")
+	if err != nil {
+		return err
+	}
+
+	root, err := filepath.Abs(filepath.Join(dir, "root"))
+	if err != nil {
+		return err
+	}
+
+	libraries, err := preload.Build(ctx, root, runtime.GOARCH)
+	if err != nil {
+		return err
+	}
+
+	err = os.WriteFile(filepath.Join(root, "groupcommit.so"), libraries[preload.GroupCommit], 0o644)
+	if err != nil {
+		return err
+	}
+
+	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "--pid", "--mount-proc", "--kill-child"}, os.Args...)...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "ANTLER_MOOSEFS_ROOT="+root), os.Stdout, os.Stderr
+
+	return cmd.Run()
+}
+
+// addresses other than loopback's own, which a chunkserver doesn't take.
+func addresses() error {
+	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}
+	if err := netlink.LinkSetUp(lo); err != nil {
+		return err
+	}
+
+	return netlink.AddrAdd(lo, &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(192, 0, 2, 1), Mask: net.CIDRMask(24, 32)}})
+}
+
+// cluster is a master, a chunkserver and two clients. What they tell the master goes over links that can lose it.
+type cluster struct {
+	*testing.T
+
+	address, data, logs string
+	master              *exec.Cmd
+
+	chunkserver, writer, other *link
+}
+
+var clusters atomic.Int32
+
+func newCluster(t *testing.T, journal bool) *cluster {
+	t.Parallel()
+
+	c := &cluster{T: t, address: fmt.Sprintf("192.0.2.%d", clusters.Add(1)), data: t.TempDir(), logs: t.TempDir()}
+	require.NoError(t, os.WriteFile(filepath.Join(c.data, "metadata.mfs"), []byte(files.Empty), 0o600))
+
+	if journal {
+		require.NoError(t, files.MakeJournal(c.data))
+	}
+
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(c.said("mfsmaster"), c.said("mfschunkserver"), c.said("mfsmount"))
+		}
+	})
+
+	c.chunkserver, c.writer, c.other = c.link("9420"), c.link("9421"), c.link("9421")
+	c.startMaster()
+	c.start("sbin/mfschunkserver", "-f", "-c", c.settings("DATA_PATH="+t.TempDir(), "HDD_CONF_FILENAME="+c.file(c.chunkserver.dir),
+		"MASTER_HOST="+c.address, "MASTER_PORT="+c.chunkserver.port, "MASTER_RECONNECTION_DELAY=1", "CSSERV_LISTEN_HOST="+c.address), "start")
+	c.mount(c.writer)
+	c.mount(c.other)
+	// For a second copy each master would wait five seconds.
+	c.tool("mfscreatesclass", "-M", c.writer.dir, "-K", "1*", "one")
+	c.tool("mfssetsclass", "one", c.writer.dir)
+
+	return c
+}
+
+func (c *cluster) startMaster() {
+	require.NoError(c, files.ReplayJournal(c.data))
+
+	c.master = c.start("sbin/mfsmaster", "-f", "-a", "-c", c.settings("DATA_PATH="+c.data, "CHANGELOG_SAVE_MODE=2",
+		"EXPORTS_FILENAME="+c.file("* / rw,alldirs,admin,maproot=0:0"), "TOPOLOGY_FILENAME="+c.file(),
+		"MATOCL_LISTEN_HOST="+c.address, "MATOCS_LISTEN_HOST="+c.address, "MATOML_LISTEN_HOST="+c.address), "start")
+}
+
+func (c *cluster) endMaster(by syscall.Signal) {
+	require.NoError(c, c.master.Process.Signal(by))
+	_ = c.master.Wait()
+}
+
+func (c *cluster) mount(l *link) {
+	c.Cleanup(func() { _ = syscall.Unmount(l.dir, syscall.MNT_DETACH) })
+	c.start("bin/mfsmount", "-f", "-H", c.address, "-P", l.port, "-o", "mfserroronlostchunk,mfsfsyncmintime=0.0,mfsnice=0,mfswritecachesize=16", l.dir)
+	require.Eventually(c, func() bool {
+		_, err := os.Stat(filepath.Join(l.dir, ".masterinfo"))
+
+		return err == nil
+	}, time.Minute, 50*time.Millisecond, "nothing is mounted")
+}
+
+func (c *cluster) file(lines ...string) string {
+	path := filepath.Join(c.TempDir(), "file")
+	require.NoError(c, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
+
+	return path
+}
+
+func (c *cluster) settings(lines ...string) string {
+	return c.file(append(lines, "WORKING_USER=root", "WORKING_GROUP=root", "NICE_LEVEL=0")...)
+}
+
+// start a program below usr with Debian's own libraries. It ends with the test.
+func (c *cluster) start(program string, args ...string) *exec.Cmd {
+	loader, _ := filepath.Glob(root + "/usr/lib/*/ld-linux*")
+	require.NotEmpty(c, loader)
+
+	args = append([]string{"--library-path", filepath.Dir(loader[0]), filepath.Join(root, "usr", program)}, args...)
+	if program == "sbin/mfsmaster" {
+		args = append([]string{"--preload", filepath.Join(root, "groupcommit.so")}, args...)
+	}
+
+	out, err := os.OpenFile(filepath.Join(c.logs, filepath.Base(program)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	require.NoError(c, err)
+
+	defer out.Close()
+
+	cmd := exec.CommandContext(c.Context(), loader[0], args...)
+	cmd.Stdout, cmd.Stderr = out, out
+	require.NoError(c, cmd.Start())
+	c.Cleanup(func() { _ = cmd.Wait() })
+
+	return cmd
+}
+
+func (c *cluster) tool(name string, args ...string) {
+	require.NoError(c, c.start("bin/"+name, args...).Wait(), c.said(name))
+}
+
+func (c *cluster) said(program string) string {
+	text, _ := os.ReadFile(filepath.Join(c.logs, program))
+
+	return string(text)
+}
+
+// begin has a shell work in a client's mount: a file that the test had open there, its next child would wait to close.
+func (c *cluster) begin(client *link, script string) (await func() string) {
+	var out []byte
+
+	done := make(chan error, 1)
+
+	go func() {
+		var err error
+
+		out, err = exec.CommandContext(c.Context(), "sh", "-ec", "cd "+client.dir+"; "+script).CombinedOutput()
+		done <- err
+	}()
+
+	return func() string {
+		select {
+		case err := <-done:
+			require.NoError(c, err, "%s: %s", script, out)
+		case <-time.After(patience):
+			c.Fatalf("%s: not done within %s", script, patience)
+		}
+
+		return string(out)
+	}
+}
+
+func (c *cluster) run(client *link, script string) string { return c.begin(client, script)() }
+
+// link is the way to the master of a chunkserver or a client, which works in dir.
+type link struct {
+	port, dir string
+
+	// loses is a type of packets, or 0.
+	loses atomic.Uint32
+
+	mu    sync.Mutex
+	seen  map[uint32]int
+	conns []net.Conn
+}
+
+func (c *cluster) link(to string) *link {
+	listener, err := new(net.ListenConfig).Listen(c.Context(), "tcp", c.address+":0")
+	require.NoError(c, err)
+	c.Cleanup(func() { _ = listener.Close() })
+
+	l := &link{dir: c.TempDir(), seen: map[uint32]int{}}
+	_, l.port, _ = net.SplitHostPort(listener.Addr().String())
+
+	go func() {
+		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
+			go l.connect(c.Context(), near, net.JoinHostPort(c.address, to))
+		}
+	}()
+
+	return l
+}
+
+// connect as soon as there is a master.
+func (l *link) connect(ctx context.Context, near net.Conn, to string) {
+	for again := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-again {
+		// As antlerd does before it lets clients in: see metadata.LocalMaster.
+		if strings.HasSuffix(to, ":9421") {
+			if _, err := protocol.Probe(ctx, to); err != nil {
+				continue
+			}
+		}
+
+		far, err := new(net.Dialer).DialContext(ctx, "tcp", to)
+		if err != nil {
+			continue
+		}
+
+		l.mu.Lock()
+		l.conns = append(l.conns, near)
+		l.mu.Unlock()
+
+		go l.carry(near, far)
+
+		l.carry(far, near)
+
+		return
+	}
+}
+
+// carry each packet in two pieces, as a network may.
+func (l *link) carry(to, from net.Conn) {
+	defer to.Close()
+
+	for {
+		packet := make([]byte, 8)
+		if _, err := io.ReadFull(from, packet); err != nil {
+			return
+		}
+
+		packet = append(packet, make([]byte, binary.BigEndian.Uint32(packet[4:]))...)
+		if _, err := io.ReadFull(from, packet[8:]); err != nil {
+			return
+		}
+
+		kind := binary.BigEndian.Uint32(packet)
+		if kind == 0 || kind != l.loses.Load() {
+			_, _ = to.Write(packet[:len(packet)/2])
+			_, _ = to.Write(packet[len(packet)/2:])
+		}
+
+		l.mu.Lock()
+		l.seen[kind]++
+		l.mu.Unlock()
+	}
+}
+
+// expect returns what waits until the next packet of the type was carried, or lost.
+func (l *link) expect(t require.TestingT, kind uint32) (await func()) {
+	seen := func() int {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+
+		return l.seen[kind]
+	}
+	before := seen()
+
+	return func() {
+		require.Eventually(t, func() bool { return seen() > before }, patience, 10*time.Millisecond, "no packet of type %d", kind)
+	}
+}
+
+// lose packets of the type from now on.
+func (l *link) lose(t require.TestingT, kind uint32) (await func()) {
+	l.loses.Store(kind)
+
+	return l.expect(t, kind)
+}
+
+// mend the link: its connections end, and the next ones lose nothing.
+func (l *link) mend() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	l.loses.Store(0)
+
+	for _, conn := range l.conns {
+		_ = conn.Close()
+	}
+}

@@ -1,0 +1,145 @@
+// What chunkservers were told to do to a chunk before a client may write to it: make it, copy it, cut it, raise its version.
+//
+// The changelog has that as done before any of them has heard of it. If mfsmaster ends in between, the file has a chunk that
+// nobody has, or nobody in that version. So the commands are noted with the line, and the next mfsmaster's welcome to a
+// chunkserver, upon which it lists its chunks, waits until it has got them again. One that was carried out before is refused:
+// the chunk is there, or has another version than it is said to have.
+//
+// A command is forgotten before anybody may write to its chunk. Later it could make an old copy look like a good one.
+#include "groupcommit.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+// Seconds for which a command waits for a chunkserver that is away.
+enum { KEPT_FOR = 24 * 60 * 60 };
+// Microseconds for which a welcome waits. While any chunkserver is registering, chunks that lack a copy can't be written to.
+enum { PATIENCE = 5 * 1000 * 1000 };
+enum { STATUS_OK = 0, ERROR_WRONGVERSION = 19, ERROR_CHUNKEXIST = 20 };
+
+static struct command {
+	uint32_t since; // seconds since 1970
+	uint16_t chunkserver;
+	bool inherited, failed;
+	uint8_t packet[HEADER + 28]; // chunk:64 and more; MATOCS_DUPTRUNC is the longest
+} commands[COMMANDS];
+static int count;
+
+_Static_assert(sizeof(struct command) == COMMAND_SIZE, "what is noted");
+
+static bool is_command(uint32_t type)
+{
+	return type == MATOCS_CREATE || type == MATOCS_DUPLICATE || type == MATOCS_SET_VERSION || type == MATOCS_TRUNCATE || type == MATOCS_DUPTRUNC;
+}
+
+static uint64_t chunk_of(const uint8_t *packet)
+{
+	return get(packet + HEADER, 8);
+}
+
+// commands_done: mfsmaster waits no more for those that it has sent itself.
+void commands_done(uint64_t chunk)
+{
+	for (int i = count - 1; i >= 0; i--)
+		if (chunk_of(commands[i].packet) == chunk && !commands[i].inherited)
+			commands[i] = commands[--count];
+}
+
+// commands_superseded: the chunk goes on from the copies that mfsmaster knows of.
+void commands_superseded(uint64_t chunk)
+{
+	for (int i = count - 1; i >= 0; i--)
+		if (chunk == ANY_CHUNK || chunk_of(commands[i].packet) == chunk)
+			commands[i] = commands[--count];
+}
+
+static void repeat(struct connection *c)
+{
+	for (int i = 0; i < count; i++)
+		if (commands[i].inherited && commands[i].chunkserver == c->chunkserver) {
+			connection_queue(c, commands[i].packet);
+			c->awaited[c->awaiting++] = chunk_of(commands[i].packet);
+		}
+}
+
+// commands_see_sent reports whether the packet is to be sent now.
+bool commands_see_sent(struct connection *c, const uint8_t *packet)
+{
+	size_t size = HEADER + size_of(packet);
+
+	// The welcome: 0:8 version:32 timeout:16 id:16 and more.
+	if (type_of(packet) == MATOCS_MASTER_ACK && size >= HEADER + 9 && packet[HEADER] == 0 && !c->chunkserver) {
+		c->chunkserver = get(packet + HEADER + 7, 2);
+		repeat(c);
+		if (c->awaiting)
+			append(&c->welcome, packet, size);
+		c->welcome_by = microseconds() + PATIENCE;
+		return !c->awaiting;
+	}
+	if (c->chunkserver && is_command(type_of(packet)) && size <= sizeof commands->packet && count < COMMANDS && lock_is_prepared(chunk_of(packet))) {
+		commands[count] = (struct command){.since = time(NULL), .chunkserver = c->chunkserver};
+		memcpy(commands[count++].packet, packet, size);
+		notes_changed = true;
+	}
+	return true;
+}
+
+// answered reports whether that is the answer to a command that was repeated. One that has failed is kept: the chunkserver
+// may still be reading its disks.
+static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
+{
+	int i = 0;
+
+	while (i < c->awaiting && c->awaited[i] != chunk)
+		i++;
+	if (i == c->awaiting)
+		return false;
+	c->awaited[i] = c->awaited[--c->awaiting];
+	// It may have listed the chunk as it was before.
+	c->again |= !c->welcome.size && status == STATUS_OK;
+	fprintf(stderr, "chunk %016" PRIX64 ": the last master's command was repeated to chunkserver %u: status %u\n", chunk, c->chunkserver, status);
+	for (i = count - 1; i >= 0; i--) {
+		if (!commands[i].inherited || commands[i].chunkserver != c->chunkserver || chunk_of(commands[i].packet) != chunk)
+			continue;
+		if (status == STATUS_OK || status == ERROR_WRONGVERSION || status == ERROR_CHUNKEXIST)
+			commands[i] = commands[--count];
+		else if (!commands[i].failed)
+			commands[i].failed = c->again = true;
+	}
+	return true;
+}
+
+// commands_see_answer reports whether the packet is for mfsmaster. A chunkserver sends one each second at least.
+bool commands_see_answer(struct connection *c, const uint8_t *packet)
+{
+	// chunk:64 status:8
+	bool ours = is_command(type_of(packet) - 1) && size_of(packet) == 9 && answered(c, chunk_of(packet), packet[HEADER + 8]);
+
+	if (c->welcome.size && (!c->awaiting || microseconds() > c->welcome_by)) {
+		connection_queue(c, c->welcome.data);
+		c->welcome.size = 0;
+	}
+	// load:32 state:8 reading_disks:8
+	if (c->again && type_of(packet) == CSTOMA_CURRENT_LOAD && size_of(packet) >= 6 && !packet[HEADER + 5])
+		connection_break(c);
+	return !ours;
+}
+
+size_t commands_save(uint8_t *to)
+{
+	for (int i = count - 1; i >= 0; i--)
+		if (time(NULL) - commands[i].since > KEPT_FOR)
+			commands[i] = commands[--count];
+	memcpy(to, commands, count * COMMAND_SIZE);
+	return count * COMMAND_SIZE;
+}
+
+void commands_load(const uint8_t *from, size_t size)
+{
+	for (count = 0; count < COMMANDS && (size_t)count < size / COMMAND_SIZE; count++) {
+		memcpy(&commands[count], from + count * COMMAND_SIZE, COMMAND_SIZE);
+		commands[count].inherited = true;
+		commands[count].failed = false;
+	}
+}
