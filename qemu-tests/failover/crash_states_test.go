@@ -70,7 +70,7 @@ func TestPlannedCrashStates(t *testing.T) {
 	s.saved()
 	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now(), someOps))
 
-	// What is written to a file just then waits for two minutes: docs/limits.md.
+	// A changelog that is changed by hand loses its notes, and a write under way would wait for two minutes: docs/limits.md.
 	s.stop()
 
 	made := fmt.Sprintf("%s/states-%d", suite.volume, time.Now().UnixNano())

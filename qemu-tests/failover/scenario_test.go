@@ -182,6 +182,11 @@ func (s *scenario) goesOn(fault time.Time, promised time.Duration) {
 		s.Errorf("a client got nothing for %s, where %s are promised", gap.Round(time.Second), promised)
 	}
 
+	// So long waits one client alone for a chunk's lock to run out.
+	if longest := history.LongestOp(history.Since(ops, fault)); lab.Late(longest-gap, 0) {
+		s.Errorf("one operation took %s, though others were answered after %s", longest.Round(time.Second), gap.Round(time.Second))
+	}
+
 	s.result.Figures["gap_ms"], s.result.Figures["gap_target_ms"] = gap.Milliseconds(), promised.Milliseconds()
 	s.cluster.Say("client's longest gap: %.1f s", gap.Seconds())
 }

@@ -63,6 +63,14 @@ func (r *run) inTime(f Fault, gap time.Duration, anew bool) {
 	}
 }
 
+// nobodyLeftWaiting fails where one client waited for much longer than the faults, or the others, explain: so does
+// one that waits for a chunk's lock to run out.
+func (r *run) nobodyLeftWaiting(longest, explained time.Duration) {
+	if lab.Late(longest-explained, 0) {
+		r.Errorf("one operation took %s, where the faults explain %s", longest.Round(time.Second), explained.Round(time.Second))
+	}
+}
+
 // promptly fails where clients mostly waited for longer than is promised.
 func (r *run) promptly(figures map[string]any) {
 	median, _ := lab.Median(r.late)

@@ -83,7 +83,8 @@ func (r *run) round(plan Round) {
 	r.cluster.Say("--- round %d: %s, for %s", r.rounds, what, plan.Hold)
 
 	roles, from, marks := r.roles(), time.Now(), r.cluster.Marks()
-	shows := r.whole && len(plan.Faults) == 1 && plan.Settle
+	apart := r.whole && plan.Settle
+	shows := apart && len(plan.Faults) == 1
 	r.missed = 0
 
 	heals := r.make(plan, roles, marks)
@@ -129,7 +130,14 @@ func (r *run) round(plan Round) {
 		r.inTime(f, gap, r.told("metadata.master-answering", marks, r.cluster.Machines...))
 	}
 
-	result.Figures["longest_op_ms"] = history.LongestOp(history.Since(ops, from)).Milliseconds()
+	longest := history.LongestOp(history.Since(ops, from))
+	if apart {
+		r.nobodyLeftWaiting(longest, max(gap, healed.Sub(from)))
+	}
+
+	r.cluster.Say("clients' longest gap %.1f s, their longest operation %.1f s", gap.Seconds(), longest.Seconds())
+
+	result.Figures["longest_op_ms"] = longest.Milliseconds()
 	result.Figures["missed"] = r.missed
 	r.add(result)
 }
@@ -253,8 +261,7 @@ func (r *run) settle(after string) {
 	r.goesOn(after)
 }
 
-// goesOn waits until every client is answered again: a chunk that was promised to one
-// that never heard of it is locked for two minutes (docs/limits.md).
+// goesOn waits until every client is answered again.
 func (r *run) goesOn(after string) {
 	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
 	defer cancel()

@@ -92,21 +92,17 @@ func (o Op) in(faults []Window) bool {
 
 // unavoidable reports whether the operation failed in a way that MooseFS's client can't
 // spare a program whose request was under way when the master died (docs/limits.md): it had
-// been carried out, or it was to fill a chunk that no chunkserver had made.
+// been carried out.
 func (o Op) unavoidable() bool {
-	const done, undone, unmade = syscall.EEXIST, syscall.ENOENT, syscall.ENXIO
+	const done, undone = syscall.EEXIST, syscall.ENOENT
 
 	var known []syscall.Errno
 
 	switch o.Kind {
-	case Mkdir, Claim:
+	case Mkdir, Claim, Create:
 		known = []syscall.Errno{done}
-	case Create:
-		known = []syscall.Errno{done, unmade}
 	case Put:
-		known = []syscall.Errno{done, undone, unmade}
-	case Append, Overwrite, Read, Get:
-		known = []syscall.Errno{unmade}
+		known = []syscall.Errno{done, undone}
 	case Rename, Unlink, Release:
 		known = []syscall.Errno{undone}
 	}

@@ -236,7 +236,7 @@ func TestBroken(t *testing.T) {
 		ok   bool
 	}{
 		{history.Create, "open /m/f: file exists", true}, {history.Mkdir, "mkdir /m/d: file exists", true}, {history.Rename, "rename /m/a /m/b: no such file or directory", true},
-		{history.Unlink, "remove /m/f: no such file or directory", true}, {history.Append, "sync /m/f: no such device or address", true},
+		{history.Unlink, "remove /m/f: no such file or directory", true}, {history.Append, "sync /m/f: no such device or address", false},
 		{history.Create, "sync /m/f: input/output error", false}, {history.Append, "open /m/f: no such file or directory", false},
 		{history.Mkdir, "mkdir /m/d: transport endpoint is not connected", false}, {history.Unlink, "remove /m/f: read-only file system", false},
 		{history.Xattr, "input/output error", false},
