@@ -49,7 +49,8 @@ func (*KillController) Outputs() []controller.Output { return nil }
 // Run implements controller.Controller.
 func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
 	// An earlier run of antlerd may have left a master, and no lease.
-	might := true
+	// Or a spare: until containerd has been asked, the two look alike.
+	might, told := true, "this node has no lease: what was left in mfsmaster's container is ended"
 
 	for {
 		select {
@@ -72,18 +73,20 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 		might = who.MayServe()
 
 		if before && !might {
-			err = c.kill(ctx, who.Epoch)
+			err = c.kill(ctx, who.Epoch, told)
 			if err != nil {
 				return fmt.Errorf("lease lost: %w", err)
 			}
 		}
+
+		told = "the lease is lost: mfsmaster is gone"
 
 		r.ResetRestartBackoff()
 	}
 }
 
 // kill the master if there is one, and tell when it is gone.
-func (c *KillController) kill(ctx context.Context, epoch uint64) error {
+func (c *KillController) kill(ctx context.Context, epoch uint64, told string) error {
 	alive, err := c.Killer.Alive(Container)
 	if err == nil && !alive {
 		return nil
@@ -114,7 +117,7 @@ func (c *KillController) kill(ctx context.Context, epoch uint64) error {
 		return fmt.Errorf("mfsmaster hangs in the kernel %s after SIGKILL", killPatience)
 	}
 
-	c.Events.Emit("metadata.master-killed", epoch, "the lease is lost: mfsmaster is gone")
+	c.Events.Emit("metadata.master-killed", epoch, told)
 
 	return nil
 }
