@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,16 +64,14 @@ func (r *run) nodeReplaced() {
 	r.powerOn()
 	r.awaitProblem(m, "antlerctl node replace")
 
-	client := antlerv1.NewClusterServiceClient(r.dial())
+	witness := r.roles()[Witness]
 
-	plan, err := client.ReplaceNode(r.ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name})
-	require.NoError(r, err)
-	require.False(r, plan.GetDone())
-	require.NotEqual(r, plan.GetOldStore(), plan.GetNewStore())
+	plan := r.do(witness, "antlerctl node replace "+m.Name)
+	require.Contains(r, plan, "Nothing was changed")
 
-	done, err := client.ReplaceNode(r.ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name, Forget: plan.GetOldStore(), Reason: "a test"})
-	require.NoError(r, err)
-	require.True(r, done.GetDone())
+	advised := regexp.MustCompile(`antlerctl node replace \S+ --forget \S+`).FindString(plan)
+	require.NotEmpty(r, advised, plan)
+	r.do(witness, advised+" --reason 'a test'")
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 	r.settle("the replacement of " + m.Name)
@@ -264,13 +263,15 @@ func (r *run) formedAnew() {
 	})
 }
 
-// do types a command that must succeed.
-func (r *run) do(m *lab.Machine, command string) {
+// do types a command that must succeed, and returns what it said.
+func (r *run) do(m *lab.Machine, command string) string {
 	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
 	defer cancel()
 
-	_, err := m.Console().Run(ctx, command)
+	said, err := m.Console().Run(ctx, command)
 	require.NoError(r, err, m.Name)
+
+	return said
 }
 
 // awaitBackup waits for one of the machine that reaches further than the version.
