@@ -32,7 +32,7 @@ import (
 // patience is less than the 30 s after which mfsmaster tells a client that waits for a lock to ask again.
 const patience = 25 * time.Second
 
-// root has Debian's MooseFS for this machine, and the library.
+// root has Debian's MooseFS for this machine, and the libraries.
 var root = os.Getenv("ANTLER_MOOSEFS_ROOT")
 
 // TestMain starts the tests anew with a network, mounts and processes of their own.
@@ -73,9 +73,10 @@ func runApart(ctx context.Context) error {
 		return err
 	}
 
-	err = os.WriteFile(filepath.Join(root, "groupcommit.so"), libraries[preload.GroupCommit], 0o644)
-	if err != nil {
-		return err
+	for path, library := range libraries {
+		if err := os.WriteFile(filepath.Join(root, filepath.Base(path)), library, 0o644); err != nil {
+			return err
+		}
 	}
 
 	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "--pid", "--mount-proc", "--kill-child"}, os.Args...)...)
@@ -128,9 +129,11 @@ func newCluster(t *testing.T, journal bool) *cluster {
 		"MASTER_HOST="+c.address, "MASTER_PORT="+c.chunkserver.port, "MASTER_RECONNECTION_DELAY=1", "CSSERV_LISTEN_HOST="+c.address), "start")
 	c.mount(c.writer)
 	c.mount(c.other)
-	// For a second copy each master would wait five seconds.
-	c.tool("mfscreatesclass", "-M", c.writer.dir, "-K", "1*", "one")
-	c.tool("mfssetsclass", "one", c.writer.dir)
+	require.Eventually(t, func() bool {
+		info, err := protocol.Probe(t.Context(), c.address+":9421")
+
+		return err == nil && info.AvailSpace > 0
+	}, patience, 50*time.Millisecond, "there is no space")
 
 	return c
 }
@@ -139,7 +142,7 @@ func (c *cluster) startMaster() {
 	require.NoError(c, files.ReplayJournal(c.data))
 
 	c.master = c.start("sbin/mfsmaster", "-f", "-a", "-c", c.settings("DATA_PATH="+c.data, "CHANGELOG_SAVE_MODE=2",
-		"EXPORTS_FILENAME="+c.file("* / rw,alldirs,admin,maproot=0:0"), "TOPOLOGY_FILENAME="+c.file(),
+		"EXPORTS_FILENAME="+c.file("* / rw,alldirs,maproot=0:0"), "TOPOLOGY_FILENAME="+c.file(),
 		"MATOCL_LISTEN_HOST="+c.address, "MATOCS_LISTEN_HOST="+c.address, "MATOML_LISTEN_HOST="+c.address), "start")
 }
 
@@ -150,7 +153,7 @@ func (c *cluster) endMaster(by syscall.Signal) {
 
 func (c *cluster) mount(l *link) {
 	c.Cleanup(func() { _ = syscall.Unmount(l.dir, syscall.MNT_DETACH) })
-	c.start("bin/mfsmount", "-f", "-H", c.address, "-P", l.port, "-o", "mfserroronlostchunk,mfsfsyncmintime=0.0,mfsnice=0,mfswritecachesize=16", l.dir)
+	c.start("bin/mfsmount", "-f", "-H", c.address, "-P", l.port, "-o", "mfserroronlostchunk,mfserroronnospace,mfsfsyncmintime=0.0,mfsnice=0,mfswritecachesize=16", l.dir)
 	require.Eventually(c, func() bool {
 		_, err := os.Stat(filepath.Join(l.dir, ".masterinfo"))
 
@@ -176,7 +179,7 @@ func (c *cluster) start(program string, args ...string) *exec.Cmd {
 
 	args = append([]string{"--library-path", filepath.Dir(loader[0]), filepath.Join(root, "usr", program)}, args...)
 	if program == "sbin/mfsmaster" {
-		args = append([]string{"--preload", filepath.Join(root, "groupcommit.so")}, args...)
+		args = append([]string{"--preload", root + "/tables.so:" + root + "/headstart.so:" + root + "/groupcommit.so"}, args...)
 	}
 
 	out, err := os.OpenFile(filepath.Join(c.logs, filepath.Base(program)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"antler/services/metadata/files"
 )
 
 // These tests run Debian's MooseFS on this machine, as root: `make test-interrupted`.
@@ -23,9 +26,9 @@ const (
 	writeEnd   = 436
 )
 
-// write is a command that puts text into the file f at an offset.
+// write is a command that puts text into the file f at an offset. Root would be spared a check for space.
 func write(text string, at int) string {
-	return fmt.Sprintf("printf %s | dd of=f bs=1k seek=%d oflag=seek_bytes conv=notrunc,fsync status=none", text, at)
+	return fmt.Sprintf("printf %s | setpriv --reuid 1000 dd of=f bs=1k seek=%d oflag=seek_bytes conv=notrunc,fsync status=none", text, at)
 }
 
 func nothing(*cluster) {}
@@ -108,6 +111,41 @@ func TestAWriteOutlastsTwoMasters(t *testing.T) {
 	c.startMaster()
 	done()
 	require.Equal(t, "oldnewold", c.run(c.other, "cat f snapshot"))
+}
+
+// The changelog was mended, or the next node's disk is of the other kind.
+func TestAWriteOutlastsTheJournal(t *testing.T) {
+	for _, another := range []bool{true, false} {
+		t.Run(fmt.Sprintf("another %t", another), func(t *testing.T) {
+			c := newCluster(t, true)
+			lost := c.chunkserver.lose(t, create)
+			done := c.begin(c.writer, write("new", 0))
+
+			lost()
+			c.endMaster(syscall.SIGKILL)
+			require.NoError(t, files.ReplayJournal(c.data))
+			require.NoError(t, files.RetireJournal(c.data))
+
+			if another {
+				require.NoError(t, files.MakeJournal(c.data))
+			}
+
+			c.chunkserver.mend()
+			c.startMaster()
+			done()
+		})
+	}
+}
+
+// Two copies are asked for here, of one chunkserver.
+func TestAChunkThatLacksACopyIsWrittenToSoonAfterAStart(t *testing.T) {
+	c := newCluster(t, true)
+	inherited(c)
+
+	started := time.Now()
+
+	c.run(c.writer, write("new", 3))
+	require.Less(t, time.Since(started), 5*time.Second, "so long MooseFS waits by itself")
 }
 
 func TestAClientThatWasCutOffDoesNotWaitForItself(t *testing.T) {

@@ -1,7 +1,6 @@
-// Package preload builds the libraries that are loaded into mfsmaster: one has it flush the
-// changes of several clients at once and go on with interrupted writes,
-// one keeps its empty tables out of memory, one ends it with the node's lease. What
-// each does, and why that is safe, is said in src.
+// Package preload builds the libraries that are loaded into mfsmaster: one has it flush the changes of several clients
+// at once and go on with interrupted writes, one keeps its empty tables out of memory, one spares it a wait after its
+// start, one ends it with the node's lease. What each does, and why that is safe, is said in src.
 package preload
 
 import (
@@ -21,6 +20,7 @@ import (
 const (
 	GroupCommit = "usr/lib/antler/groupcommit.so"
 	Tables      = "usr/lib/antler/tables.so"
+	HeadStart   = "usr/lib/antler/headstart.so"
 	Lease       = "usr/lib/antler/lease.so"
 )
 
@@ -38,7 +38,7 @@ func Build(ctx context.Context, root, arch string) (map[string][]byte, error) {
 		return nil, err
 	}
 	libraries := map[string][]byte{}
-	for _, path := range []string{GroupCommit, Tables, Lease} {
+	for _, path := range []string{GroupCommit, Tables, HeadStart, Lease} {
 		library, err := compile(ctx, strings.TrimSuffix(filepath.Base(path), ".so"), arch)
 		if err != nil {
 			return nil, err
@@ -90,7 +90,7 @@ var others = []string{
 }
 
 // needed are what the libraries stand in for, without which they do nothing.
-var needed = []string{"accept", "close", "fflush", "fopen64", "fsync", "memset", "poll", "read", "write", "writev"}
+var needed = []string{"accept", "close", "fflush", "fopen64", "fsync", "listen", "memset", "poll", "read", "time", "write", "writev"}
 
 // Check fails where mfsmaster has more threads than one, or ways out that src/groupcommit doesn't know.
 func Check(mfsmaster string) error {

@@ -34,7 +34,7 @@ func TestMasterKilled(t *testing.T) {
 	s := begin(t, "a killed mfsmaster is replaced, and nothing is lost")
 
 	// Where the dynamic linker can't load it, it says so and goes on without.
-	s.answers(s.serving, "cat $(pidof mfsmaster | sed 's|[0-9]*|/proc/&/maps|g') | grep -o 'antler/[a-z]*.so' | sort -u | wc -l", "3")
+	s.answers(s.serving, "cat $(pidof mfsmaster | sed 's|[0-9]*|/proc/&/maps|g') | grep -o 'antler/[a-z]*.so' | sort -u | wc -l", "4")
 
 	killed := s.harm(s.serving, "kill -KILL $(pidof mfsmaster)")
 	s.goesOn(killed, gapKill)

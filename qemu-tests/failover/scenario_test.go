@@ -182,11 +182,6 @@ func (s *scenario) goesOn(fault time.Time, promised time.Duration) {
 		s.Errorf("a client got nothing for %s, where %s are promised", gap.Round(time.Second), promised)
 	}
 
-	// So long waits one client alone for a chunk's lock to run out.
-	if longest := history.LongestOp(history.Since(ops, fault)); lab.Late(longest-gap, 0) {
-		s.Errorf("one operation took %s, though others were answered after %s", longest.Round(time.Second), gap.Round(time.Second))
-	}
-
 	s.result.Figures["gap_ms"], s.result.Figures["gap_target_ms"] = gap.Milliseconds(), promised.Milliseconds()
 	s.cluster.Say("client's longest gap: %.1f s", gap.Seconds())
 }
@@ -337,6 +332,11 @@ func (s *scenario) nothingLost() {
 	s.result.Figures["lost"] = len(result.Lost) + len(result.Altered) + len(result.Undone)
 	s.cluster.Say("%d acknowledged, the longest after %.1f s, %d errors, %d interrupted, %d never answered; lost %d, altered %d, undone %d",
 		result.Acknowledged, longest.Seconds(), result.Errors, result.Interrupted, result.Open, len(result.Lost), len(result.Altered), len(result.Undone))
+
+	// So long waits one client alone for a chunk's lock to run out.
+	if gap := history.GapAround(s.workload.Ops(), s.began, time.Now()); lab.Late(longest-gap, 0) {
+		s.Errorf("one operation took %s, though others were answered after %s", longest.Round(time.Second), gap.Round(time.Second))
+	}
 
 	for _, op := range result.Failed {
 		s.Errorf("the client was told %q of its %s of %s, from %s to %s", op.Err, op.Kind, op.Path, s.since(op.Start), s.since(op.End))

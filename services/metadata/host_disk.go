@@ -153,7 +153,7 @@ func (HostDisk) Prepare(empty bool) error {
 
 // Mend implements Disk.
 func (HostDisk) Mend() (string, error) {
-	err := files.RemoveJournal(DataPath)
+	err := files.RetireJournal(DataPath)
 	if err != nil {
 		return "", err
 	}

@@ -15,7 +15,7 @@ import (
 // must be none, though the node that served before may have made one.
 func makeJournal() error {
 	if !writesThrough(DataPath) {
-		return files.RemoveJournal(DataPath)
+		return files.RetireJournal(DataPath)
 	}
 
 	err := files.MakeJournal(DataPath)

@@ -50,6 +50,7 @@ type machine struct {
 	// alive: a process of mfsmaster is there.
 	alive        bool
 	chunkservers int
+	space        uint64
 	// jammed is why the door can't be opened.
 	jammed error
 	// unheard: containerd tells of no end.
@@ -242,7 +243,7 @@ func (m *machine) Probe(context.Context) (metadata.Info, error) {
 		return metadata.Info{}, errors.New("no answer")
 	}
 
-	return metadata.Info{Version: "4.57.5", MetaVersion: m.version, MetadataID: 7, Chunkservers: m.chunkservers}, nil
+	return metadata.Info{Version: "4.57.5", MetaVersion: m.version, MetadataID: 7, Chunkservers: m.chunkservers, TotalSpace: m.space}, nil
 }
 
 func (m *machine) Save(ctx context.Context) error {
@@ -1082,6 +1083,18 @@ func TestClientsAreLetInWhenThereIsRoomForCopies(t *testing.T) {
 	m.set(func() { m.chunkservers = 0 })
 	m.looksAgain(t)
 	require.Equal(t, []string{"hold", "open"}, m.only("hold", "open"))
+}
+
+// It would tell all but root that there is none.
+func TestClientsWaitUntilAMasterThatDoesNotFlushHasCountedItsSpace(t *testing.T) {
+	m := aged()
+	m.lossy, m.chunkservers = true, 2
+	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
+	m.looksAgain(t)
+	require.False(t, m.was("open"))
+
+	m.set(func() { m.space = 1 << 30 })
+	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
 }
 
 func TestADoorThatIsStuckIsTriedAgain(t *testing.T) {

@@ -58,10 +58,10 @@ const stopSeconds = 10
 
 const masterNice = -10
 
-// masterEnv keeps mfsmaster's empty tables out of memory, ends it with the lease of which ANTLER_LEASE names the file, and
-// has all that clients change in the same moment flushed at once where it flushes at all (image/preload).
+// masterEnv loads the libraries of image/preload into mfsmaster. The one that flushes for it is left out where nothing is
+// flushed, and comes last: its poll calls no other library's.
 func masterEnv(cluster config.Cluster) []string {
-	libraries := "LD_PRELOAD=/usr/lib/antler/tables.so:/usr/lib/antler/lease.so"
+	libraries := "LD_PRELOAD=/usr/lib/antler/tables.so:/usr/lib/antler/headstart.so:/usr/lib/antler/lease.so"
 
 	if cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut {
 		return []string{libraries}

@@ -54,12 +54,12 @@ func TestExportsAreTheSameOnEveryNode(t *testing.T) {
 func TestSaveModeFollowsDurability(t *testing.T) {
 	safe := cluster()
 	require.Contains(t, masterSettings(safe, DataPath), "CHANGELOG_SAVE_MODE = 2\n")
-	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.Lease + ":/" + preload.GroupCommit}, masterEnv(safe))
+	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.HeadStart + ":/" + preload.Lease + ":/" + preload.GroupCommit}, masterEnv(safe))
 
 	lossy := cluster()
 	lossy.Storage.Durability = config.DurabilityLoseSecondsOnPowerCut
 	require.Contains(t, masterSettings(lossy, DataPath), "CHANGELOG_SAVE_MODE = 0\n")
-	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.Lease}, masterEnv(lossy))
+	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.HeadStart + ":/" + preload.Lease}, masterEnv(lossy))
 }
 
 func TestMasterWritesNowhereButItsDataPath(t *testing.T) {

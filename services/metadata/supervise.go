@@ -99,7 +99,12 @@ func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, 
 // think of the second copy a minute later.
 func (m *master) admit(spec *MasterSpecSpec) time.Duration {
 	have, want := m.status.Chunkservers, spec.Chunkservers
-	if have < want && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
+
+	// Until it has added up their space it tells all but root that there is none. The library that flushes for it sees to
+	// that without a wait (image/preload/src/groupcommit/space.c).
+	uncounted := want > 0 && m.status.TotalSpace == 0 && !m.flushes()
+
+	if (have < want || uncounted) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
 		return holdingProbe
 	}
 

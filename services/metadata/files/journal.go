@@ -17,6 +17,9 @@ import (
 // Journal of the last changelog is the name of its file.
 const Journal = "changelog.journal"
 
+// notes is read by mfsmaster alone: docs/design/interrupted-writes.md.
+const notes = "changelog.notes"
+
 // The journal is as image/preload/src/groupcommit/changelog.c writes it: blocks, each with
 // a sum of what follows, the changelog's first bytes, where in it the data belongs, and how much it is.
 const (
@@ -57,7 +60,7 @@ func WriteSynced(path string, content []byte) error {
 }
 
 // ReplayJournal copies to the last changelog in dir what a power cut has kept from it. The next mfsmaster appends
-// to the same changelog, so the journal stays true as long as nobody changes what is in that: see RemoveJournal.
+// to the same changelog, so the journal stays true as long as nobody changes what is in that: see RetireJournal.
 // After FlushChangelog it is the disk that is looked at.
 func ReplayJournal(dir string) error {
 	path := filepath.Join(dir, Journal)
@@ -78,11 +81,12 @@ func ReplayJournal(dir string) error {
 	return nil
 }
 
-// RemoveJournal comes before a change of what is in the last changelog, which the journal would undo.
-func RemoveJournal(dir string) error {
-	err := os.Remove(filepath.Join(dir, Journal))
+// RetireJournal comes before a change of what is in the last changelog, which the journal would undo. Its notes
+// of the writes under way stay for the next mfsmaster, under another name.
+func RetireJournal(dir string) error {
+	err := os.Rename(filepath.Join(dir, Journal), filepath.Join(dir, notes))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the changelog's journal: %w", err)
+		return fmt.Errorf("retire the changelog's journal: %w", err)
 	}
 
 	return nil

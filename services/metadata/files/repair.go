@@ -39,7 +39,7 @@ func CutTornChange(dir string) (int64, error) {
 		return 0, nil
 	}
 
-	return total, RemoveJournal(dir)
+	return total, RetireJournal(dir)
 }
 
 // FlushChangelog has the last changelog in dir on the disk, and nothing of it in memory that isn't there.

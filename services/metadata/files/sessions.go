@@ -244,7 +244,8 @@ func idleChanges(path string, versions map[uint64]bool) error {
 	err := eachLine(path, func(line []byte) error {
 		if c, ok := parseSessionChange(line); ok && versions[c.version] {
 			head, _, _ := bytes.Cut(line, []byte("|"))
-			line = append(append(head, '|'), idle+"\n"...)
+			// As long as it was: notes are of a changelog of one length.
+			line = fmt.Appendf(nil, "%s|%-*s\n", head, len(line)-len(head)-len("|\n"), idle)
 			changed = true
 		}
 

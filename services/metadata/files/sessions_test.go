@@ -43,8 +43,8 @@ func TestIdleUnknownSessions(t *testing.T) {
 		older = "98: 1|SESDEL(9)\n99: 1|SESADD(#1,1,0,0000,/mnt):8\n"
 		newer = "100: 2|SESDISCONNECTED(9)\n101: 2|SESADD(#1,1,0,0000,/a b):10\n102: 3|CREATE(1,SESDEL(7),1):5\n" +
 			"103: 3|SESDEL(9)\n104: 3|SESDEL(7)\n105: 3|SESDEL(10)\n106: 3|SESCONNECTED(10)\n107: 4|UNLOCK(3)\ntorn"
-		want = "100: 2|IDLE()\n101: 2|SESADD(#1,1,0,0000,/a b):10\n102: 3|CREATE(1,SESDEL(7),1):5\n" +
-			"103: 3|IDLE()\n104: 3|SESDEL(7)\n105: 3|SESDEL(10)\n106: 3|IDLE()\n107: 4|UNLOCK(3)\ntorn"
+		want = "100: 2|IDLE()            \n101: 2|SESADD(#1,1,0,0000,/a b):10\n102: 3|CREATE(1,SESDEL(7),1):5\n" +
+			"103: 3|IDLE()   \n104: 3|SESDEL(7)\n105: 3|SESDEL(10)\n106: 3|IDLE()          \n107: 4|UNLOCK(3)\ntorn"
 		strange = "\n108: 5|SESADD(#1,1,0,0000,/mnt)\n"
 	)
 

@@ -18,7 +18,8 @@
 #include <unistd.h>
 
 #define JOURNAL "changelog.journal"
-// Where there is no journal, a file of the same blocks holds the notes alone.
+// Where there is no journal, a file of the same blocks holds the notes alone. A journal whose lines count no more becomes
+// that file (files.RetireJournal).
 #define NOTES "changelog.notes"
 
 enum { BLOCK = 4096, BLOCKS = 64, FIRST = 16 };
@@ -112,10 +113,30 @@ static bool inherit(const struct block *all, uint64_t number)
 	return true;
 }
 
+// inherit_from a file of blocks, and tell the serial of its next one.
+static bool inherit_from(int fd, uint64_t *next)
+{
+	static struct block all[BLOCKS] __attribute__((aligned(BLOCK)));
+
+	memset(all, 0, sizeof all);
+	if (fd < 0 || pread(fd, all, sizeof all, 0) < 0)
+		end("read its notes");
+	for (int i = 0; i < BLOCKS; i++)
+		if (all[i].notes.serial >= *next && whole(&all[i]))
+			*next = all[i].notes.serial + 1;
+	if (inherit(all, *next - 1))
+		return true;
+	// Of a commit that got no further than its notes nobody was told.
+	if (!inherit(all, *next - 2))
+		return false;
+	--*next;
+	return true;
+}
+
 // notes_inherit reads what the last mfsmaster has left, before this one changes anything or talks to anybody.
 void notes_inherit(void)
 {
-	static struct block all[BLOCKS] __attribute__((aligned(BLOCK)));
+	int retired;
 
 	if (blocks >= 0)
 		return;
@@ -123,17 +144,16 @@ void notes_inherit(void)
 	journal = blocks >= 0;
 	if (!journal)
 		blocks = open_file(NOTES, O_RDWR | O_DIRECT | O_CREAT);
-	if (blocks < 0 || pread(blocks, all, sizeof all, 0) < 0)
-		end("read its notes");
-	for (int i = 0; i < BLOCKS; i++)
-		if (all[i].notes.serial >= serial && whole(&all[i]))
-			serial = all[i].notes.serial + 1;
 	// A switchover saves all metadata, and so does the end of mfsmaster: each begins another changelog.
-	if (!look_at(CHANGELOG) && !look_at("changelog.1.mfs") && !look_at("changelog.2.mfs"))
+	if (!look_at(CHANGELOG) && !look_at("changelog.1.mfs"))
+		look_at("changelog.2.mfs");
+	if (inherit_from(blocks, &serial) || !journal)
 		return;
-	// Of a commit that got no further than its notes nobody was told.
-	if (!inherit(all, serial - 1) && inherit(all, serial - 2))
-		serial--;
+	retired = open_file(NOTES, O_RDONLY | O_DIRECT);
+	if (retired >= 0) {
+		inherit_from(retired, &(uint64_t){0});
+		syscall(SYS_close, retired);
+	}
 }
 
 // flush ends mfsmaster if it fails, before anybody hears of what may be lost: the kernel says so only once.

@@ -71,6 +71,7 @@ bool commands_see_sent(struct connection *c, const uint8_t *packet)
 	// The welcome: 0:8 version:32 timeout:16 id:16 and more.
 	if (type_of(packet) == MATOCS_MASTER_ACK && size >= HEADER + 9 && packet[HEADER] == 0 && !c->chunkserver) {
 		c->chunkserver = get(packet + HEADER + 7, 2);
+		space_see_chunkservers(c->chunkserver != 0);
 		repeat(c);
 		if (c->awaiting)
 			append(&c->welcome, packet, size);
@@ -85,7 +86,7 @@ bool commands_see_sent(struct connection *c, const uint8_t *packet)
 	return true;
 }
 
-// answered reports whether that is the answer to a command that was repeated. One that has failed is kept: the chunkserver
+// answered reports whether that is the answer to a command that was repeated. One that has failed is tried once more: the chunkserver
 // may still be reading its disks.
 static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
 {
@@ -97,17 +98,32 @@ static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
 		return false;
 	c->awaited[i] = c->awaited[--c->awaiting];
 	// It may have listed the chunk as it was before.
-	c->again |= !c->welcome.size && status == STATUS_OK;
+	c->late |= !c->welcome.size && status == STATUS_OK;
 	fprintf(stderr, "chunk %016" PRIX64 ": the last master's command was repeated to chunkserver %u: status %u\n", chunk, c->chunkserver, status);
 	for (i = count - 1; i >= 0; i--) {
 		if (!commands[i].inherited || commands[i].chunkserver != c->chunkserver || chunk_of(commands[i].packet) != chunk)
 			continue;
-		if (status == STATUS_OK || status == ERROR_WRONGVERSION || status == ERROR_CHUNKEXIST)
+		if (status == STATUS_OK || status == ERROR_WRONGVERSION || status == ERROR_CHUNKEXIST || commands[i].failed)
 			commands[i] = commands[--count];
-		else if (!commands[i].failed)
-			commands[i].failed = c->again = true;
+		else
+			commands[i].failed = true;
 	}
 	return true;
+}
+
+// register_again where a chunkserver's list lacks what a command is to make. One at a time: clients are at work by now, and what they
+// write has no more copies than there are chunkservers.
+static void register_again(const struct connection *c)
+{
+	static int64_t next;
+	bool needed = c->late;
+
+	for (int i = 0; i < count; i++)
+		needed |= commands[i].failed && commands[i].chunkserver == c->chunkserver;
+	if (!needed || c->awaiting || microseconds() < next)
+		return;
+	next = microseconds() + 2 * PATIENCE;
+	connection_break(c);
 }
 
 // commands_see_answer reports whether the packet is for mfsmaster. A chunkserver sends one each second at least.
@@ -121,8 +137,8 @@ bool commands_see_answer(struct connection *c, const uint8_t *packet)
 		c->welcome.size = 0;
 	}
 	// load:32 state:8 reading_disks:8
-	if (c->again && type_of(packet) == CSTOMA_CURRENT_LOAD && size_of(packet) >= 6 && !packet[HEADER + 5])
-		connection_break(c);
+	if (type_of(packet) == CSTOMA_CURRENT_LOAD && size_of(packet) >= 6 && !packet[HEADER + 5])
+		register_again(c);
 	return !ours;
 }
 

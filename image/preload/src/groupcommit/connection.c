@@ -43,6 +43,7 @@ static void discard(struct connection *c)
 	syscall(SYS_shutdown, c->fd, SHUT_WR);
 	syscall(SYS_close, c->fd);
 	free(c->out.data);
+	free(c->ends.data);
 	free(c->welcome.data);
 	free(c);
 }
@@ -51,6 +52,8 @@ static void discard(struct connection *c)
 void connection_close(struct connection *c)
 {
 	locks_not_released(c);
+	if (c->chunkserver)
+		space_see_chunkservers(-1);
 	all[c->fd] = NULL;
 	c->closed = true;
 	if (!c->out.size)
@@ -149,6 +152,7 @@ static size_t pass_head(struct connection *c, uint8_t *to, size_t spare)
 	c->dropped = !commands_see_answer(c, c->head) || !locks_see_request(c, c->head);
 	if (c->dropped)
 		return 0;
+	space_see_request(c->head);
 	before = locks_release(c, c->head, to, spare);
 	memcpy(to + before, c->head, has);
 	return before + has;

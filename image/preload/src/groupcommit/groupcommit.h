@@ -14,6 +14,7 @@
 //   connection.c  packets on their way in and out
 //   locks.c       chunks that are locked, and for whom
 //   commands.c    what chunkservers were told to do to them
+//   space.c       writes that come before the free space is counted
 //
 // All this rests on mfsmaster being one thread that has no other ways out than those in libc.c: the build
 // looks whether the packaged one is (Check in preload.go).
@@ -90,13 +91,14 @@ struct connection {
 	bool dropped; // that packet isn't for mfsmaster
 
 	uint32_t session; // of a client, or 0
+	struct buffer ends; // of its writes, which wait to be judged
 
 	uint16_t chunkserver; // its id, or 0
 	uint64_t awaited[COMMANDS]; // chunks of the commands that were repeated to it
 	int awaiting;
 	struct buffer welcome; // which waits for their answers,
 	int64_t welcome_by; // until then
-	bool again; // it is to register once more
+	bool late; // it has carried one out after its welcome
 };
 
 // libc.c
@@ -129,7 +131,7 @@ void connections_forget(void);
 void locks_see_change(const char *line);
 bool locks_see_answer(struct connection *c, const uint8_t *packet);
 bool locks_see_request(struct connection *c, const uint8_t *packet);
-size_t locks_release(const struct connection *c, const uint8_t *packet, uint8_t *before, size_t room);
+size_t locks_release(struct connection *c, const uint8_t *packet, uint8_t *before, size_t room);
 void locks_not_released(const struct connection *c);
 bool lock_is_prepared(uint64_t chunk);
 size_t locks_save(uint8_t *to);
@@ -143,6 +145,10 @@ enum { ANY_CHUNK = 0 };
 void commands_superseded(uint64_t chunk);
 size_t commands_save(uint8_t *to);
 void commands_load(const uint8_t *from, size_t size);
+
+// space.c
+void space_see_chunkservers(int more);
+void space_see_request(uint8_t *packet);
 
 // What each takes of the notes, in bytes.
 enum { LOCK_SIZE = 32, COMMAND_SIZE = 44 };

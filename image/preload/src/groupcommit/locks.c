@@ -11,6 +11,7 @@
 #include "groupcommit.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -64,13 +65,13 @@ static void expire(time_t now)
 		}
 }
 
-// make_room at the cost of the oldest lock that a client was told of: it has most likely heard.
+// make_room at the cost of the oldest lock that this mfsmaster has told a client of: it has most likely heard.
 static void make_room(void)
 {
 	const struct lock *oldest = NULL;
 
 	for (int i = 0; count == LOCKS && i < count; i++)
-		if (locks[i].session && (!oldest || locks[i].since < oldest->since))
+		if (locks[i].told_on && locks[i].told_on != PREPARED && (!oldest || locks[i].since < oldest->since))
 			oldest = &locks[i];
 	if (oldest)
 		forget(oldest->chunk);
@@ -182,16 +183,17 @@ bool locks_see_answer(struct connection *c, const uint8_t *packet)
 
 // ends_write reports whether the end of a write is for mfsmaster, which would end the chunk's lock whoever has it. A client
 // that has missed the answer says so again, and by then another may be writing. It is id:32 chunk:64 inode:32 index:32 length:64.
-static bool ends_write(struct connection *c, const uint8_t *body)
+static bool ends_write(struct connection *c, const uint8_t *packet)
 {
+	const uint8_t *body = packet + HEADER;
 	const struct lock *lock = find(get(body + 4, 8));
 	uint8_t done[HEADER + 5] = {0};
 
 	if (!lock || lock->session == c->session)
 		return true;
 	if (lock->told_on == PREPARED) {
-		// It comes again when the file's length is known.
-		connection_break(c);
+		// Until the file's length is known: see pass_ends.
+		append(&c->ends, packet, HEADER + size_of(packet));
 		return false;
 	}
 	// A length that is new must not be lost: that client's lock had run out.
@@ -202,6 +204,24 @@ static bool ends_write(struct connection *c, const uint8_t *body)
 	memcpy(done + HEADER, body, 4);
 	connection_queue(c, done);
 	return false;
+}
+
+// pass_ends judges those again that have waited, writes what is for mfsmaster to before, and returns its size.
+static size_t pass_ends(struct connection *c, uint8_t *before, size_t room)
+{
+	struct buffer ends = c->ends;
+	size_t passed = 0, size;
+
+	if (ends.size > room)
+		return 0;
+	c->ends = (struct buffer){0};
+	for (size_t at = 0; at < ends.size; at += size) {
+		size = HEADER + size_of(ends.data + at);
+		memcpy(before + passed, ends.data + at, size);
+		passed += ends_write(c, ends.data + at) ? size : 0;
+	}
+	free(ends.data);
+	return passed;
 }
 
 // locks_see_request reports whether the packet is for mfsmaster.
@@ -224,7 +244,7 @@ bool locks_see_request(struct connection *c, const uint8_t *packet)
 				locks[i].wanted_on = c->serial;
 		break;
 	case CLTOMA_FUSE_WRITE_CHUNK_END:
-		return !c->session || size < 29 || ends_write(c, body);
+		return !c->session || size < 29 || size > HEAD - HEADER || ends_write(c, packet);
 	}
 	return true;
 }
@@ -259,9 +279,9 @@ static void release(struct lock *lock, const struct connection *c, uint8_t *pack
 
 // locks_release writes to before what mfsmaster is to do ahead of the packet, and returns its size. A client that waits
 // sends one every other second.
-size_t locks_release(const struct connection *c, const uint8_t *packet, uint8_t *before, size_t room)
+size_t locks_release(struct connection *c, const uint8_t *packet, uint8_t *before, size_t room)
 {
-	size_t size = 0;
+	size_t size = pass_ends(c, before, room);
 
 	expire(time(NULL));
 	for (int i = 0; i < count && size + RELEASE <= room; i++)
