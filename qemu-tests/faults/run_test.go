@@ -348,8 +348,7 @@ func (r *run) awaitServed() {
 
 // awaitCompared waits until the replicas were found to be the same: see lab.AwaitCompared.
 func (r *run) awaitCompared() {
-	// A comparison that finds a difference is followed by another.
-	ctx, cancel := context.WithTimeout(r.ctx, 2*settleTime)
+	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
 	defer cancel()
 
 	if err := r.cluster.AwaitCompared(ctx, r.roles()[Serving]); err != nil {
