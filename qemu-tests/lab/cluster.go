@@ -391,7 +391,7 @@ func (c *Cluster) servingIntervals() (all []Event, intervals []Serving) {
 
 // eventsOf a machine, the lab's among them, in order.
 func (c *Cluster) eventsOf(m *Machine) []Event {
-	events := slices.Concat(m.console.Events(0), m.console.resets(0, m.Name), c.cuts[m.Name])
+	events := slices.Concat(undelayed(m.console.Events(0)), m.console.resets(0, m.Name), c.cuts[m.Name])
 	sortEvents(events)
 
 	return events

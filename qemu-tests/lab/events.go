@@ -20,6 +20,9 @@ type Event struct {
 	Kind    string    `json:"kind"`
 	Epoch   uint64    `json:"epoch"`
 	Message string    `json:"message"`
+
+	// lag is the host's time of the line less the guest's time of the event.
+	lag time.Duration
 }
 
 const eventPrefix = "antler-event: "
@@ -46,7 +49,7 @@ func (c *Console) Events(from int) []Event {
 	for _, line := range c.Lines(from) {
 		event, ok := ParseEvent(line.Text)
 		if ok {
-			event.Time = line.At
+			event.Time, event.lag = line.At, line.At.Sub(event.Time)
 			events = append(events, event)
 		}
 	}
