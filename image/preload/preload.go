@@ -1,6 +1,6 @@
 // Package preload builds the libraries that are loaded into mfsmaster: one has it flush the changes of several clients
-// at once and go on with interrupted writes, one keeps its empty tables out of memory, one spares it a wait after its
-// start, one ends it with the node's lease. What each does, and why that is safe, is said in src.
+// at once and go on with interrupted writes, one keeps its empty tables out of memory (and mfschunkserver's), one spares it a
+// wait after its start, one ends it with the node's lease. What each does, and why that is safe, is said in src.
 package preload
 
 import (

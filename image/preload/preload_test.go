@@ -153,7 +153,7 @@ func TestEmptyTablesTakeNoMemory(t *testing.T) {
 
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err)
-	require.Equal(t, "mapped: zeros, 0 MiB\nallocated: zeros, 128 MiB\nsmall: zeros\n", string(out))
+	require.Equal(t, "mapped: zeros, 0 MiB\nallocated: zeros, 0 MiB\nbeside it: kept\nsmall: zeros\n", string(out))
 }
 
 // Nobody else may be there to end it.

@@ -125,6 +125,8 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (containers.ContainerSp
 
 	return containers.ContainerSpecSpec{
 		Args: []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
+		// Its table of chunks, 128 MiB however few they are, takes memory only where it is written to: see image/preload.
+		Env: []string{"LD_PRELOAD=/usr/lib/antler/tables.so"},
 		Files: map[string]containers.File{
 			"mfs/mfschunkserver.cfg": {Content: lines(settings), Owner: containers.MFSUser},
 			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: containers.MFSUser},

@@ -5,7 +5,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { SIZE = 128 << 20 };
+// A table's ends may each lie in a huge page, so it is told in steps of so many MiB.
+enum { SIZE = 128 << 20, ROUGHLY = 8 };
 
 static long resident(void)
 {
@@ -31,20 +32,23 @@ static long zeroed(char *table)
 {
 	long before = resident();
 
-	table[1] = table[SIZE - 1] = 1;
+	table[0] = table[SIZE / 2] = table[SIZE - 1] = 1;
 	memset(table, 0, SIZE);
-	return resident() - before;
+	return (resident() - before) / ROUGHLY * ROUGHLY;
 }
 
 int main(void)
 {
 	char *mapped = mmap(NULL, SIZE, PROT_READ | PROT_WRITE, MAP_ANONYMOUS | MAP_PRIVATE, -1, 0);
-	char *allocated = malloc(SIZE), small[] = "small";
+	char *allocated = malloc(SIZE + 2), small[] = "small";
 	long taken = zeroed(mapped);
 
 	printf("mapped: %s, %ld MiB\n", found(mapped, SIZE), taken);
-	taken = zeroed(allocated);
-	printf("allocated: %s, %ld MiB\n", found(allocated, SIZE), taken);
+	// It neither begins nor ends with a page.
+	allocated[0] = allocated[SIZE + 1] = 1;
+	taken = zeroed(allocated + 1);
+	printf("allocated: %s, %ld MiB\n", found(allocated + 1, SIZE), taken);
+	printf("beside it: %s\n", allocated[0] && allocated[SIZE + 1] ? "kept" : "lost");
 	memset(small, 0, sizeof small);
 	printf("small: %s\n", found(small, sizeof small));
 	return 0;
