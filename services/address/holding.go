@@ -126,7 +126,6 @@ func (h *holding) added(addr netip.Addr, link string) *assignment {
 	a := &assignment{link: link, added: time.Now()}
 	h.held[addr] = a
 	h.events.Emit("address.added", h.epoch, fmt.Sprintf("floating address %s is on %s", addr, link))
-	h.logger.Info("floating address added", zap.Stringer("address", addr), zap.String("link", link), zap.Uint64("epoch", h.epoch))
 
 	return a
 }
@@ -275,7 +274,6 @@ func (h *holding) drop(chosen func(netip.Addr) bool) {
 
 		h.forget(addr)
 		h.events.Emit("address.removed", h.epoch, fmt.Sprintf("floating address %s is off %s", addr, link))
-		h.logger.Info("floating address removed", zap.Stringer("address", addr), zap.String("link", link))
 	}
 }
 

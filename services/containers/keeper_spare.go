@@ -7,8 +7,10 @@ import (
 )
 
 // spareDelay is how long after a start or a stop the next spare is made: what
-// has just started, here or on another node, has better use for the processor.
-const spareDelay = 5 * time.Second
+// has just started, here or on another node, has better use for the processor. After
+// mfsmaster that is the chunkserver, which serves no client until it has listed its chunks:
+// beside the making of a container that took it 8 s under emulation.
+const spareDelay = 15 * time.Second
 
 // untilSpare is when the container's spare is due, or what is left of the last
 // one to be deleted; 0 if neither is.

@@ -25,7 +25,7 @@ func masterSpec(cfg *config.Config, generation uint64) containers.ContainerSpecS
 	return containers.ContainerSpecSpec{
 		// -a restores from changelogs whatever a crash left.
 		Args: []string{"/usr/sbin/mfsmaster", "-f", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "start"},
-		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+config.LeasePath),
+		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+config.LeasePath, heapSteps),
 		Files: map[string]containers.File{
 			// Read before it becomes mfs, and after.
 			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath), Owner: containers.MFSUser},
@@ -57,6 +57,10 @@ func masterSpec(cfg *config.Config, generation uint64) containers.ContainerSpecS
 const stopSeconds = 10
 
 const masterNice = -10
+
+// heapSteps has glibc grow mfsmaster's heap by 32 MiB at a time, so that the kernel can give it huge pages. In steps of
+// 128 KiB its charts alone are thousands of page faults, while clients wait for its start.
+const heapSteps = "GLIBC_TUNABLES=glibc.malloc.top_pad=33554432"
 
 // masterEnv loads the libraries of image/preload into mfsmaster. The one that flushes for it is left out where nothing is
 // flushed, and comes last: its poll calls no other library's.

@@ -320,7 +320,7 @@ func (c *Reconnector) reconnect(floating netip.Addr, ports []uint16, since time.
 		logger.Warn("end connections to the old master", zap.Error(err))
 	}
 
-	logger.Info("looked for connections to an old master",
+	logger.Debug("looked for connections to an old master",
 		zap.String("sign", sign), zap.Duration("silence", time.Since(since)), zap.Int("ended", count))
 
 	if count > 0 {
