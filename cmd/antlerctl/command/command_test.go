@@ -220,6 +220,10 @@ func (*fakeNode) Switchover(request *antlerv1.SwitchoverRequest, stream antlerv1
 }
 
 func (*fakeNode) ReplaceNode(_ context.Context, request *antlerv1.ReplaceNodeRequest) (*antlerv1.ReplaceNodeResponse, error) {
+	if request.Node == "n9" {
+		return nil, badField("node", "there is no such node")
+	}
+
 	return &antlerv1.ReplaceNodeResponse{
 		Node: request.Node, OldStore: "OLD", NewStore: "NEW", GivenUp: []string{"store OLD"},
 		Replica: &antlerv1.Replica{Phase: "blank"}, Done: request.Forget == "OLD" && request.Reason != "",
@@ -243,11 +247,15 @@ func (*fakeNode) Expand(_ context.Context, request *antlerv1.VolumeServiceExpand
 		}, nil
 	}
 
-	answer, _ := status.New(codes.InvalidArgument, "size_bytes: "+bad).WithDetails(
-		&errdetails.ErrorInfo{Reason: "BAD_FIELD", Domain: "antler"},
-		&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: "size_bytes", Description: bad}}})
+	return nil, badField("size_bytes", bad)
+}
 
-	return nil, answer.Err()
+func badField(field, why string) error {
+	answer, _ := status.New(codes.InvalidArgument, field+": "+why).WithDetails(
+		&errdetails.ErrorInfo{Reason: "BAD_FIELD", Domain: "antler"},
+		&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: why}}})
+
+	return answer.Err()
 }
 
 func (*fakeNode) Release(_ context.Context, request *antlerv1.VolumeServiceReleaseRequest) (*antlerv1.VolumeServiceReleaseResponse, error) {

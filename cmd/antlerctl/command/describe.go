@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -107,8 +108,12 @@ func (f *failure) add(cmd *cobra.Command, detail any) {
 // written is what a person writes for a field of the API.
 func written(cmd *cobra.Command, field string) string {
 	flag := strings.ReplaceAll(strings.TrimSuffix(field, "_bytes"), "_", "-")
+	arguments, _, _ := strings.Cut(cmd.Use, "-")
 
 	switch {
+	// Every command has --node, also one that takes its node as an argument.
+	case slices.Contains(strings.Fields(arguments), strings.ToUpper(field)):
+		return strings.ToUpper(field)
 	case cmd.Flags().Lookup(flag) != nil:
 		return "--" + flag
 	case field == "target":

@@ -31,3 +31,9 @@ Nothing was changed. To go on:
 	require.Contains(t, out, `"old_store": "OLD"`)
 	require.Contains(t, out, `"done": false`)
 }
+
+func TestNodeReplaceBlamesItsArgumentAndNoFlag(t *testing.T) {
+	code, _, errs := run(t, t.Context(), "", "-c", cluster(t), "node", "replace", "n9")
+	require.NotEqual(t, exitOK, code)
+	require.Contains(t, errs, "NODE: there is no such node")
+}
