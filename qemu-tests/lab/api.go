@@ -76,17 +76,32 @@ func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {
 	return nil, errors.Join(errs...)
 }
 
+// statusOf asks over the connection of the last answer: a handshake each second takes much of an emulated processor
+// from a node that is waited for. That connection may be one of the machine's last boot.
 func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterStatus, error) {
+	if conn := m.answered.Swap(nil); conn != nil {
+		if status, err := m.statusOver(ctx, conn); err == nil {
+			return status, nil
+		}
+	}
+
 	conn, err := c.Dial(m)
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
 
+	return m.statusOver(ctx, conn)
+}
+
+// statusOver keeps the connection for the next question, or closes it.
+func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antlerv1.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 
 	response, err := antlerv1.NewClusterServiceClient(conn).GetStatus(ctx, &antlerv1.GetStatusRequest{})
+	if err != nil || !m.answered.CompareAndSwap(nil, conn) {
+		_ = conn.Close()
+	}
 
 	return response.GetCluster(), err
 }

@@ -138,7 +138,7 @@ func problems(status *antlerv1.ClusterStatus) string {
 	return text
 }
 
-// pollInterval: each question costs an emulated node a TLS handshake.
+// pollInterval: each question takes an emulated node's time from what is waited for.
 const pollInterval = time.Second
 
 // Late reports whether clients were told nothing for longer than a slow machine explains, where so

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"antler/services/node/config"
 )
 
@@ -54,6 +56,8 @@ type Machine struct {
 	exited  chan struct{}
 	console *Console
 	records *recordPort
+	// answered is the connection over which its API last told the status, while nobody asks.
+	answered atomic.Pointer[grpc.ClientConn]
 }
 
 // Loader is U-Boot for QEMU's virt, of Debian's u-boot-qemu: it reads the boot
@@ -350,6 +354,10 @@ func (m *Machine) PowerCut() time.Time {
 	if m.On() {
 		_ = m.qemu.Process.Kill()
 		<-m.exited
+	}
+
+	if conn := m.answered.Swap(nil); conn != nil {
+		_ = conn.Close()
 	}
 
 	return now
