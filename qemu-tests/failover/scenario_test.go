@@ -351,11 +351,21 @@ func (s *scenario) nothingLost() {
 	}
 
 	for _, problem := range slices.Concat(s.cluster.TwoMasters(), s.cluster.TwoOwners()) {
-		s.Errorf("two at the same time: %s", problem)
+		s.once("two at the same time: " + problem)
 	}
 
 	for _, fault := range s.cluster.KernelFaults() {
-		s.Errorf("a kernel died: %s", fault)
+		s.once("a kernel died: " + fault)
+	}
+}
+
+// once fails the test, unless an earlier one has failed for that.
+func (s *scenario) once(failure string) {
+	s.Helper()
+
+	if !slices.Contains(suite.known, failure) {
+		suite.known = append(suite.known, failure)
+		s.Errorf("%s", failure)
 	}
 }
 

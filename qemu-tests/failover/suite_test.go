@@ -26,6 +26,8 @@ var suite struct {
 	seed    uint64
 	// broken is the test that left a cluster which doesn't recover, or "".
 	broken string
+	// known are the failures that consoles tell of for as long as the cluster lives: each fails one test.
+	known []string
 }
 
 const (
