@@ -51,6 +51,7 @@ var (
 	started    = lab.Step{Name: "started", Kinds: []string{"metadata.master-started"}}
 	answering  = lab.Step{Name: "answers", Kinds: []string{answers}}
 	announced  = lab.Step{Name: "announced", Kinds: []string{"address.announced"}}
+	admitted   = lab.Step{Name: "admitted", Kinds: []string{"metadata.clients-admitted"}}
 	clientStep = lab.Step{Name: "client", Kinds: []string{clientServed}}
 )
 
@@ -67,29 +68,29 @@ var takeovers = []takeover{
 		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, promised: gapSwitchover,
 		fault: (*scenario).switchOver,
 		steps: slices.Concat([]lab.Step{{Name: "saved", Kinds: []string{"metadata.saved"}, MayMiss: true}, {Name: "released", Kinds: []string{"authority.released"}}, granted},
-			onDisk, []lab.Step{started, answering, announced, clientStep}),
+			onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 	},
 	{
 		name: "PowerCut", promise: "a power cut of the serving node", target: 4 * time.Second, promised: gapPowerCut,
 		fault: func(s *scenario) time.Time { return s.powerCut(s.serving) },
-		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, clientStep}),
+		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 		heal:  func(s *scenario) { s.powerOn(s.serving) },
 	},
 	{
 		name: "CutOff", promise: "a serving node that is cut off", target: 4 * time.Second, promised: gapPowerCut,
 		fault: func(s *scenario) time.Time { return s.cut(s.serving, s.otherReplica(), s.cluster.Machine("n3")) },
-		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, clientStep}),
+		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 		heal:  func(s *scenario) { s.cluster.Switch.HealAll() },
 	},
 	{
 		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, promised: gapKill, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("KILL") },
-		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-stopped"}}, started, answering, clientStep},
+		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-stopped"}}, started, answering, admitted, clientStep},
 	},
 	{
 		name: "MasterSilent", promise: "an mfsmaster that doesn't answer", target: 4 * time.Second, promised: gapPowerCut, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("STOP") },
-		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-killed"}}, started, answering, clientStep},
+		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-killed"}}, started, answering, admitted, clientStep},
 	},
 }
 
