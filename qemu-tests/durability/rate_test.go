@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,8 +21,9 @@ import (
 )
 
 const (
-	rateRounds = 3
-	rateTime   = 10 * time.Second
+	// The host's own speed wanders within tens of seconds, so the modes take turns often, and each is the first as often.
+	rateRounds = 10
+	rateTime   = 3 * time.Second
 	// rateTarget is the part of the rate with MooseFS's default that the safe setting is to keep, in
 	// percent.
 	rateTarget = 60
@@ -70,13 +72,17 @@ func TestRate(t *testing.T) {
 
 	done := make([]map[saveMode]int, len(rates))
 
+	modes := []saveMode{flushed, background}
+
 	for range rateRounds {
+		slices.Reverse(modes)
+
 		for i, r := range rates {
 			if done[i] == nil {
 				done[i] = map[saveMode]int{}
 			}
 
-			for _, mode := range []saveMode{flushed, background} {
+			for _, mode := range modes {
 				require.NoError(t, reload(ctx, serving, mode))
 
 				n := count(ctx, t, c.Machine("n3"), "%s %s %d %s", r.kind, booted.Volume, r.clients, rateTime)
