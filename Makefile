@@ -144,8 +144,8 @@ ifeq ($(ONLY),)
 endif
 
 .PHONY: test-faults
-test-faults: build $(IMAGE) ## Every fault alone on each machine, and power cuts in each step, in VMs under load (ONLY='clock|at auth' picks some, TIMES=5 repeats them, FROM=40 goes on with the 40th, SEED= chooses what clients do, CACHES=1 has replicas on disks that forget what was not flushed)
-	ONLY='$(ONLY)' TIMES=$(TIMES) FROM=$(FROM) SEED=$(SEED) $(GO) test -tags vm -count=1 -v -timeout 0 -run 'TestEveryFault$(if $(ONLY)$(TIMES)$(FROM),,|TestFirstBoot)' ./qemu-tests/faults/...
+test-faults: build $(IMAGE) ## Every fault alone on each machine, and power cuts in each step, in VMs under load (ONLY='clock|at auth' picks some, TIMES=5 repeats them, DURATION=1h ends early and says where, FROM=40 goes on with the 40th, SEED= chooses what clients do, CACHES=1 has replicas on disks that forget what was not flushed)
+	ONLY='$(ONLY)' TIMES=$(TIMES) FROM=$(FROM) DURATION=$(DURATION) SEED=$(SEED) $(GO) test -tags vm -count=1 -v -timeout 0 -run 'TestEveryFault$(if $(ONLY)$(TIMES)$(FROM)$(DURATION),,|TestFirstBoot)' ./qemu-tests/faults/...
 
 .PHONY: test-first-boot
 test-first-boot: build $(IMAGE) ## Power cuts in each step of making a cluster of blank disks, in VMs (ONLY=mounted picks some)

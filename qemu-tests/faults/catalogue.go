@@ -139,7 +139,7 @@ func Steps() []Round {
 		rounds = append(rounds, lasting(on(Switchover, Standby), at(step, LinkCut, Serving, Standby)))
 	}
 
-	// A blank disk takes as long as it has to be in the middle of it: half a minute.
+	// A blank disk takes as long as it has to be in the middle of it.
 	blank := []Fault{on(DiskReplaced, Standby), on(PowerOn, Standby)}
 	resync := func(faults ...Fault) Round { return sequence(slices.Concat(blank, faults)...) }
 

@@ -47,7 +47,7 @@ func (r *run) endChapter() {
 	r.doing = nothingLost
 	r.settle("the last rounds")
 
-	result := lab.Case{Name: fmt.Sprintf("After%d", r.rounds), Promise: nothingLost, Figures: map[string]any{"seed": r.seed}}
+	result := lab.Case{Name: fmt.Sprintf("After%d", r.before+r.rounds), Promise: nothingLost, Figures: map[string]any{"seed": r.seed}}
 
 	r.stopClients()
 

@@ -26,7 +26,8 @@ type run struct {
 	cluster *lab.Booted
 	report  *lab.Report
 	began   time.Time
-	rounds  int
+	// rounds were begun on this cluster, and before on others.
+	rounds, before int
 	// doing is what goes on, for people, and failures what has failed since the last
 	// case of the report.
 	doing    string
@@ -77,10 +78,10 @@ func (r *run) round(plan Round) {
 	what := plan.String()
 	r.doing = what
 	result := lab.Case{
-		Name: fmt.Sprintf("Round%d", r.rounds), Promise: what,
+		Name: fmt.Sprintf("Round%d", r.before+r.rounds), Promise: what,
 		Figures: map[string]any{"at_s": int(time.Since(r.began).Seconds()), "hold_ms": plan.Hold.Milliseconds()},
 	}
-	r.cluster.Say("--- round %d: %s, for %s", r.rounds, what, plan.Hold)
+	r.cluster.Say("--- round %d: %s, for %s", r.before+r.rounds, what, plan.Hold)
 
 	roles, from, marks := r.roles(), time.Now(), r.cluster.Marks()
 	apart := r.whole && plan.Settle
@@ -275,7 +276,13 @@ func (r *run) goesOn(after string) {
 		}
 	}
 
-	r.cluster.Say("all clients are answered after %s", time.Since(since).Round(time.Second))
+	waited := time.Since(since).Round(time.Second)
+	r.cluster.Say("all clients are answered after %s", waited)
+
+	// Of several faults no gap is promised, but it ends with them.
+	if lab.Late(waited, 0) {
+		r.Errorf("after %s: a client waited %s more when the cluster had healed", after, waited)
+	}
 }
 
 // over notes that the client at work on the machine is no more.
@@ -346,14 +353,18 @@ func (r *run) awaitServed() {
 	r.cluster.Say("%s serves", serving.Name)
 }
 
-// awaitCompared waits until the replicas were found to be the same: see lab.AwaitCompared.
+// awaitCompared waits until the replicas were found to be the same. A comparison may find what a disk has forgotten, and
+// then it takes a second one, which has its own time. How often that may be, differed holds against the lies.
 func (r *run) awaitCompared() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
-	defer cancel()
+	serving, marks := r.roles()[Serving], r.cluster.Marks()
+	same := func() bool {
+		r.hurry()
 
-	if err := r.cluster.AwaitCompared(ctx, r.roles()[Serving]); err != nil {
-		r.Fatalf("%v", err)
+		return r.cluster.Compared()
 	}
+
+	r.await("the end of a comparison", func() bool { return same() || r.mayLie > 0 && r.told("replication.differed", marks, serving) })
+	r.await("replicas that are the same", same)
 }
 
 // hurry has DRBD compare the replicas within two minutes, not ten.
@@ -404,7 +415,7 @@ func (r *run) awaitComparing() {
 	r.pass(comparingTime)
 }
 
-// comparingTime is for a third of the replica.
+// comparingTime is for a part of the replica.
 const comparingTime = 10 * time.Second
 
 func (r *run) await(what string, there func() bool) {

@@ -68,6 +68,11 @@ func (r *run) splitBrain() {
 		require.NoError(r, w.Stop(ctx))
 	}
 
+	// What was given up is at most what the first one had beyond the metalogger; all else that clients were told holds.
+	lost := r.lostAfterRestore()
+	figures["lost_operations"] = lost
+	require.LessOrEqual(r, uint64(lost), saved.GetVersion()-min(saved.GetVersion(), source.GetVersion()), "more was lost than was given up")
+
 	require.NoError(r, r.verify(figures))
 	r.part("SplitBrain", "two replicas that were written apart stay apart until a person decides; what is given up is saved first", figures)
 }

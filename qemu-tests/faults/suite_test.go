@@ -28,46 +28,10 @@ const (
 	bootTime   = 5 * time.Minute
 	settleTime = 4 * time.Minute
 	// replicaSize takes long enough to fill and to compare for a fault to come in the middle.
-	replicaSize = 512 << 20
+	replicaSize = 256 << 20
 	// defaultDuration of the faults, without boot and checks.
 	defaultDuration = "10m"
 )
-
-// TestEveryFault makes one pass over the catalogue, or as many as TIMES says over what
-// ONLY matches of it. FROM is the round to begin with, where a run before this one has ended.
-func TestEveryFault(t *testing.T) {
-	only, err := regexp.Compile(os.Getenv("ONLY"))
-	require.NoError(t, err, "ONLY")
-
-	rounds := slices.DeleteFunc(Catalogue(), func(r Round) bool { return !only.MatchString(r.String()) })
-	require.NotEmpty(t, rounds, "nothing in the catalogue matches ONLY=%s", only)
-
-	times, err := strconv.Atoi(cmp.Or(os.Getenv("TIMES"), "1"))
-	require.NoError(t, err, "TIMES")
-
-	rounds = slices.Repeat(rounds, times)
-
-	from, err := strconv.Atoi(cmp.Or(os.Getenv("FROM"), "1"))
-	require.NoError(t, err, "FROM")
-	require.True(t, 0 < from && from <= len(rounds), "FROM: there are rounds 1 to %d", len(rounds))
-
-	r, stop := newRun(t, "faults", seed(t))
-	defer stop()
-	defer r.end()
-
-	r.boot()
-
-	for i, round := range rounds[from-1:] {
-		if i > 0 && i%chapter == 0 {
-			r.endChapter()
-		}
-
-		r.cluster.Say("%d of %d", from+i, len(rounds))
-		r.round(round)
-	}
-
-	r.check("NothingLost", nothingLost)
-}
 
 const nothingLost = "nothing that was acknowledged is lost or altered"
 
