@@ -81,9 +81,12 @@ const (
 
 func (d *antlerd) fence() *node.FenceController {
 	d.watchdog = node.NewWatchdog(config.WatchdogDevice, d.timing.WatchdogTimeout)
-	// The last run of antlerd may have left it armed. If it isn't there yet, or can't be
-	// had, WatchdogController goes on with that, and tells of it.
-	_ = d.arm()
+
+	// The last run of antlerd may have left it armed. Else WatchdogController arms it, once there is somebody to feed it:
+	// before that a node's first start waits for kernel modules, which has taken longer than the watchdog does.
+	if !node.WatchdogIdle(node.WatchdogState) {
+		_ = d.arm()
+	}
 
 	d.fencer = &node.FenceController{
 		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,

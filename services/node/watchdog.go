@@ -27,6 +27,17 @@ func NewWatchdog(path string, timeout time.Duration) *Watchdog {
 	return &Watchdog{path: path, timeout: timeout}
 }
 
+// WatchdogState is where the kernel tells whether the first watchdog, which /dev/watchdog is, was armed
+// (Documentation/ABI/testing/sysfs-class-watchdog).
+const WatchdogState = "/sys/class/watchdog/watchdog0/state"
+
+// WatchdogIdle reports whether that file says that it is not. False where nothing is known.
+func WatchdogIdle(state string) bool {
+	said, err := os.ReadFile(state)
+
+	return err == nil && string(said) == "inactive\n"
+}
+
 // Arm opens the watchdog, which arms it, unless that was done before. The kernel rounds
 // the timeout to what the device can do: at most 15 s on a Raspberry Pi. Where it is not
 // what was asked for the watchdog is armed, and the error says so each time.

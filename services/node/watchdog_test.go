@@ -51,3 +51,15 @@ func TestAWatchdogMustNotBeSlowerThanAskedFor(t *testing.T) {
 		})
 	}
 }
+
+// One that may be counting must be fed at once.
+func TestAWatchdogIsIdleOnlyWhereTheKernelSaysSo(t *testing.T) {
+	state := filepath.Join(t.TempDir(), "state")
+	require.False(t, WatchdogIdle(state))
+
+	require.NoError(t, os.WriteFile(state, []byte("active\n"), 0o600))
+	require.False(t, WatchdogIdle(state))
+
+	require.NoError(t, os.WriteFile(state, []byte("inactive\n"), 0o600))
+	require.True(t, WatchdogIdle(state))
+}
