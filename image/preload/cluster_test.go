@@ -178,8 +178,12 @@ func (c *cluster) start(program string, args ...string) *exec.Cmd {
 	require.NotEmpty(c, loader)
 
 	args = append([]string{"--library-path", filepath.Dir(loader[0]), filepath.Join(root, "usr", program)}, args...)
-	if program == "sbin/mfsmaster" {
+
+	switch program {
+	case "sbin/mfsmaster":
 		args = append([]string{"--preload", root + "/tables.so:" + root + "/headstart.so:" + root + "/groupcommit.so"}, args...)
+	case "sbin/mfschunkserver":
+		args = append([]string{"--preload", root + "/tables.so"}, args...)
 	}
 
 	out, err := os.OpenFile(filepath.Join(c.logs, filepath.Base(program)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)

@@ -42,8 +42,8 @@ func begin(t testing.TB, promise string) *scenario {
 	return beginWhen(t, suite.cluster.AwaitCopies, promise)
 }
 
-// beginWhen waits until the cluster is as ready says.
-func beginWhen(t testing.TB, ready func(context.Context) error, promise string) *scenario {
+// newScenario is one without a workload.
+func newScenario(t testing.TB, promise string) *scenario {
 	t.Helper()
 
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -62,13 +62,21 @@ func beginWhen(t testing.TB, ready func(context.Context) error, promise string) 
 		s.FailNow()
 	}
 
-	s.must(ready(ctx))
+	return s
+}
+
+// beginWhen waits until the cluster is as ready says.
+func beginWhen(t testing.TB, ready func(context.Context) error, promise string) *scenario {
+	t.Helper()
+
+	s := newScenario(t, promise)
+	s.must(ready(s.ctx))
 
 	s.marks = s.cluster.Marks()
 	s.start(s.cluster.Machine("n3"))
 
 	// Only now: what the fault is for is the node that serves when it comes.
-	s.must(ready(ctx))
+	s.must(ready(s.ctx))
 
 	s.serving = s.served()
 	s.cluster.Say("--- %s: %s (%s serves)", t.Name(), promise, s.serving.Name)
