@@ -25,6 +25,8 @@ func TestEveryFault(t *testing.T) {
 	p := newPass(t)
 
 	for !p.over() {
+		// Where go test leaves it out, or not even a new cluster gets to work, nothing says otherwise.
+		p.abandoned = true
 		t.Run(fmt.Sprint("from-", p.done+1), p.onOneCluster)
 	}
 
@@ -42,7 +44,7 @@ type pass struct {
 	done int
 	// until is when no more are begun; zero for never.
 	until time.Time
-	// abandoned: it was interrupted, or not even a new cluster got to work.
+	// abandoned: no other cluster is to be tried.
 	abandoned bool
 }
 
@@ -89,8 +91,8 @@ func (p *pass) onOneCluster(t *testing.T) {
 
 	r.report, r.before = p.report, p.done
 
-	defer func() { p.abandoned = r.ctx.Err() != nil || r.rounds == 0 }()
 	defer r.end()
+	defer p.leave(r)
 
 	r.boot()
 
@@ -105,4 +107,20 @@ func (p *pass) onOneCluster(t *testing.T) {
 	}
 
 	r.check("NothingLost", nothingLost)
+}
+
+// leave a cluster. Of rounds that can't be read back any more all is checked that needs no machine.
+func (p *pass) leave(r *run) {
+	interrupted := r.ctx.Err() != nil
+	p.abandoned = interrupted || r.rounds == 0
+
+	if r.checked < r.rounds {
+		r.shared(map[string]any{})
+		r.neverTwo(map[string]any{})
+		r.Errorf("what was acknowledged in rounds %d to %d was not read back", r.before+r.checked+1, r.before+r.rounds)
+	}
+
+	if interrupted {
+		p.done = r.before + r.checked
+	}
 }

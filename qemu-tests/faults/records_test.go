@@ -89,6 +89,7 @@ func (r *run) stopClients() {
 func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 	var total history.Result
 
+	r.checked = r.rounds
 	r.shared(figures)
 
 	for _, w := range r.clients() {

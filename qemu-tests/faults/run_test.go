@@ -28,6 +28,8 @@ type run struct {
 	began   time.Time
 	// rounds were begun on this cluster, and before on others.
 	rounds, before int
+	// checked are those of them of which the records were read back.
+	checked int
 	// doing is what goes on, for people, and failures what has failed since the last
 	// case of the report.
 	doing    string
@@ -219,6 +221,9 @@ func (r *run) settle(after string) {
 		r.Fatalf("after %s: %v", after, err)
 	}
 
+	// Also whoever connects now is answered, whatever has become of the clocks.
+	r.cluster.HangUp()
+
 	at := time.Now()
 
 	status, err := r.cluster.Status(ctx)
@@ -368,7 +373,12 @@ func (r *run) awaitCompared() {
 }
 
 // hurry has DRBD compare the replicas within two minutes, not ten.
-func (r *run) hurry() { _, _ = r.roles()[Serving].Console().Run(r.ctx, lab.Hurry) }
+func (r *run) hurry() {
+	ctx, cancel := context.WithTimeout(r.ctx, commandTime)
+	defer cancel()
+
+	_, _ = r.roles()[Serving].Console().Run(ctx, lab.Hurry)
+}
 
 // awaitDiffered waits until they are found not to be.
 func (r *run) awaitDiffered() {

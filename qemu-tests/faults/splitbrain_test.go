@@ -68,7 +68,7 @@ func (r *run) splitBrain() {
 		require.NoError(r, w.Stop(ctx))
 	}
 
-	// What was given up is at most what the first one had beyond the metalogger; all else that clients were told holds.
+	// No more operations are lost than the first one had changes beyond the metalogger's.
 	lost := r.lostAfterRestore()
 	figures["lost_operations"] = lost
 	require.LessOrEqual(r, uint64(lost), saved.GetVersion()-min(saved.GetVersion(), source.GetVersion()), "more was lost than was given up")

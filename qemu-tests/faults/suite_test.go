@@ -210,7 +210,11 @@ func seed(t *testing.T) uint64 {
 // boot a cluster and put clients to work on every machine of it.
 func (r *run) boot() {
 	r.doing = "a cluster is made of blank disks"
-	require.NoError(r, r.report.Begin(root+"reports"))
+
+	// A report that has cases is one of several clusters.
+	if len(r.report.Cases) == 0 {
+		require.NoError(r, r.report.Begin(root+"reports"))
+	}
 
 	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
 	defer cancel()

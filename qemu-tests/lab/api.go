@@ -80,8 +80,9 @@ func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {
 // from a node that is waited for. That connection may be one of the machine's last boot.
 func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterStatus, error) {
 	if conn := m.answered.Swap(nil); conn != nil {
-		if status, err := m.statusOver(ctx, conn); err == nil {
-			return status, nil
+		// A machine that stands still is waited for once.
+		if answer, err := m.statusOver(ctx, conn); status.Code(err) != codes.Unavailable {
+			return answer, err
 		}
 	}
 
@@ -104,6 +105,19 @@ func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antle
 	}
 
 	return response.GetCluster(), err
+}
+
+// HangUp has the next Status connect anew.
+func (c *Cluster) HangUp() {
+	for _, m := range c.Machines {
+		m.hangUp()
+	}
+}
+
+func (m *Machine) hangUp() {
+	if conn := m.answered.Swap(nil); conn != nil {
+		_ = conn.Close()
+	}
 }
 
 // Switchover asks for a planned move to target and waits for its end.

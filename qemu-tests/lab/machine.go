@@ -356,9 +356,7 @@ func (m *Machine) PowerCut() time.Time {
 		<-m.exited
 	}
 
-	if conn := m.answered.Swap(nil); conn != nil {
-		_ = conn.Close()
-	}
+	m.hangUp()
 
 	return now
 }
