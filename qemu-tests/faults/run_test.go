@@ -358,18 +358,14 @@ func (r *run) awaitServed() {
 	r.cluster.Say("%s serves", serving.Name)
 }
 
-// awaitCompared waits until the replicas were found to be the same. A comparison may find what a disk has forgotten, and
-// then it takes a second one, which has its own time. How often that may be, differed holds against the lies.
+// awaitCompared waits until the replicas were found to be the same: see lab.AwaitCompared.
 func (r *run) awaitCompared() {
-	serving, marks := r.roles()[Serving], r.cluster.Marks()
-	same := func() bool {
-		r.hurry()
+	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+	defer cancel()
 
-		return r.cluster.Compared()
+	if err := r.cluster.AwaitCompared(ctx, r.roles()[Serving]); err != nil {
+		r.Fatalf("%v", err)
 	}
-
-	r.await("the end of a comparison", func() bool { return same() || r.mayLie > 0 && r.told("replication.differed", marks, serving) })
-	r.await("replicas that are the same", same)
 }
 
 // hurry has DRBD compare the replicas within two minutes, not ten.

@@ -13,7 +13,7 @@ const Hurry = "drbdsetup disk-options 0 --resync-rate=4M"
 // AwaitCompared waits until the replicas, as they are connected now, were found to be the same, which may have been
 // before this. It hurries DRBD on the machine that serves.
 func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
-	for !c.Compared() {
+	for !c.compared() {
 		// While DRBD is busy it takes no options; the next try comes soon.
 		_, _ = serving.Console().Run(ctx, Hurry)
 
@@ -27,8 +27,8 @@ func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
 	return nil
 }
 
-// Compared reports whether they were, on the connection that there is.
-func (c *Cluster) Compared() bool {
+// compared reports whether they were, on the connection that there is.
+func (c *Cluster) compared() bool {
 	events := c.EventsSince(nil, time.Time{})
 	sortEvents(events)
 
