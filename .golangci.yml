@@ -7,6 +7,7 @@ linters:
     - durationcheck
     - errcheck
     - errorlint
+    - forbidigo
     - govet
     - ineffassign
     - misspell
@@ -20,6 +21,10 @@ linters:
     - usestdlibvars
     - wastedassign
   settings:
+    forbidigo:
+      forbid:
+        - pattern: ^netlink\.SocketDestroy$
+          msg: it may destroy a listening socket instead; use sockdiag.Destroy
     revive:
       rules:
         - name: exported

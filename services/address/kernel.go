@@ -10,6 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"antler/services/node/sockdiag"
 )
 
 // Kernel is the Network of the machine it runs on.
@@ -173,8 +175,8 @@ func (k Kernel) Node(hardware net.HardwareAddr) (netip.Addr, bool) {
 
 // abortConnections ends the TCP connections on addr, and their peers get RST.
 // It is a favour to the peers, so it doesn't fail: without INET_DIAG_DESTROY
-// in the kernel they find out when the next holder answers RST. The library
-// does it for IPv4 only, which is all that MooseFS speaks.
+// in the kernel they find out when the next holder answers RST. It is
+// done for IPv4 only, which is all that MooseFS speaks.
 func abortConnections(addr netip.Addr, but []netip.Addr) {
 	if !addr.Is4() {
 		return
@@ -194,9 +196,7 @@ func abortConnections(addr netip.Addr, but []netip.Addr) {
 			continue
 		}
 
-		_ = netlink.SocketDestroy(
-			&net.TCPAddr{IP: s.ID.Source, Port: int(s.ID.SourcePort)},
-			&net.TCPAddr{IP: s.ID.Destination, Port: int(s.ID.DestinationPort)})
+		_, _ = sockdiag.Destroy(s)
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"antler/services/node/config"
+	"antler/services/node/sockdiag"
 )
 
-// HostSockets ends connections through the kernel's sock_diag interface
-// (SOCK_DESTROY, CONFIG_INET_DIAG_DESTROY; module tcp_diag).
+// HostSockets ends connections of this machine: see package sockdiag.
 type HostSockets struct{}
 
 // endedStates are those in which a connection still counts on its other end
@@ -104,23 +104,12 @@ func destroy(meant func(*netlink.InetDiagTCPInfoResp) bool) (int, error) {
 			continue
 		}
 
-		id := found.InetDiagMsg.ID
-
-		err = netlink.SocketDestroy(
-			&net.TCPAddr{IP: id.Source, Port: int(id.SourcePort)},
-			&net.TCPAddr{IP: id.Destination, Port: int(id.DestinationPort)})
-		if errors.Is(err, unix.ENOENT) {
-			continue
+		ended, err := sockdiag.Destroy(found.InetDiagMsg)
+		if ended {
+			count++
 		}
 
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("end connection %s:%d to %s:%d: %w",
-				id.Source, id.SourcePort, id.Destination, id.DestinationPort, err))
-
-			continue
-		}
-
-		count++
+		failed = errors.Join(failed, err)
 	}
 
 	return count, failed
