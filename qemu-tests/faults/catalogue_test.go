@@ -24,7 +24,7 @@ import (
 func TestEveryFault(t *testing.T) {
 	p := newPass(t)
 
-	for !p.over() {
+	for !p.abandoned && !p.over() {
 		// Where go test leaves it out, or not even a new cluster gets to work, nothing says otherwise.
 		p.abandoned = true
 		t.Run(fmt.Sprint("from-", p.done+1), p.onOneCluster)
@@ -80,8 +80,9 @@ func newPass(t *testing.T) *pass {
 	return p
 }
 
+// over reports whether no more rounds are to be begun.
 func (p *pass) over() bool {
-	return p.abandoned || p.done == len(p.rounds) || !p.until.IsZero() && time.Now().After(p.until)
+	return p.done == len(p.rounds) || !p.until.IsZero() && time.Now().After(p.until)
 }
 
 // onOneCluster makes rounds, at least one, until the pass is over or one of them fails for good.
