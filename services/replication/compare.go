@@ -69,7 +69,15 @@ func (c *comparison) note(before, after kernel, now time.Time) {
 // pauseDoublings bound the pause between comparisons of replicas that differ each time.
 const pauseDoublings = 6
 
-func (c *comparison) pause() time.Duration { return c.after << min(c.differed, pauseDoublings) }
+// pause is the time until the next comparison. Whether a first difference was mended is looked at as
+// soon as ever, since a planned move waits for that.
+func (c *comparison) pause() time.Duration {
+	if c.differed <= 1 {
+		return c.after
+	}
+
+	return c.after << min(c.differed, pauseDoublings)
+}
 
 // isDue reports whether it is time, and wait how long that is off; 0 if no time will
 // come.

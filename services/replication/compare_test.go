@@ -300,6 +300,11 @@ func TestWhenReplicasAreCompared(t *testing.T) {
 		assert.Equal(t, 4, c.judged, "nobody can read any more what was found")
 	}
 
+	// Whether a first difference was mended is not put off.
+	c.differed = 1
+	c.note(away, up, now)
+	assert.Equal(t, time.Minute, c.wait(now))
+
 	// Replicas that differ again and again are compared more and more rarely.
 	c.differed = 2
 	c.note(away, up, now)
