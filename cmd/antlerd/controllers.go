@@ -132,7 +132,7 @@ func (d *antlerd) serving() []controller.Controller {
 	// An antlerd that was killed while clients waited left them so.
 	err = d.pause().End()
 	if err != nil {
-		d.logger.Warn("clients may be kept waiting", zap.Error(err))
+		d.logger.Warn("end a pause that was left", zap.Error(err))
 	}
 
 	return []controller.Controller{

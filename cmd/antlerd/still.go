@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"time"
 
-	"go.uber.org/zap"
-
 	"antler/services/address"
 	"antler/services/containers"
 	"antler/services/moosefs"
@@ -39,33 +37,20 @@ func (d *antlerd) still(ctx context.Context, do func() error) error {
 		return fmt.Errorf("find out who may go on while clients wait: %w", err)
 	}
 
-	pause := d.pause()
-
-	// Begin may have done half of it.
-	defer func() {
-		err := pause.End()
-		if err != nil {
-			d.logger.Error("clients wait: restart antlerd", zap.Error(err))
+	return d.pause().During(ctx, port, func() error {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(drainTime):
 		}
-	}()
 
-	err = pause.Begin(port)
-	if err != nil {
-		return err
-	}
+		err := do()
+		if err != nil {
+			return err
+		}
 
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(drainTime):
-	}
-
-	err = do()
-	if err != nil {
-		return err
-	}
-
-	return d.server.InterruptChunkAccess(ctx)
+		return d.server.InterruptChunkAccess(ctx)
+	})
 }
 
 // adminPort is where the connection with the master comes from of the mount through which

@@ -1,6 +1,8 @@
 package address
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -20,12 +22,41 @@ type Pause struct {
 	Requests uint16
 }
 
-// Begin holds the requests of all but the client whose connection comes from the port except
-// of this machine.
-func (p Pause) Begin(except uint16) error { return p.set(&except) }
+// During holds the requests of all but the client whose connection comes from the port except
+// of this machine, until do returns or ctx ends. That client waits as well once it has had to connect
+// anew, and no signal ends a program that waits for it: so the pause can't wait for do. During itself
+// does, and returns ctx's error then, since do was not alone to its end.
+func (p Pause) During(ctx context.Context, except uint16, do func() error) error {
+	err := p.set(&except)
+	if err != nil {
+		// The kernel may have done it all the same.
+		return errors.Join(err, p.End())
+	}
+
+	done := make(chan error, 1)
+
+	go func() { done <- do() }()
+
+	select {
+	case err = <-done:
+		return errors.Join(err, p.End())
+	case <-ctx.Done():
+		err = errors.Join(ctx.Err(), p.End())
+		<-done
+
+		return err
+	}
+}
 
 // End lets the requests in. It is no error if they are.
-func (p Pause) End() error { return p.set(nil) }
+func (p Pause) End() error {
+	err := p.set(nil)
+	if err != nil {
+		return fmt.Errorf("clients may be kept waiting (restart antlerd): %w", err)
+	}
+
+	return nil
+}
 
 func (p Pause) set(except *uint16) error {
 	conn, err := nftables.New()

@@ -1,6 +1,7 @@
 package address
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -30,21 +32,27 @@ func connect(t *testing.T, listener net.Listener) client {
 	return client{near, far}
 }
 
-// heard reports whether a request reaches the master within the time.
-func (c client) heard(t *testing.T, within time.Duration) bool {
-	t.Helper()
-	require.NoError(t, c.far.SetReadDeadline(time.Now().Add(within)))
+func (c client) port() uint16 { return netip.MustParseAddrPort(c.near.LocalAddr().String()).Port() }
 
-	_, err := c.far.Read(make([]byte, 1))
-	if !errors.Is(err, os.ErrDeadlineExceeded) {
-		require.NoError(t, err)
-	}
+func (c client) ask() error {
+	_, err := c.near.Write([]byte{1})
 
-	return err == nil
+	return err
 }
 
-// Requests of all clients but one wait, and none is lost.
-func TestPause(t *testing.T) {
+// heard returns os.ErrDeadlineExceeded unless a request reaches the master within the time.
+func (c client) heard(within time.Duration) error {
+	err := c.far.SetReadDeadline(time.Now().Add(within))
+	if err == nil {
+		_, err = c.far.Read(make([]byte, 1))
+	}
+
+	return err
+}
+
+// pausable is a master with two clients.
+func pausable(t *testing.T) (pause Pause, ours, others client) {
+	t.Helper()
 	newWire(t)
 
 	lo, err := netlink.LinkByName("lo")
@@ -54,7 +62,7 @@ func TestPause(t *testing.T) {
 	_, err = Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	pause := Pause{Floating: []netip.Addr{floating4, floating6}, Requests: 9421}
+	pause = Pause{Floating: []netip.Addr{floating4, floating6}, Requests: 9421}
 
 	err = pause.End()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
@@ -65,19 +73,38 @@ func TestPause(t *testing.T) {
 
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(floating4, 9421).String())
 	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
 
-	defer listener.Close()
+	return pause, connect(t, listener), connect(t, listener)
+}
 
-	ours, others := connect(t, listener), connect(t, listener)
-	require.NoError(t, pause.Begin(netip.MustParseAddrPort(ours.near.LocalAddr().String()).Port()))
+// Requests of all clients but one wait, and none is lost.
+func TestPause(t *testing.T) {
+	pause, ours, others := pausable(t)
 
-	for _, c := range []client{ours, others} {
-		_, err = c.near.Write([]byte{1})
-		require.NoError(t, err)
-	}
+	require.NoError(t, pause.During(t.Context(), ours.port(), func() error {
+		assert.NoError(t, errors.Join(ours.ask(), others.ask()))
+		assert.NoError(t, ours.heard(5*time.Second))
+		assert.ErrorIs(t, others.heard(100*time.Millisecond), os.ErrDeadlineExceeded)
 
-	require.True(t, ours.heard(t, 5*time.Second))
-	require.False(t, others.heard(t, 100*time.Millisecond))
-	require.NoError(t, pause.End())
-	require.True(t, others.heard(t, 5*time.Second), "TCP has not forgotten it")
+		return nil
+	}))
+	require.NoError(t, others.heard(5*time.Second), "TCP has not forgotten it")
+}
+
+// The one client that is heard has connected anew, and what uses it hangs until it is heard again.
+func TestPauseEndsThoughWhatItIsForWaitsForIt(t *testing.T) {
+	pause, before, anew := pausable(t)
+
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+
+	err := pause.During(ctx, before.port(), func() error {
+		assert.NoError(t, anew.ask())
+		giveUp()
+		assert.NoError(t, anew.heard(5*time.Second))
+
+		return nil
+	})
+	require.ErrorIs(t, err, context.Canceled, "what was made is of no one moment")
 }

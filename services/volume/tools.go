@@ -209,7 +209,7 @@ func (m MooseFSTools) run(ctx context.Context, files []*os.File, tool string, ar
 	cmd.Env = []string{"LC_ALL=C", "PATH=" + m.Dir}
 	cmd.ExtraFiles = files
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	// A program that hangs in the kernel is not waited for.
+	// Its pipes are not waited for. A program that waits for a mount is, though it is killed: see Run.
 	cmd.WaitDelay = time.Second
 
 	if err := cmd.Run(); err != nil {
