@@ -75,6 +75,9 @@ func AwaitEvent(ctx context.Context, m *Machine, from int, kind string) error {
 // start.
 var stamped = regexp.MustCompile(`\[ *(\d+\.\d+)\] `)
 
+// consoleLag is by how much a busy host may be late in reading a line.
+const consoleLag = 10 * time.Second
+
 // resets are the moments at which the machine has started anew, with or without a word:
 // the stamps of its kernel begin again. antlerd's own event, node.fence, may not get out
 // before it, and a watchdog says nothing.
@@ -82,6 +85,7 @@ func (c *Console) resets(from int, node string) []Event {
 	var (
 		events []Event
 		last   time.Duration
+		lastAt time.Time
 	)
 
 	// What came last before the mark may be all that there was since the last start.
@@ -101,12 +105,13 @@ func (c *Console) resets(from int, node string) []Event {
 			continue
 		}
 
-		// Lines of two processors may change places.
-		if begin+i >= from && stamp+time.Second < last {
-			events = append(events, Event{Time: line.At.Add(-stamp), Node: node, Kind: resetKind, Message: "the machine starts anew"})
+		// Lines change places: the journal's may come seconds after their stamps. Such a one tells of a start long before the last line.
+		started := line.At.Add(-stamp)
+		if begin+i >= from && stamp+time.Second < last && started.After(lastAt.Add(-consoleLag)) {
+			events = append(events, Event{Time: started, Node: node, Kind: resetKind, Message: "the machine starts anew"})
 		}
 
-		last = stamp
+		last, lastAt = stamp, line.At
 	}
 
 	return events

@@ -102,3 +102,21 @@ func TestAResetEndsServing(t *testing.T) {
 	require.Len(t, intervals, 1)
 	require.Equal(t, events[1].Time, intervals[0].To)
 }
+
+// A reset that wasn't one would excuse errors of clients, and hide a second master.
+func TestALineThatComesLateIsNoReset(t *testing.T) {
+	line := func(seconds int64, text string) ConsoleLine {
+		return ConsoleLine{At: time.Unix(seconds, 0), Text: text}
+	}
+
+	c := newConsole()
+	c.lines = []ConsoleLine{line(1270, "[  270.070951] drbd meta: error receiving Data"), line(1270, "[  269.051447] antlerd[188]: lost the peer")}
+	require.Empty(t, c.resets(0, "n2"))
+
+	// A kernel that is told to be quiet says nothing of its start.
+	c.lines = append(c.lines, line(1335, "[   60.0] antlerd[144]: the first word"))
+
+	resets := c.resets(0, "n2")
+	require.Len(t, resets, 1)
+	require.Equal(t, time.Unix(1275, 0), resets[0].Time)
+}
