@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Hurry is the command that has DRBD compare the replicas within two minutes, not ten. It lasts until they are
+// Hurry is the command that has DRBD compare the replicas at 8 MiB/s, not within ten minutes. It lasts until they are
 // connected anew.
-const Hurry = "drbdsetup disk-options 0 --resync-rate=4M"
+const Hurry = "drbdsetup disk-options 0 --resync-rate=8M"
 
 // AwaitCompared waits until the replicas, as they are connected now, were found to be the same, which may have been
 // before this. It hurries DRBD on the machine that serves.
