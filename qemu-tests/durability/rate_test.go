@@ -47,6 +47,10 @@ func TestRate(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
 	defer cancel()
 
+	for _, r := range rates {
+		write(t, lab.Case{Name: r.name, Promise: r.promise, Failures: []string{"it did not come to its end"}})
+	}
+
 	image, err := lab.OpenImage(root + "image")
 	require.NoError(t, err)
 

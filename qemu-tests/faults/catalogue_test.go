@@ -67,7 +67,8 @@ func newPass(t *testing.T) *pass {
 	require.NoError(t, err, "FROM")
 	require.True(t, 0 < from && from <= len(rounds), "FROM: there are rounds 1 to %d", len(rounds))
 
-	p := &pass{rounds: rounds, seed: seed(t), report: &lab.Report{Name: "faults"}, done: from - 1}
+	// One that goes on keeps what the report has of the rounds before.
+	p := &pass{rounds: rounds, seed: seed(t), report: &lab.Report{Name: "faults", Partial: from > 1}, done: from - 1}
 
 	if given := os.Getenv("DURATION"); given != "" {
 		duration, err := time.ParseDuration(given)
@@ -107,7 +108,7 @@ func (p *pass) onOneCluster(t *testing.T) {
 		r.round(p.rounds[p.done-1])
 	}
 
-	r.check("NothingLost", nothingLost)
+	r.check(fmt.Sprint("After", p.done), nothingLost)
 }
 
 // leave a cluster. Of rounds that can't be read back any more all is checked that needs no machine.

@@ -86,10 +86,7 @@ func (r *run) bothReplicasLost() {
 		r.harm(m, "kill -STOP $(pidof mfsmetalogger)")
 	}
 
-	for name, w := range r.working {
-		require.NoError(r, w.AwaitAcknowledged(r.ctx, time.Now(), 20), name)
-		require.NoError(r, w.Stop(r.ctx))
-	}
+	r.finishWork()
 
 	before := r.loseReplicas()
 	// What it was sent and hasn't read goes with it.
@@ -106,6 +103,14 @@ func (r *run) bothReplicasLost() {
 	r.part("BothReplicasLost", "the cluster comes back with what a metalogger had, and says what is missing", map[string]any{
 		"served": before, "restored": source.GetVersion(), "said_missing": missing, "lost_operations": lost,
 	})
+}
+
+// finishWork has each client do some more, and end.
+func (r *run) finishWork() {
+	for _, w := range r.working {
+		r.awaitAcknowledged(w, 20)
+		r.stopClient(w)
+	}
 }
 
 // loseReplicas puts blank disks in the place of both replicas, and returns the
@@ -158,10 +163,7 @@ func (r *run) backToABackup() {
 	require.NotEqual(r, first.GetName(), second.GetName())
 	r.cluster.Say("%s reaches %d, %s reaches %d", first.GetName(), first.GetVersion(), second.GetName(), second.GetVersion())
 
-	for name, w := range r.working {
-		require.NoError(r, w.AwaitAcknowledged(r.ctx, time.Now(), 20), name)
-		require.NoError(r, w.Stop(r.ctx))
-	}
+	r.finishWork()
 
 	before := r.loseReplicas()
 	kept := r.backups(serving)
@@ -184,10 +186,7 @@ func (r *run) backToABackup() {
 func (r *run) failoverForced() {
 	first, second := r.roles()[Serving], r.roles()[Standby]
 
-	for name, w := range r.working {
-		require.NoError(r, w.AwaitAcknowledged(r.ctx, time.Now(), 20), name)
-		require.NoError(r, w.Stop(r.ctx))
-	}
+	r.finishWork()
 
 	marks := r.cluster.Marks()
 
@@ -230,10 +229,7 @@ func (r *run) failover(node string) {
 func (r *run) formedAnew() {
 	serving := r.roles()[Serving]
 
-	for name, w := range r.working {
-		require.NoError(r, w.AwaitAcknowledged(r.ctx, time.Now(), 20), name)
-		require.NoError(r, w.Stop(r.ctx))
-	}
+	r.finishWork()
 
 	// Somebody carries it elsewhere, and later onto a new machine: here the way is
 	// short.

@@ -71,6 +71,42 @@ func (r *run) endChapter() {
 	r.settle("a check")
 }
 
+// awaitAcknowledged waits until the client has done so many operations more.
+func (r *run) awaitAcknowledged(w *lab.Workload, ops int) {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+	defer cancel()
+
+	if err := w.AwaitAcknowledged(ctx, time.Now(), ops); err != nil {
+		r.Fatalf("%v", err)
+	}
+}
+
+// stopClient ends one, whose record is kept.
+func (r *run) stopClient(w *lab.Workload) {
+	ctx, cancel := context.WithTimeout(r.ctx, checkTime)
+	defer cancel()
+
+	if err := w.Stop(ctx); err != nil {
+		r.Fatalf("%v", err)
+	}
+
+	r.over(w.Machine())
+}
+
+// gone is a client that nobody has ended: only a reset of its machine may have.
+func (r *run) gone(ctx context.Context, w *lab.Workload) {
+	m := w.Machine()
+	r.over(m)
+
+	if w.Died(ctx) {
+		r.Errorf("%s: its client is gone, and the machine was not reset", m.Name)
+
+		return
+	}
+
+	r.cluster.Say("%s: its client is gone: the machine has reset itself", m.Name)
+}
+
 func (r *run) stopClients() {
 	ctx, cancel := context.WithTimeout(r.ctx, checkTime)
 	defer cancel()

@@ -255,8 +255,7 @@ func (r *run) settle(after string) {
 
 	for _, m := range r.cluster.Machines {
 		if w := r.working[m.Name]; w != nil && !w.Alive(ctx) {
-			r.cluster.Say("%s: its client is gone: the machine has reset itself", m.Name)
-			r.over(m)
+			r.gone(ctx, w)
 		}
 
 		if r.working[m.Name] == nil {
@@ -368,7 +367,7 @@ func (r *run) awaitCompared() {
 	}
 }
 
-// hurry has DRBD compare the replicas within two minutes, not ten.
+// hurry the comparison of the replicas: see lab.Hurry.
 func (r *run) hurry() {
 	ctx, cancel := context.WithTimeout(r.ctx, commandTime)
 	defer cancel()

@@ -24,11 +24,11 @@ func (r *run) splitBrain() {
 
 	heal := r.link([]*lab.Machine{first, second}, true, lab.Rule{Cut: true})
 	r.awaitProblem(second, "the replica on "+second.Name+" lacks acknowledged writes")
-	require.NoError(r, r.working[first.Name].AwaitAcknowledged(r.ctx, time.Now(), 10))
+	r.awaitAcknowledged(r.working[first.Name], 10)
 
 	// The one on the second machine may hang as long as the first one serves.
 	for _, m := range []*lab.Machine{first, roles[Witness]} {
-		require.NoError(r, r.working[m.Name].Stop(r.ctx))
+		r.stopClient(r.working[m.Name])
 	}
 
 	status, err := r.cluster.Status(r.ctx)
@@ -46,7 +46,7 @@ func (r *run) splitBrain() {
 	require.Equal(r, second.Name, last.GetProgress().GetNode())
 
 	// So that the second one has what the first one never had.
-	require.NoError(r, r.working[second.Name].AwaitAcknowledged(r.ctx, time.Now(), 10))
+	r.awaitAcknowledged(r.working[second.Name], 10)
 
 	r.powerOn()
 	// The second one may tell of it before the first is heard of.
@@ -59,14 +59,10 @@ func (r *run) splitBrain() {
 	saved := r.resolve(first, second, status.GetServing().GetMetaVersion(), cut)
 	r.settle("the split brain")
 
-	ctx, cancel := context.WithTimeout(r.ctx, checkTime)
-	defer cancel()
-
 	figures := map[string]any{"saved": saved.GetVersion(), "restored": source.GetVersion()}
 
-	for _, w := range r.working {
-		require.NoError(r, w.Stop(ctx))
-	}
+	r.stopClients()
+	r.neverTwo(figures)
 
 	// No more operations are lost than the first one had changes beyond the metalogger's.
 	lost := r.lostAfterRestore()

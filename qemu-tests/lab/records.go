@@ -263,6 +263,13 @@ func (w *Workload) Alive(ctx context.Context) bool {
 	return err == nil
 }
 
+// Died reports whether the workers have ended though the machine has run on: a restart empties /run.
+func (w *Workload) Died(ctx context.Context) bool {
+	_, err := w.machine.console.Run(ctx, "test -e /run/workload.pid && ! kill -0 $(cat /run/workload.pid)")
+
+	return err == nil
+}
+
 // abandonTime is for typing a command, not for what it ends.
 const abandonTime = 10 * time.Second
 
