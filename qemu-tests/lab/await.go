@@ -12,7 +12,8 @@ import (
 	"antler/services/node/upgrade"
 )
 
-// AwaitServing waits until a master serves, other than on the node not.
+// AwaitServing waits until a master serves, other than on the node not. The status names one whose
+// power was cut until its lease has run out: that one does not count.
 func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error) {
 	var serving *Machine
 
@@ -22,7 +23,9 @@ func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error
 			return fmt.Sprintf("served by %q, phase %q", node, status.GetServing().GetPhase())
 		}
 
-		serving = c.Machine(node)
+		if serving = c.Machine(node); !serving.On() {
+			return node + " is said to serve, and is off"
+		}
 
 		return ""
 	})
