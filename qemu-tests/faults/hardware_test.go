@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -100,7 +98,7 @@ func (r *run) bothReplicasLost() {
 	lost := r.lostAfterRestore()
 	require.NotZero(r, lost, "with so much done since a metalogger heard of it")
 	require.LessOrEqual(r, uint64(lost), missing, "more was lost than it said")
-	r.part("BothReplicasLost", "the cluster comes back with what a metalogger had, and says what is missing", map[string]any{
+	r.restored("BothReplicasLost", "the cluster comes back with what a metalogger had, and says what is missing", map[string]any{
 		"served": before, "restored": source.GetVersion(), "said_missing": missing, "lost_operations": lost,
 	})
 }
@@ -129,22 +127,6 @@ func (r *run) loseReplicas() uint64 {
 	r.awaitProblem(serving, "nobody can serve")
 
 	return status.GetServing().GetMetaVersion()
-}
-
-// restoreFrom goes the way of a person who has picked a source, and returns what
-// the plan said is given up.
-func (r *run) restoreFrom(source *antlerv1.MetadataSource) []string {
-	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName()})
-	require.Equal(r, source.GetVersion(), last.GetPlan().GetSource().GetVersion())
-
-	givenUp := last.GetPlan().GetGivenUp()
-
-	last = r.restore(&antlerv1.RestoreRequest{Source: source.GetName(), LoseAfter: source.GetVersion(), Reason: "a test"})
-	require.True(r, last.GetProgress().GetDone())
-
-	r.awaitSettled()
-
-	return givenUp
 }
 
 // backToABackup: the serving node has backed its metadata up on schedule, and both
@@ -176,7 +158,7 @@ func (r *run) backToABackup() {
 	missing, lost := before-kept[0].GetVersion(), r.lostAfterRestore()
 	require.NotZero(r, lost, "with so much done since the backup")
 	require.LessOrEqual(r, uint64(lost), missing, "more was lost than it said")
-	r.part("BackToABackup", "the cluster comes back with what the last scheduled backup had, and says what is missing", map[string]any{
+	r.restored("BackToABackup", "the cluster comes back with what the last scheduled backup had, and says what is missing", map[string]any{
 		"served": before, "restored": kept[0].GetVersion(), "said_missing": missing, "lost_operations": lost,
 	})
 }
@@ -203,7 +185,7 @@ func (r *run) failoverForced() {
 	r.awaitSettled()
 	require.Equal(r, second, r.roles()[Serving])
 	require.Zero(r, r.lostAfterRestore(), "nothing was done while the second one was away")
-	r.part("FailoverForced", "by a person's word a replica serves that the cluster itself must not let serve", map[string]any{"serving": second.Name})
+	r.restored("FailoverForced", "by a person's word a replica serves that the cluster itself must not let serve", map[string]any{"serving": second.Name})
 }
 
 // failover to the node by a person's word.
@@ -244,6 +226,7 @@ func (r *run) formedAnew() {
 		r.cluster.PowerCut(m)
 	}
 
+	r.neverTwo(map[string]any{})
 	require.NoError(r, r.cluster.Reform(r.ctx))
 	r.powerOn()
 	r.awaitProblem(serving, "metadata.awaitRestore")
@@ -254,7 +237,7 @@ func (r *run) formedAnew() {
 	r.restoreFrom(source)
 
 	require.Zero(r, r.lostAfterRestore(), "everything was in the backup")
-	r.part("FormedAnew", "a new cluster goes on from a backup and the disks with chunks of one that is gone", map[string]any{
+	r.restored("FormedAnew", "a new cluster goes on from a backup and the disks with chunks of one that is gone", map[string]any{
 		"restored": source.GetVersion(),
 	})
 }
@@ -268,97 +251,6 @@ func (r *run) do(m *lab.Machine, command string) string {
 	require.NoError(r, err, m.Name)
 
 	return said
-}
-
-// awaitBackup waits for one of the machine that reaches further than the version.
-func (r *run) awaitBackup(m *lab.Machine, version uint64) *antlerv1.MetadataSource {
-	for began := time.Now(); time.Since(began) < bootTime; r.pass(5 * time.Second) {
-		found := r.backups(m)
-		if len(found) > 0 && found[0].GetVersion() > version {
-			return found[0]
-		}
-	}
-
-	r.Fatalf("%s makes no backup", m.Name)
-
-	return nil
-}
-
-// backups of the machine, the best first.
-func (r *run) backups(m *lab.Machine) []*antlerv1.MetadataSource {
-	return slices.DeleteFunc(r.sources().GetSources(), func(s *antlerv1.MetadataSource) bool {
-		return !strings.HasPrefix(s.GetName(), m.Name+"/backup-")
-	})
-}
-
-// bestSource is what a person would pick who waits until every node has told what
-// it has.
-func (r *run) bestSource() *antlerv1.MetadataSource {
-	reply := r.sources()
-
-	for _, s := range reply.GetSources() {
-		r.cluster.Say("source %s: version %d, lacks %d: %s", s.GetName(), s.GetVersion(), s.GetLostChanges(), s.GetNote()+s.GetProblem())
-	}
-
-	best := reply.GetSources()[0]
-	require.True(r, strings.HasSuffix(best.GetName(), "/metalogger"), best)
-	require.NotZero(r, best.GetVersion())
-
-	return best
-}
-
-// sources asks until no node that is on is silent any more: they may have just
-// come back.
-func (r *run) sources() *antlerv1.ListSourcesResponse {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
-	defer cancel()
-
-	client := antlerv1.NewMetadataServiceClient(r.dial())
-
-	for {
-		reply, err := client.ListSources(ctx, &antlerv1.ListSourcesRequest{})
-		require.NoError(r, err)
-
-		if !slices.ContainsFunc(reply.GetSilent(), func(name string) bool { return r.cluster.Machine(name).On() }) {
-			return reply
-		}
-
-		r.cluster.Say("sources: %v are silent", reply.GetSilent())
-		r.pass(time.Second)
-	}
-}
-
-func (r *run) restore(request *antlerv1.RestoreRequest) (last *antlerv1.RestoreResponse) {
-	stream, err := antlerv1.NewMetadataServiceClient(r.dial()).Restore(r.ctx, request)
-	require.NoError(r, err)
-
-	for {
-		reply, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return last
-		}
-
-		require.NoError(r, err)
-
-		last = reply
-		for _, line := range reply.GetPlan().GetGivenUp() {
-			r.cluster.Say("given up: %s", line)
-		}
-	}
-}
-
-// lostAfterRestore is how many of the acknowledged operations aren't true any more.
-func (r *run) lostAfterRestore() int {
-	lost := 0
-
-	for _, w := range r.clients() {
-		result, err := r.checkOf(w)
-		require.NoError(r, err)
-
-		lost += len(result.Lost) + len(result.Altered) + len(result.Undone)
-	}
-
-	return lost
 }
 
 func (r *run) awaitSettled() {

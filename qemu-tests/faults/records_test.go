@@ -57,7 +57,13 @@ func (r *run) endChapter() {
 	}
 
 	r.neverTwo(result.Figures)
+	r.forget()
+	r.add(result)
+	r.settle("a check")
+}
 
+// forget the clients, which have ended, and remove all that they wrote.
+func (r *run) forget() {
 	// Deleted for good: the trash would fill the disks within some hours.
 	r.do(r.cluster.Machine("n3"), fmt.Sprintf("cd %s && mfssettrashtime -r 0 * >/dev/null && rm -rf *", r.cluster.Volume))
 
@@ -67,8 +73,6 @@ func (r *run) endChapter() {
 	}
 
 	r.past, r.working, r.windows, r.old, r.marks = nil, nil, nil, nil, r.cluster.Marks()
-	r.add(result)
-	r.settle("a check")
 }
 
 // awaitAcknowledged waits until the client has done so many operations more.
@@ -142,10 +146,7 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 		total.Open += result.Open
 		total.Lost = append(total.Lost, result.Lost...)
 
-		// Mounts wait for a master for a day: no fault here lasts as long.
-		for _, op := range slices.Concat(result.Broken, result.Failed) {
-			r.Errorf("a client on %s was told %q of its %s of %s", w.Machine().Name, op.Err, op.Kind, op.Path)
-		}
+		r.noErrors(w, result)
 
 		// Nothing else is ever mended.
 		for _, wrong := range slices.Concat(result.Lost, result.Altered, result.Undone) {
@@ -166,6 +167,13 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 		total.Acknowledged, len(r.clients()), total.Interrupted, total.Errors, total.Open, len(total.Lost))
 
 	return suspects
+}
+
+// noErrors fails where the client was told of one that nothing excuses. Mounts wait for a master for a day: no fault here lasts as long.
+func (r *run) noErrors(w *lab.Workload, result history.Result) {
+	for _, op := range slices.Concat(result.Broken, result.Failed) {
+		r.Errorf("a client on %s was told %q of its %s of %s", w.Machine().Name, op.Err, op.Kind, op.Path)
+	}
 }
 
 // checkOf reads back what the client did, on a machine that has nothing of it in its memory.

@@ -62,7 +62,6 @@ func (r *run) splitBrain() {
 	figures := map[string]any{"saved": saved.GetVersion(), "restored": source.GetVersion()}
 
 	r.stopClients()
-	r.neverTwo(figures)
 
 	// No more operations are lost than the first one had changes beyond the metalogger's.
 	lost := r.lostAfterRestore()
@@ -70,7 +69,7 @@ func (r *run) splitBrain() {
 	require.LessOrEqual(r, uint64(lost), saved.GetVersion()-min(saved.GetVersion(), source.GetVersion()), "more was lost than was given up")
 
 	require.NoError(r, r.verify(figures))
-	r.part("SplitBrain", "two replicas that were written apart stay apart until a person decides; what is given up is saved first", figures)
+	r.restored("SplitBrain", "two replicas that were written apart stay apart until a person decides; what is given up is saved first", figures)
 }
 
 // resolve keeps what the second machine has, and returns where that of the first
@@ -111,12 +110,4 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 	require.True(r, done.GetRecorded())
 
 	return saved
-}
-
-func (r *run) sourceCalled(name string) *antlerv1.MetadataSource {
-	sources := r.sources().GetSources()
-	i := slices.IndexFunc(sources, func(s *antlerv1.MetadataSource) bool { return s.GetName() == name })
-	require.GreaterOrEqual(r, i, 0, "%s is not among %v", name, sources)
-
-	return sources[i]
 }

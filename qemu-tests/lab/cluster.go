@@ -76,6 +76,8 @@ type Cluster struct {
 	file *gen.ClusterFile
 
 	start time.Time
+	// reformed is when the cluster's life began anew, and its epochs: see Reform.
+	reformed time.Time
 	// cuts are the lab's own events, by machine.
 	cuts map[string][]Event
 }
@@ -389,10 +391,10 @@ func (c *Cluster) servingIntervals() (all []Event, intervals []Serving) {
 	return all, intervals
 }
 
-// eventsOf a machine, the lab's among them, in order.
+// eventsOf a machine in the cluster's life, the lab's among them, in order.
 func (c *Cluster) eventsOf(m *Machine) []Event {
 	events := slices.Concat(undelayed(m.console.Events(0)), m.console.resets(0, m.Name), c.cuts[m.Name])
 	sortEvents(events)
 
-	return events
+	return slices.DeleteFunc(events, func(e Event) bool { return e.Time.Before(c.reformed) })
 }

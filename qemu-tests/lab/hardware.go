@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -79,6 +80,8 @@ func (c *Cluster) configureAnew(file *gen.ClusterFile) error {
 // that waits for a restore. Of the old one only the disks with chunks are left.
 func (c *Cluster) Reform(ctx context.Context) error {
 	c.Say("all machines are written anew, but for their disks with chunks")
+
+	c.reformed = time.Now()
 
 	file := clusterFile(c.Options)
 	file.Metadata.AwaitRestore = true
