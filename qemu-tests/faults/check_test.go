@@ -79,7 +79,7 @@ func (r *run) otherSide() {
 
 	target := r.roles()[Standby]
 
-	// They have just been compared.
+	// Not after another comparison: what is read tells.
 	err := r.cluster.SwitchoverNow(ctx, r.cluster.Machine("n3"), target.Name)
 	if err != nil {
 		r.Errorf("at last: %v", err)

@@ -28,6 +28,7 @@ func (r *run) restoreFrom(source *antlerv1.MetadataSource) []string {
 	require.True(r, last.GetProgress().GetDone())
 
 	r.awaitSettled()
+	r.version = source.GetVersion()
 
 	return givenUp
 }
@@ -67,12 +68,14 @@ func (r *run) lostAfterRestore() int {
 }
 
 // restored ends a way on which something may have been given up, and adds it to the report. What is left can be deleted, and
-// of what clients write from then on nothing is lost, though the chunkservers have chunks that the metadata doesn't know.
+// of what clients write from then on nothing is lost, whichever replica serves, though the chunkservers have chunks that the
+// metadata doesn't know.
 func (r *run) restored(name, promise string, figures map[string]any) {
 	r.forget()
 	r.settle("the restore")
 	r.finishWork()
 	r.readAgain(r.readBack(figures))
+	r.otherSide()
 	r.neverTwo(figures)
 	r.part(name, promise, figures)
 }

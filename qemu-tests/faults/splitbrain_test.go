@@ -57,11 +57,13 @@ func (r *run) splitBrain() {
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 
 	saved := r.resolve(first, second, status.GetServing().GetMetaVersion(), cut)
-	r.settle("the split brain")
+	r.awaitSettled()
+	r.awaitAcknowledged(r.working[second.Name], 1)
 
 	figures := map[string]any{"saved": saved.GetVersion(), "restored": source.GetVersion()}
 
 	r.stopClients()
+	r.neverTwo(figures)
 
 	// No more operations are lost than the first one had changes beyond the metalogger's.
 	lost := r.lostAfterRestore()

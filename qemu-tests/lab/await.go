@@ -13,7 +13,7 @@ import (
 )
 
 // AwaitServing waits until a master serves, other than on the node not. The status names one whose
-// power was cut until its lease has run out: that one does not count.
+// power was cut until it is missed: that one does not count.
 func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error) {
 	var serving *Machine
 
@@ -23,9 +23,11 @@ func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error
 			return fmt.Sprintf("served by %q, phase %q", node, status.GetServing().GetPhase())
 		}
 
-		if serving = c.Machine(node); !serving.On() {
+		if !c.Machine(node).On() {
 			return node + " is said to serve, and is off"
 		}
+
+		serving = c.Machine(node)
 
 		return ""
 	})
