@@ -33,7 +33,7 @@ demo-stop: ## End what `make demo` left running
 	@if [ -x $(BUILD)/bin/demo ]; then $(BUILD)/bin/demo down; else echo "no demo was built, so none runs"; fi
 
 .PHONY: test
-test: packages check unit test-failover ## What guards a change: linters, unit tests, first boot and every promise about failover in VMs
+test: packages check unit test-failover ## What guards a change: linters, unit tests, first boot and the usual failovers in VMs
 
 
 
@@ -133,7 +133,7 @@ test-image: build image image-next image-k3s image-pi5 ## The image: built twice
 	$(GO) test -tags vm -count=1 -v -timeout 80m -run '$(ONLY)' ./qemu-tests/image
 
 .PHONY: test-failover
-test-failover: build $(IMAGE) ## Every promise about failover, in VMs that boot the image (long)
+test-failover: build $(IMAGE) ## The usual failovers, in VMs that boot the image (long)
 	REPORT=promises $(GO) test -tags vm -count=1 -v -timeout 55m -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
 
 .PHONY: test-planned

@@ -18,7 +18,7 @@ import (
 //	3.9 s     + 0.1 s
 //
 // of which `make bench-failover` measures each. GrantWait is as long as the 8 s
-// aimed at allow, if the rest takes what it did on a quiet machine under emulation:
+// that are promised allow, if the rest takes what it did on a quiet machine under emulation:
 // with shorter times one that emulates three nodes on two processors lost its lease
 // for no other reason than being busy.
 type Timing struct {
