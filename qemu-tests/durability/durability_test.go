@@ -222,7 +222,7 @@ func measure(t *testing.T, trial trial) outcome {
 
 	c.Say("%d operations acknowledged in %s before the cut, %d of all are lost", before, cut.Sub(begin).Round(time.Second), lost)
 
-	return outcome{acknowledged: before, lost: lost, perSecond: perSecond(before, cut.Sub(begin))}
+	return outcome{acknowledged: before, lost: lost, perSecond: perSecond(float64(before), cut.Sub(begin))}
 }
 
 // lostOn is what is missing where the machine serves again whose disk has forgotten all, once antlerd lets it.

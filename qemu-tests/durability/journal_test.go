@@ -69,7 +69,7 @@ func TestJournals(t *testing.T) {
 		r.changes(smallJournal, "", "lines")
 	}
 
-	done := make([]int, len(journals))
+	done := make([]float64, len(journals))
 
 	for range journalRounds {
 		for i, j := range journals {
@@ -85,7 +85,7 @@ func TestJournals(t *testing.T) {
 			}
 
 			n := r.changes(j.format, j.mount, kind)
-			c.Say("%5d changes: %s", n, j.name)
+			c.Say("%5.0f changes: %s", n, j.name)
 			done[i] += n
 
 			if j.alone {
@@ -96,7 +96,7 @@ func TestJournals(t *testing.T) {
 
 	for i, j := range journals {
 		record(t, lab.Case{Name: j.name, Promise: "how many changes a second get to the disks of both replicas", Passed: true, Figures: map[string]any{
-			"changes_per_second": perSecond(done[i], journalRounds*journalTime), "percent_of_ext4": 100 * done[i] / done[0],
+			"changes_per_second": perSecond(done[i], journalRounds*journalTime), "percent_of_ext4": int(100 * done[i] / done[0]),
 		}})
 	}
 }
@@ -155,7 +155,7 @@ on n1 { device /dev/drbd0 minor 0; disk /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_repl
 on n2 { device /dev/drbd0 minor 0; disk /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_replica; address 10.77.0.12:7788; meta-disk internal; } }`
 
 // changes makes the file system anew and counts how many lines can be appended to a file in it.
-func (r *replicas) changes(format, mount, kind string) int {
+func (r *replicas) changes(format, mount, kind string) float64 {
 	r.t.Helper()
 	r.run("n1", "dd if=/dev/zero of=/dev/drbd0 bs=1M count=1 2>/dev/null; mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0,lazy_journal_init=0,nodiscard -N 4096 %s /dev/drbd0 && "+
 		"mount -o noatime,%s /dev/drbd0 /run/journal", format, mount)

@@ -74,7 +74,7 @@ func TestRate(t *testing.T) {
 	_, err = serving.Console().Run(ctx, "test -s "+filepath.Join(metadata.DataPath, files.Journal))
 	require.NoError(t, err, "the disks can write through their caches, so there should be a journal")
 
-	done := make([]map[saveMode]int, len(rates))
+	done := make([]map[saveMode]float64, len(rates))
 
 	modes := []saveMode{flushed, background}
 
@@ -83,21 +83,21 @@ func TestRate(t *testing.T) {
 
 		for i, r := range rates {
 			if done[i] == nil {
-				done[i] = map[saveMode]int{}
+				done[i] = map[saveMode]float64{}
 			}
 
 			for _, mode := range modes {
 				require.NoError(t, reload(ctx, serving, mode))
 
 				n := count(ctx, t, c.Machine("n3"), "%s %s %d %s", r.kind, booted.Volume, r.clients, rateTime)
-				c.Say("%5d %s, %d at a time, mode %d", n, r.kind, r.clients, mode)
+				c.Say("%5.1f %s, %d at a time, mode %d", n, r.kind, r.clients, mode)
 				done[i][mode] += n
 			}
 		}
 	}
 
 	for i, r := range rates {
-		percent := 100 * done[i][flushed] / done[i][background]
+		percent := int(100 * done[i][flushed] / done[i][background])
 		record(t, lab.Case{Name: r.name, Promise: r.promise, Passed: percent >= r.target, Figures: map[string]any{
 			"safe_per_second": perSecond(done[i][flushed], rateRounds*rateTime), "default_per_second": perSecond(done[i][background], rateRounds*rateTime),
 			"rate_percent": percent, "target_percent": r.target,
@@ -106,20 +106,20 @@ func TestRate(t *testing.T) {
 }
 
 // count has the agent do something for a while, and returns how often it did.
-func count(ctx context.Context, t *testing.T, m *lab.Machine, format string, args ...any) int {
+func count(ctx context.Context, t *testing.T, m *lab.Machine, format string, args ...any) float64 {
 	t.Helper()
 
 	output, err := m.Console().Run(ctx, lab.Agent+" "+fmt.Sprintf(format, args...))
 	require.NoError(t, err, output)
 
-	n, err := strconv.Atoi(strings.TrimSpace(output))
+	n, err := strconv.ParseFloat(strings.TrimSpace(output), 64)
 	require.NoError(t, err)
 	require.Positive(t, n)
 
 	return n
 }
 
-func perSecond(n int, in time.Duration) float64 { return float64(int(10*float64(n)/in.Seconds())) / 10 }
+func perSecond(n float64, in time.Duration) float64 { return float64(int(10*n/in.Seconds())) / 10 }
 
 // record puts a case into the report, beside those of the other tests.
 func record(t *testing.T, c lab.Case) {

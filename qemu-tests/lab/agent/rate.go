@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -137,25 +136,19 @@ func files(dir string) (int, error) {
 
 // rate has workers do one thing after another until the time is over, and says how many it were.
 func rate(workers int, limit time.Duration, do func(worker int) (int, error)) error {
-	var (
-		group errgroup.Group
-		total atomic.Int64
-	)
+	var group errgroup.Group
 
-	end := time.Now().Add(limit)
+	done, end := make([]float64, workers), time.Now().Add(limit)
 
 	for worker := range workers {
 		group.Go(func() error {
-			for time.Now().Before(end) {
+			for from := time.Now(); from.Before(end); from = time.Now() {
 				n, err := do(worker)
 				if err != nil {
 					return err
 				}
 
-				// What comes too late would be more of the slower.
-				if time.Now().Before(end) {
-					total.Add(int64(n))
-				}
+				done[worker] += float64(n) * within(end.Sub(from), time.Since(from))
 			}
 
 			return nil
@@ -163,7 +156,23 @@ func rate(workers int, limit time.Duration, do func(worker int) (int, error)) er
 	}
 
 	err := group.Wait()
-	fmt.Println(total.Load())
+	total := 0.0
+
+	for _, n := range done {
+		total += n
+	}
+
+	fmt.Printf("%.3f\n", total)
 
 	return err
+}
+
+// within is the part of something that was done in the time that was left for it. To count all of the last one would
+// flatter what is slow, to count none of it what is quick.
+func within(left, took time.Duration) float64 {
+	if took <= left {
+		return 1
+	}
+
+	return left.Seconds() / took.Seconds()
 }
