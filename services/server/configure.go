@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/moosefs"
 	"antler/services/node/config"
 	"antler/services/node/upgrade"
 )
@@ -105,7 +106,28 @@ func (n *nodeService) mayTake(ctx context.Context, next *config.Config, patient 
 		return nil
 	}
 
+	err = keepsFloatingAddress(n.server.options.Config.Cluster, next.Cluster)
+	if err != nil {
+		return err
+	}
+
 	return n.mayRestart(ctx, "")
+}
+
+// keepsFloatingAddress refuses what can't be done in turn: a node looks for the master at one address only, so the first
+// one with another would be without it, and the cluster could do without none of the others.
+func keepsFloatingAddress(running, next config.Cluster) error {
+	// Both were validated.
+	from, _ := moosefs.FloatingIPv4(running)
+	to, _ := moosefs.FloatingIPv4(next)
+
+	if from == to {
+		return nil
+	}
+
+	return problem(codes.FailedPrecondition, "FLOATING_ADDRESS_CHANGES",
+		fmt.Sprintf("the floating address would be %s instead of %s, and service can't go on while nodes differ in that", to, from),
+		"stop what uses volumes, then give all nodes their files at once: `antlerctl node configure --force FILE...`; nothing was changed")
 }
 
 // keepsReplicas refuses to forget where the quorum has its replicas.

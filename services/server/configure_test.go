@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -73,6 +74,19 @@ func configurable(t *testing.T, change func(*config.Config)) (*fakeConfiguration
 
 func withAnotherCertificate(c *config.Config) { c.PKI.Cert += "\n" }
 
+func withAnotherFloatingAddress(c *config.Config) {
+	c.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.99.0.99/24")}
+}
+
+func TestAnotherFloatingAddressIsTakenByForce(t *testing.T) {
+	host, client := configurable(t, withAnotherFloatingAddress)
+
+	reply, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte("new"), Force: true})
+	require.NoError(t, err)
+	require.True(t, reply.RestartsMachine)
+	require.Equal(t, "new", string(host.replaced))
+}
+
 func TestConfigureRestartsAntlerdAlone(t *testing.T) {
 	host, client := configurable(t, withAnotherCertificate)
 
@@ -110,6 +124,7 @@ func TestConfigureIsRefused(t *testing.T) {
 		{"where it takes away a replica", "new", func(c *config.Config) {
 			c.Cluster.Nodes = []config.Member{{Name: "n2", Roles: []config.Role{config.RoleWitness}}}
 		}, "REPLICA_THERE", "on n1, which has none"},
+		{"for another floating address", "new", withAnotherFloatingAddress, "FLOATING_ADDRESS_CHANGES", "would be 10.99.0.99 instead of"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			host, client := configurable(t, tc.change)

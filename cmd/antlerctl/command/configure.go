@@ -20,7 +20,8 @@ the other: the one that serves last. Each file says which node it is for.
 It is checked whole before anything is touched. Most of what changes about the cluster
 (its nodes and their addresses, certificates, backups) is taken over by antlerd alone,
 and what the node runs goes on. For anything else the machine restarts in order, once
-the cluster can do without it; --force has it restart all the same.
+the cluster can do without it; --force has it restart all the same. Another floating
+address takes --force and all nodes' files, and stops the service until all have it.
 
 A node that has the configuration already is left alone, so it may be repeated. On Talos
 the configuration is part of the machine's: talosctl patch mc.`
