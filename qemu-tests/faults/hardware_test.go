@@ -41,6 +41,7 @@ func TestHardwareLost(t *testing.T) {
 			defer r.end()
 
 			r.boot()
+			r.doing = "the way back: " + name
 			way.goes(r)
 		})
 	}

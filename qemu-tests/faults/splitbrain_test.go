@@ -50,7 +50,7 @@ func (r *run) splitBrain() {
 
 	r.powerOn()
 	// The second one may tell of it before the first is heard of.
-	r.awaitProblem(first, "split brain")
+	r.await("a split brain on every node", func() bool { return r.cluster.AllTell(r.ctx, "split brain") })
 	r.awaitHeard(first)
 	r.cluster.Say("%s and %s are apart", first.Name, second.Name)
 

@@ -108,14 +108,26 @@ func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 // AwaitProblem waits until the status mentions the text as a problem.
 func (c *Cluster) AwaitProblem(ctx context.Context, text string) error {
 	return c.await(ctx, fmt.Sprintf("a problem that mentions %q", text), func(status *antlerv1.ClusterStatus) string {
-		for _, p := range status.GetProblems() {
-			if strings.Contains(p.GetSummary()+p.GetAdvice(), text) {
-				return ""
-			}
+		if mentions(status, text) {
+			return ""
 		}
 
 		return problems(status)
 	})
+}
+
+// AllTell reports whether the status of every machine mentions the text as a problem. One knows first what is its own, the others
+// with its next report.
+func (c *Cluster) AllTell(ctx context.Context, text string) bool {
+	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
+		status, err := c.statusOf(ctx, m)
+
+		return err != nil || !mentions(status, text)
+	})
+}
+
+func mentions(status *antlerv1.ClusterStatus, text string) bool {
+	return slices.ContainsFunc(status.GetProblems(), func(p *antlerv1.Problem) bool { return strings.Contains(p.GetSummary()+p.GetAdvice(), text) })
 }
 
 func (c *Cluster) awaitAllBut(ctx context.Context, what string, passing ...string) error {
