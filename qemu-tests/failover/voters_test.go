@@ -4,7 +4,9 @@ package failover
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"antler/qemu-tests/lab"
@@ -116,6 +118,37 @@ func TestPlannedReplicaMoves(t *testing.T) {
 	s.servedBy(to)
 	s.powerOn(s.serving)
 	s.healthy()
+	s.nothingLost()
+}
+
+// The last of all: it doesn't go back.
+func TestPlannedFloatingAddressChanges(t *testing.T) {
+	s := begin(t, "the floating address is changed only by force, loses nothing, and goes with the master afterwards")
+	defer s.takeTime()()
+
+	const other = "10.77.0.9/24"
+
+	s.stop()
+	s.must(s.cluster.Refloat(netip.MustParsePrefix(other)))
+
+	args := []string{"node", "configure"}
+	for _, m := range s.cluster.Machines {
+		args = append(args, s.cluster.ConfigFile(m.Name))
+	}
+
+	if _, err := s.antlerctl(args...); err == nil || !strings.Contains(err.Error(), "node configure --force") {
+		s.must(fmt.Errorf("without --force: want to be told of it, and got: %s", fmt.Sprint(err)))
+	}
+
+	s.cluster.Say("%s", s.says(s.serving.Name+": the configuration is in force", append(args, "--force")...))
+	s.healthy()
+	s.nothingLost()
+
+	s.serving = s.served()
+	s.start(s.cluster.Machine("n3"))
+	s.goesOn(s.switchOver(), gapSwitchover)
+	s.servedBy(s.otherReplica())
+	s.run(s.otherReplica(), "ip -4 -o address | grep -F ' "+other+" '")
 	s.nothingLost()
 }
 

@@ -84,6 +84,13 @@ func (c *Cluster) Readdress(m *Machine, known netip.Prefix, has ...netip.Prefix)
 	return c.configureAnew(c.file)
 }
 
+// Refloat gives the cluster another floating IPv4 address. Mixed workloads go on asking at Floating.
+func (c *Cluster) Refloat(address netip.Prefix) error {
+	c.file.Floating[0] = address
+
+	return c.configureAnew(c.file)
+}
+
 // ScheduleBackups has the metadata backed up like that; the zero value: not at all.
 func (c *Cluster) ScheduleBackups(backup config.Backup) error {
 	c.file.Metadata.Backup = backup
