@@ -102,6 +102,10 @@ type cluster struct {
 	address, data, logs string
 	master              *exec.Cmd
 
+	// The chunkserver's process, and its settings.
+	stores         *exec.Cmd
+	storesSettings string
+
 	chunkserver, writer, other *link
 }
 
@@ -125,8 +129,9 @@ func newCluster(t *testing.T, journal bool) *cluster {
 
 	c.chunkserver, c.writer, c.other = c.link("9420"), c.link("9421"), c.link("9421")
 	c.startMaster()
-	c.start("sbin/mfschunkserver", "-f", "-c", c.settings("DATA_PATH="+t.TempDir(), "HDD_CONF_FILENAME="+c.file(c.chunkserver.dir),
-		"MASTER_HOST="+c.address, "MASTER_PORT="+c.chunkserver.port, "MASTER_RECONNECTION_DELAY=1", "CSSERV_LISTEN_HOST="+c.address), "start")
+	c.storesSettings = c.settings("DATA_PATH="+t.TempDir(), "HDD_CONF_FILENAME="+c.file(c.chunkserver.dir), "MASTER_HOST="+c.address,
+		"MASTER_PORT="+c.chunkserver.port, "MASTER_RECONNECTION_DELAY=1", "CSSERV_LISTEN_HOST="+c.address)
+	c.startChunkserver()
 	c.mount(c.writer)
 	c.mount(c.other)
 	require.Eventually(t, func() bool {
@@ -149,6 +154,23 @@ func (c *cluster) startMaster() {
 func (c *cluster) endMaster(by syscall.Signal) {
 	require.NoError(c, c.master.Process.Signal(by))
 	_ = c.master.Wait()
+}
+
+func (c *cluster) startChunkserver() {
+	c.stores = c.start("sbin/mfschunkserver", "-f", "-c", c.storesSettings, "start")
+}
+
+func (c *cluster) killChunkserver() {
+	require.NoError(c, c.stores.Process.Kill())
+	_ = c.stores.Wait()
+}
+
+// slowDisk keeps the next chunkserver from reading its disk to the end: its list of chunks is a pipe.
+func (c *cluster) slowDisk() (read func()) {
+	list := filepath.Join(c.chunkserver.dir, ".chunkdb")
+	require.NoError(c, syscall.Mkfifo(list, 0o600))
+
+	return func() { c.run(c.chunkserver, ": > .chunkdb") }
 }
 
 func (c *cluster) mount(l *link) {

@@ -193,7 +193,7 @@ func TestLocksOutliveAPowerCut(t *testing.T) {
 	s.goesOn(cut, gapPowerCut)
 	s.answers(peer, lab.Agent+" lock "+file, locksHeld)
 
-	s.harm(holder, "kill $(cat /run/lock.pid); sleep 1")
+	s.harm(holder, "p=$(cat /run/lock.pid); kill $p; while [ -d /proc/$p ]; do sleep 0.2; done; sleep 1")
 	s.answers(peer, lab.Agent+" lock "+file, locksTaken)
 
 	s.powerOn(s.serving)

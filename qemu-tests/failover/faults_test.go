@@ -121,6 +121,8 @@ func (s *scenario) locked(holder, peer *lab.Machine, file string) {
 	s.Helper()
 
 	s.must(peer.ReadyAgent(s.ctx))
-	s.run(holder, fmt.Sprintf("(%s lock %s keep > /run/lock.log 2>&1 & echo $! > /run/lock.pid); sleep 3; cat /run/lock.log", lab.Agent, file))
+	// It ends its line when it has asked for both.
+	s.answers(holder, fmt.Sprintf(": > /run/lock.log; (%s lock %s keep >> /run/lock.log 2>&1 & echo $! > /run/lock.pid); "+
+		"until read -r line < /run/lock.log; do sleep 0.2; done; cat /run/lock.log", lab.Agent, file), locksTaken)
 	s.answers(peer, lab.Agent+" lock "+file, locksHeld)
 }

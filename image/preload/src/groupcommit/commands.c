@@ -3,7 +3,7 @@
 // The changelog has that as done before any of them has heard of it. If mfsmaster ends in between, the file has a chunk that
 // nobody has, or nobody in that version. So the commands are noted with the line, and the next mfsmaster's welcome to a
 // chunkserver, upon which it lists its chunks, waits until it has got them again. One that was carried out before is refused:
-// the chunk is there, or has another version than it is said to have.
+// the chunk is there, or has another version than it is said to have. The same is done where the connection ends, and mfsmaster doesn't.
 //
 // A command is forgotten before anybody may write to its chunk. Later it could make an old copy look like a good one.
 #include "groupcommit.h"
@@ -16,12 +16,16 @@
 enum { KEPT_FOR = 24 * 60 * 60 };
 // Microseconds for which a welcome waits. While any chunkserver is registering, chunks that lack a copy can't be written to.
 enum { PATIENCE = 5 * 1000 * 1000 };
+// How often a chunkserver that has read its disks gets a command before that is given up. For up to a second after it says that
+// it has, it makes no chunk (hdd_check_folders in hddspacemgr.c).
+enum { TRIES = 2 };
 enum { STATUS_OK = 0, ERROR_WRONGVERSION = 19, ERROR_CHUNKEXIST = 20 };
 
 static struct command {
 	uint32_t since; // seconds since 1970
 	uint16_t chunkserver;
-	bool inherited, failed;
+	bool left; // over from an earlier mfsmaster, or an earlier connection
+	uint8_t tries; // how often its chunkserver was made to register again for it
 	uint8_t packet[HEADER + 28]; // chunk:64 and more; MATOCS_DUPTRUNC is the longest
 } commands[COMMANDS];
 static int count;
@@ -38,12 +42,11 @@ static uint64_t chunk_of(const uint8_t *packet)
 	return get(packet + HEADER, 8);
 }
 
-// commands_done: mfsmaster waits no more for those that it has sent itself.
-void commands_done(uint64_t chunk)
+// commands_left: the chunkserver is gone, and gets those again that it hasn't answered.
+void commands_left(const struct connection *c)
 {
-	for (int i = count - 1; i >= 0; i--)
-		if (chunk_of(commands[i].packet) == chunk && !commands[i].inherited)
-			commands[i] = commands[--count];
+	for (int i = 0; i < count; i++)
+		commands[i].left |= commands[i].chunkserver == c->chunkserver;
 }
 
 // commands_superseded: the chunk goes on from the copies that mfsmaster knows of.
@@ -54,10 +57,15 @@ void commands_superseded(uint64_t chunk)
 			commands[i] = commands[--count];
 }
 
+static bool is_repeated(const struct command *command, const struct connection *to)
+{
+	return command->left && command->chunkserver == to->chunkserver;
+}
+
 static void repeat(struct connection *c)
 {
 	for (int i = 0; i < count; i++)
-		if (commands[i].inherited && commands[i].chunkserver == c->chunkserver) {
+		if (is_repeated(&commands[i], c)) {
 			connection_queue(c, commands[i].packet);
 			c->awaited[c->awaiting++] = chunk_of(commands[i].packet);
 		}
@@ -72,6 +80,7 @@ bool commands_see_sent(struct connection *c, const uint8_t *packet)
 	if (type_of(packet) == MATOCS_MASTER_ACK && size >= HEADER + 9 && packet[HEADER] == 0 && !c->chunkserver) {
 		c->chunkserver = get(packet + HEADER + 7, 2);
 		space_see_chunkservers(c->chunkserver != 0);
+		verdicts_put_off();
 		repeat(c);
 		if (c->awaiting)
 			append(&c->welcome, packet, size);
@@ -86,7 +95,15 @@ bool commands_see_sent(struct connection *c, const uint8_t *packet)
 	return true;
 }
 
-// answered reports whether that is the answer to a command that was repeated. One that has failed is tried once more: the chunkserver
+// heard: mfsmaster knows what has become of a command that it has sent itself.
+static void heard(const struct connection *c, uint64_t chunk)
+{
+	for (int i = count - 1; i >= 0; i--)
+		if (!commands[i].left && commands[i].chunkserver == c->chunkserver && chunk_of(commands[i].packet) == chunk)
+			commands[i] = commands[--count];
+}
+
+// answered reports whether that is the answer to a command that was repeated. One that has failed is kept: the chunkserver
 // may still be reading its disks.
 static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
 {
@@ -99,16 +116,23 @@ static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
 	c->awaited[i] = c->awaited[--c->awaiting];
 	// It may have listed the chunk as it was before.
 	c->late |= !c->welcome.size && status == STATUS_OK;
-	fprintf(stderr, "chunk %016" PRIX64 ": the last master's command was repeated to chunkserver %u: status %u\n", chunk, c->chunkserver, status);
+	fprintf(stderr, "chunk %016" PRIX64 ": a command was repeated to chunkserver %u: status %u\n", chunk, c->chunkserver, status);
 	for (i = count - 1; i >= 0; i--) {
-		if (!commands[i].inherited || commands[i].chunkserver != c->chunkserver || chunk_of(commands[i].packet) != chunk)
+		if (!is_repeated(&commands[i], c) || chunk_of(commands[i].packet) != chunk)
 			continue;
-		if (status == STATUS_OK || status == ERROR_WRONGVERSION || status == ERROR_CHUNKEXIST || commands[i].failed)
+		if (status == STATUS_OK || status == ERROR_WRONGVERSION || status == ERROR_CHUNKEXIST || commands[i].tries >= TRIES)
 			commands[i] = commands[--count];
-		else
-			commands[i].failed = true;
 	}
 	return true;
+}
+
+// lacks_something reports whether a command that is repeated has yet to show in the chunkserver's list of its chunks.
+static bool lacks_something(const struct connection *c)
+{
+	for (int i = 0; i < count; i++)
+		if (is_repeated(&commands[i], c))
+			return true;
+	return c->late;
 }
 
 // register_again where a chunkserver's list lacks what a command is to make. One at a time: clients are at work by now, and what they
@@ -116,29 +140,40 @@ static bool answered(struct connection *c, uint64_t chunk, uint8_t status)
 static void register_again(const struct connection *c)
 {
 	static int64_t next;
-	bool needed = c->late;
 
-	for (int i = 0; i < count; i++)
-		needed |= commands[i].failed && commands[i].chunkserver == c->chunkserver;
-	if (!needed || c->awaiting || microseconds() < next)
+	if (c->awaiting || microseconds() < next)
 		return;
 	next = microseconds() + 2 * PATIENCE;
+	for (int i = 0; i < count; i++)
+		commands[i].tries += is_repeated(&commands[i], c);
 	connection_break(c);
+}
+
+static void reported(const struct connection *c, bool reading_disks)
+{
+	if (!reading_disks && !lacks_something(c))
+		return;
+	verdicts_put_off();
+	if (!reading_disks)
+		register_again(c);
 }
 
 // commands_see_answer reports whether the packet is for mfsmaster. A chunkserver sends one each second at least.
 bool commands_see_answer(struct connection *c, const uint8_t *packet)
 {
 	// chunk:64 status:8
-	bool ours = is_command(type_of(packet) - 1) && size_of(packet) == 9 && answered(c, chunk_of(packet), packet[HEADER + 8]);
+	bool answer = is_command(type_of(packet) - 1) && size_of(packet) == 9;
+	bool ours = answer && answered(c, chunk_of(packet), packet[HEADER + 8]);
 
+	if (answer && !ours)
+		heard(c, chunk_of(packet));
 	if (c->welcome.size && (!c->awaiting || microseconds() > c->welcome_by)) {
 		connection_queue(c, c->welcome.data);
 		c->welcome.size = 0;
 	}
 	// load:32 state:8 reading_disks:8
-	if (type_of(packet) == CSTOMA_CURRENT_LOAD && size_of(packet) >= 6 && !packet[HEADER + 5])
-		register_again(c);
+	if (type_of(packet) == CSTOMA_CURRENT_LOAD && size_of(packet) >= 6)
+		reported(c, packet[HEADER + 5]);
 	return !ours;
 }
 
@@ -155,7 +190,7 @@ void commands_load(const uint8_t *from, size_t size)
 {
 	for (count = 0; count < COMMANDS && (size_t)count < size / COMMAND_SIZE; count++) {
 		memcpy(&commands[count], from + count * COMMAND_SIZE, COMMAND_SIZE);
-		commands[count].inherited = true;
-		commands[count].failed = false;
+		commands[count].left = true;
+		commands[count].tries = 0;
 	}
 }

@@ -52,8 +52,11 @@ static void discard(struct connection *c)
 void connection_close(struct connection *c)
 {
 	locks_not_released(c);
-	if (c->chunkserver)
+	if (c->chunkserver) {
+		commands_left(c);
 		space_see_chunkservers(-1);
+		verdicts_put_off();
+	}
 	all[c->fd] = NULL;
 	c->closed = true;
 	if (!c->out.size)
@@ -70,11 +73,14 @@ void connections_forget(void)
 // connection_queue has a packet sent after the next commit.
 void connection_queue(struct connection *c, const uint8_t *packet)
 {
+	size_t size = HEADER + size_of(packet);
+
 	if (!c->out.size) {
 		c->next = sending;
 		sending = c;
 	}
-	append(&c->out, packet, HEADER + size_of(packet));
+	append(&c->out, packet, size);
+	verdicts_see_answer(c->out.data + c->out.size - size);
 }
 
 // connection_take takes all, or nothing and returns -1. So each part is a whole packet, as mfsmaster has made it.

@@ -15,6 +15,7 @@
 //   locks.c       chunks that are locked, and for whom
 //   commands.c    what chunkservers were told to do to them
 //   space.c       writes that come before the free space is counted
+//   verdicts.c    errors that mfsmaster can't be sure of yet
 //
 // All this rests on mfsmaster being one thread that has no other ways out than those in libc.c: the build
 // looks whether the packaged one is (Check in preload.go).
@@ -41,6 +42,7 @@ enum {
 	MATOCS_TRUNCATE = 160,
 	MATOCS_DUPTRUNC = 170,
 	CLTOMA_FUSE_REGISTER = 400,
+	CLTOMA_FUSE_READ_CHUNK = 432,
 	CLTOMA_FUSE_WRITE_CHUNK = 434,
 	CLTOMA_FUSE_WRITE_CHUNK_END = 436,
 	CLTOMA_FUSE_TRUNCATE = 464,
@@ -140,7 +142,7 @@ void locks_load(const uint8_t *from, size_t size);
 // commands.c
 bool commands_see_sent(struct connection *c, const uint8_t *packet);
 bool commands_see_answer(struct connection *c, const uint8_t *packet);
-void commands_done(uint64_t chunk);
+void commands_left(const struct connection *c);
 enum { ANY_CHUNK = 0 };
 void commands_superseded(uint64_t chunk);
 size_t commands_save(uint8_t *to);
@@ -149,6 +151,10 @@ void commands_load(const uint8_t *from, size_t size);
 // space.c
 void space_see_chunkservers(int more);
 void space_see_request(uint8_t *packet);
+
+// verdicts.c
+void verdicts_put_off(void);
+void verdicts_see_answer(uint8_t *packet);
 
 // What each takes of the notes, in bytes.
 enum { LOCK_SIZE = 32, COMMAND_SIZE = 44 };

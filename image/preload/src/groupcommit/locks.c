@@ -51,7 +51,6 @@ static void forget(uint64_t chunk)
 {
 	struct lock *lock = find(chunk);
 
-	commands_done(chunk);
 	if (lock)
 		*lock = locks[--count];
 }
@@ -134,9 +133,9 @@ static void told(const struct connection *c, uint64_t chunk, uint64_t length)
 {
 	struct lock *lock = find(chunk);
 
+	commands_superseded(chunk);
 	if (!lock)
 		return;
-	commands_done(chunk);
 	lock->session = c->session;
 	lock->length = length;
 	lock->told_on = c->serial;
