@@ -9,10 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Types of packets: a chunkserver registers, and then reports its load each second.
+// More types of packets.
 const (
-	register = 100
-	load     = 103
+	register     = 100
+	load         = 103 // of a chunkserver, each second
+	truncateFile = 464
 )
 
 // commands are those that a chunkserver gets before a write.
@@ -44,6 +45,25 @@ func TestAWriteGoesOnWhenItsChunkserversAreBack(t *testing.T) {
 			require.Equal(t, story.want, c.run(c.other, "cat f"))
 		})
 	}
+}
+
+// The master has given up on it, so the file is whole, and a snapshot takes it so.
+func TestAChunkIsNotCutForATruncateThatFailed(t *testing.T) {
+	c := newCluster(t, true)
+	written(c)
+
+	lost := c.chunkserver.lose(t, truncate)
+	refused := c.writer.expect(t, truncateFile+1)
+	done := c.begin(c.writer, "truncate -s 2 f")
+
+	lost()
+	c.chunkserver.away.Lock()
+	c.chunkserver.mend()
+	refused()
+	c.tool("mfsmakesnapshot", c.other.dir+"/f", c.other.dir+"/snapshot")
+	c.chunkserver.away.Unlock()
+	done()
+	require.Equal(t, "old", c.run(c.other, "cat snapshot"))
 }
 
 // The master and all of a chunk's servers lose their power. These register, and more than once, before they can do anything.

@@ -264,6 +264,8 @@ type link struct {
 
 	// loses is a type of packets, or 0.
 	loses atomic.Uint32
+	// away is locked while no connection is to be made.
+	away sync.RWMutex
 
 	mu    sync.Mutex
 	seen  map[uint32]int
@@ -297,7 +299,10 @@ func (l *link) connect(ctx context.Context, near net.Conn, to string) {
 			}
 		}
 
+		l.away.RLock()
 		far, err := new(net.Dialer).DialContext(ctx, "tcp", to)
+		l.away.RUnlock()
+
 		if err != nil {
 			continue
 		}

@@ -3,7 +3,8 @@
 // The changelog has that as done before any of them has heard of it. If mfsmaster ends in between, the file has a chunk that
 // nobody has, or nobody in that version. So the commands are noted with the line, and the next mfsmaster's welcome to a
 // chunkserver, upon which it lists its chunks, waits until it has got them again. One that was carried out before is refused:
-// the chunk is there, or has another version than it is said to have. The same is done where the connection ends, and mfsmaster doesn't.
+// the chunk is there, or has another version than it is said to have. Where only the connection ends, the same mfsmaster has
+// the version raised, and nothing else.
 //
 // A command is forgotten before anybody may write to its chunk. Later it could make an old copy look like a good one.
 #include "groupcommit.h"
@@ -42,19 +43,45 @@ static uint64_t chunk_of(const uint8_t *packet)
 	return get(packet + HEADER, 8);
 }
 
-// commands_left: the chunkserver is gone, and gets those again that it hasn't answered.
+// reduce a command that mfsmaster gives up on to what is still wanted, and report whether that is anything. The version that it has
+// raised stays. But a new chunk is nobody's then, and a file that wasn't truncated must not be cut.
+static bool reduce(struct command *command)
+{
+	uint8_t *packet = command->packet;
+
+	// chunk:64 length:32 new_version:32 old_version:32, and the same without a length.
+	if (type_of(packet) == MATOCS_TRUNCATE) {
+		put(packet, 4, MATOCS_SET_VERSION);
+		put(packet + 4, 4, 16);
+		memmove(packet + HEADER + 8, packet + HEADER + 12, 8);
+	}
+	return type_of(packet) == MATOCS_SET_VERSION;
+}
+
+// commands_done: mfsmaster waits no more for those that it has sent itself.
+void commands_done(uint64_t chunk)
+{
+	for (int i = count - 1; i >= 0; i--)
+		if (chunk_of(commands[i].packet) == chunk && !commands[i].left && !reduce(&commands[i]))
+			commands[i] = commands[--count];
+}
+
+// commands_left: the chunkserver is gone, and hasn't answered them.
 void commands_left(const struct connection *c)
 {
 	for (int i = 0; i < count; i++)
-		commands[i].left |= commands[i].chunkserver == c->chunkserver;
+		if (commands[i].chunkserver == c->chunkserver && !commands[i].left)
+			commands[i].left = reduce(&commands[i]);
 }
 
 // commands_superseded: the chunk goes on from the copies that mfsmaster knows of.
 void commands_superseded(uint64_t chunk)
 {
 	for (int i = count - 1; i >= 0; i--)
-		if (chunk == ANY_CHUNK || chunk_of(commands[i].packet) == chunk)
+		if (chunk == ANY_CHUNK || chunk_of(commands[i].packet) == chunk) {
 			commands[i] = commands[--count];
+			notes_changed = true;
+		}
 }
 
 static bool is_repeated(const struct command *command, const struct connection *to)

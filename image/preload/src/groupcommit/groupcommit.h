@@ -142,6 +142,7 @@ void locks_load(const uint8_t *from, size_t size);
 // commands.c
 bool commands_see_sent(struct connection *c, const uint8_t *packet);
 bool commands_see_answer(struct connection *c, const uint8_t *packet);
+void commands_done(uint64_t chunk);
 void commands_left(const struct connection *c);
 enum { ANY_CHUNK = 0 };
 void commands_superseded(uint64_t chunk);

@@ -51,6 +51,7 @@ static void forget(uint64_t chunk)
 {
 	struct lock *lock = find(chunk);
 
+	commands_done(chunk);
 	if (lock)
 		*lock = locks[--count];
 }
