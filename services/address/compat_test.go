@@ -1,0 +1,13 @@
+package address
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A restarted antlerd replaces or deletes the tables that its predecessor left in the kernel.
+func TestReleasedNftablesNamesAreUnchanged(t *testing.T) {
+	require.Equal(t, "antler", table)
+	require.Equal(t, "antler-pause", pauseTable)
+}

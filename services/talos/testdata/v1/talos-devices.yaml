@@ -1,0 +1,2 @@
+/dev/vda: holds STATE (/dev/vda3)
+/dev/vda3: is STATE
