@@ -12,13 +12,13 @@ import (
 	"antler/services/node/config/gen"
 )
 
-// TestClusterFilesOfTheDocs: people copy them.
-func TestClusterFilesOfTheDocs(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/raspberry-pi/README.md", "docs/talos/README.md"} {
+// TestDocumentedClusterFilesAreValid generates a configuration from each example that users copy.
+func TestDocumentedClusterFilesAreValid(t *testing.T) {
+	for _, page := range []string{"docs/install/raspberry-pi.md", "docs/install/talos.md"} {
 		t.Run(page, func(t *testing.T) {
 			tried := 0
 
-			for _, block := range yamlOf(t, page) {
+			for _, block := range yamlBlocks(t, page) {
 				if strings.Contains(block, "floating:") {
 					tried++
 
@@ -36,11 +36,11 @@ func TestClusterFilesOfTheDocs(t *testing.T) {
 	}
 }
 
-// TestTalosTakesThePatchesOfTheDocs: those that no command writes.
-func TestTalosTakesThePatchesOfTheDocs(t *testing.T) {
+// TestDocumentedTalosPatchesApply applies the example patches, which no command generates.
+func TestDocumentedTalosPatchesApply(t *testing.T) {
 	tried := 0
 
-	for _, block := range yamlOf(t, "docs/talos/README.md") {
+	for _, block := range yamlBlocks(t, "docs/install/talos.md") {
 		if !strings.Contains(block, "floating:") {
 			tried++
 
@@ -51,8 +51,8 @@ func TestTalosTakesThePatchesOfTheDocs(t *testing.T) {
 	require.Positive(t, tried)
 }
 
-// yamlOf a page are its blocks of YAML, without what they are indented by.
-func yamlOf(t *testing.T, page string) (blocks []string) {
+// yamlBlocks returns the fenced YAML blocks of a page, without their indentation.
+func yamlBlocks(t *testing.T, page string) (blocks []string) {
 	t.Helper()
 
 	text, err := os.ReadFile("../../../../" + page)
