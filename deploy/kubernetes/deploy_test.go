@@ -1,4 +1,4 @@
-// Package deploy checks what is given to Kubernetes.
+// Package deploy tests the Kubernetes manifests and the Helm chart.
 package deploy
 
 import (
@@ -21,7 +21,7 @@ import (
 	"antler/services/kubernetes"
 )
 
-// object as it is in a file.
+// object is a decoded manifest.
 type object = map[string]any
 
 func kindAndName(o object) string {
@@ -51,7 +51,7 @@ func parse(t *testing.T, content []byte) (out []object) {
 	}
 }
 
-// kustomized reads what a kustomization lists.
+// kustomized returns the objects of a kustomization by kind and name.
 func kustomized(t *testing.T, dir string) map[string]object {
 	t.Helper()
 
@@ -85,8 +85,8 @@ func kustomized(t *testing.T, dir string) map[string]object {
 	return out
 }
 
-// charted renders the chart. Its templates use nothing but what Go's own have,
-// so that Helm isn't needed to test it.
+// charted renders the chart. Its templates use only text/template's built-in functions,
+// so the test does not need Helm.
 func charted(t *testing.T, change func(values object)) map[string]object {
 	t.Helper()
 
@@ -117,7 +117,7 @@ func charted(t *testing.T, change func(values object)) map[string]object {
 	return out
 }
 
-func TestChartAndKustomizationAreTheSame(t *testing.T) {
+func TestChartMatchesKustomizations(t *testing.T) {
 	require.Equal(t, kustomized(t, "base"), charted(t, func(object) {}))
 	require.Equal(t, kustomized(t, "snapshots"), charted(t, func(values object) {
 		values["snapshotClass"] = object{"enabled": true}
@@ -125,17 +125,16 @@ func TestChartAndKustomizationAreTheSame(t *testing.T) {
 
 	monitored := kustomized(t, "base")
 	maps.Copy(monitored, kustomized(t, "monitoring"))
-	require.Equal(t, monitored, charted(t, watched))
+	require.Equal(t, monitored, charted(t, enableMonitoring))
 }
 
-// watched turns monitoring on, of the nodes that the kustomization has as examples.
-func watched(values object) {
+// enableMonitoring turns monitoring on, with the kustomization's example nodes.
+func enableMonitoring(values object) {
 	monitoring, _ := values["monitoring"].(object)
 	monitoring["enabled"], monitoring["nodes"] = true, []any{"10.0.0.11", "10.0.0.12", "10.0.0.13"}
 }
 
-// strict decodes an object into the type that the API server has, and refuses
-// what that doesn't know.
+// strict decodes an object into its API type, and fails on unknown fields.
 func strict(t *testing.T, o object, into any) {
 	t.Helper()
 
@@ -147,8 +146,8 @@ func strict(t *testing.T, o object, into any) {
 	require.NoError(t, decoder.Decode(into))
 }
 
-// Nothing is started in the cluster: there are no pods of ours.
-func TestObjectsAreWhatTheAPIServerKnows(t *testing.T) {
+// The manifests contain only the expected kinds, and therefore no workloads.
+func TestObjectsMatchAPITypes(t *testing.T) {
 	for name, o := range kustomized(t, "snapshots") {
 		switch o["kind"] {
 		case "CSIDriver":
@@ -174,15 +173,15 @@ func TestObjectsAreWhatTheAPIServerKnows(t *testing.T) {
 		case "VolumeSnapshotClass":
 			require.Equal(t, kubernetes.DriverName, o["driver"])
 		default:
-			t.Errorf("%s is of a kind that has no business here", name)
+			t.Errorf("%s has an unexpected kind", name)
 		}
 	}
 }
 
-// Prometheus finds such objects by their labels, and only where it looks.
-func TestMonitoringIsFound(t *testing.T) {
+// Prometheus selects monitoring objects by label and namespace.
+func TestMonitoringValuesApply(t *testing.T) {
 	all := charted(t, func(values object) {
-		watched(values)
+		enableMonitoring(values)
 
 		monitoring, _ := values["monitoring"].(object)
 		monitoring["namespace"], monitoring["labels"], monitoring["secret"] = "watching", object{"release": "1"}, "mine"
@@ -195,16 +194,16 @@ func TestMonitoringIsFound(t *testing.T) {
 	spec, _ := all["ScrapeConfig/antler"]["spec"].(object)
 	tls, _ := spec["tlsConfig"].(object)
 	require.Equal(t, object{"name": "mine", "key": "tls.key"}, tls["keySecret"])
-	require.Equal(t, "HTTPS", spec["scheme"], "the nodes' metrics are for readers")
+	require.Equal(t, "HTTPS", spec["scheme"], "metrics require a reader certificate")
 
 	rules := charted(t, func(values object) {
-		watched(values)
+		enableMonitoring(values)
 
 		monitoring, _ := values["monitoring"].(object)
 		monitoring["nodes"] = []any{}
 	})
 	require.Contains(t, rules, "PrometheusRule/antler")
-	require.NotContains(t, rules, "ScrapeConfig/antler", "it may not be without a target")
+	require.NotContains(t, rules, "ScrapeConfig/antler", "a ScrapeConfig needs at least one target")
 }
 
 func TestDefaultClass(t *testing.T) {
@@ -221,9 +220,8 @@ func TestDefaultClass(t *testing.T) {
 	require.Equal(t, map[string]string{"copies": "3", "nameTemplate": "${pv.name}"}, typed.Parameters)
 }
 
-// Options may be left out, and are strings whatever YAML would read in them: the driver
-// says which there are.
-func TestMountOptionsOfAClass(t *testing.T) {
+// Mount options are optional, and are always rendered as strings. The driver validates them.
+func TestClassMountOptions(t *testing.T) {
 	class := func(change func(object)) (typed storagev1.StorageClass) {
 		values := object{"name": "own", "reclaimPolicy": "Delete", "default": false, "parameters": object{"mountMode": "volume"}}
 		change(values)

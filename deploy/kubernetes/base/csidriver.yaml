@@ -3,10 +3,10 @@ kind: CSIDriver
 metadata:
   name: moosefs.csi.antler
 spec:
-  # Who uses a volume is recorded when a node stages it.
+  # The driver records attachments itself, when a node stages a volume.
   attachRequired: false
   podInfoOnMount: false
-  # kubelet gives a pod's fsGroup the volume's files.
+  # kubelet applies a pod's fsGroup to the volume's files.
   fsGroupPolicy: File
   storageCapacity: false
   volumeLifecycleModes:

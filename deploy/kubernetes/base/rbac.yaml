@@ -1,4 +1,4 @@
-# What provisioning, resizing, other attributes and snapshots need of the API server, and no more.
+# The minimal permissions for provisioning, resizing, modifying and snapshotting volumes.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -24,7 +24,7 @@ rules:
     verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [nodes]
-    # patch is for the taint of a dead node, where cluster.kubernetes.deadNode asks for it.
+    # patch taints dead nodes when cluster.kubernetes.deadNode.taint is set.
     verbs: [get, list, watch, patch]
   - apiGroups: ["", events.k8s.io]
     resources: [events]

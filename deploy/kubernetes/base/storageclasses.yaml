@@ -1,4 +1,4 @@
-# A deleted claim's volume goes to the archive, from where it comes back for a
+# A deleted claim's volume is archived, and can be restored for a
 # week (`antlerctl volume undelete`).
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -11,7 +11,7 @@ allowVolumeExpansion: true
 parameters:
   archiveTime: 7d
 ---
-# A deleted claim's volume stays until somebody deletes it.
+# A deleted claim's volume is kept until an operator deletes it.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: antler
-description: What Kubernetes must know to use Antler's volumes. It starts nothing.
+description: The CSIDriver, StorageClasses and RBAC for Antler volumes. Runs no pods.
 type: application
 version: 0.1.0

@@ -1,7 +1,7 @@
 # The namespace of the service account.
 namespace: kube-system
 
-# Their parameters and mountOptions (none if left out) are in docs/kubernetes/README.md.
+# See docs/kubernetes/storage-classes.md for parameters and the optional mountOptions.
 storageClasses:
   - name: moosefs
     reclaimPolicy: Delete
@@ -20,13 +20,13 @@ storageClasses:
 snapshotClass:
   enabled: false
 
-# Needs the Prometheus Operator: its PrometheusRule and ScrapeConfig.
+# Needs the Prometheus Operator's PrometheusRule and ScrapeConfig CRDs.
 monitoring:
   enabled: false
   namespace: monitoring
-  # Those by which your Prometheus chooses such objects, for example release: kube-prometheus-stack.
+  # Labels that your Prometheus selects, for example release: kube-prometheus-stack.
   labels: {}
-  # The nodes' addresses in the cluster file. Without any there are only the rules.
+  # Node addresses from the cluster file. If empty, only the rules are installed.
   nodes: []
-  # With ca.crt, tls.crt and tls.key of a reader: see docs/kubernetes/README.md.
+  # Secret with a reader's ca.crt, tls.crt and tls.key. See docs/operate/monitoring.md.
   secret: antler-metrics

@@ -1,5 +1,5 @@
-# For clusters with the Prometheus Operator. Both files want to be changed first: see
-# "Monitoring" in docs/kubernetes/README.md.
+# For clusters with the Prometheus Operator. Adapt both files first: see
+# docs/operate/monitoring.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# Nothing of Antler runs in a pod, so the nodes are listed: their addresses in the cluster file.
-# The secret has a reader's certificate.
+# Antler runs no pods, so the targets are the node addresses from the cluster file.
+# The secret holds a certificate with the reader role.
 apiVersion: monitoring.coreos.com/v1alpha1
 kind: ScrapeConfig
 metadata:
