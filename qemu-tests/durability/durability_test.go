@@ -264,7 +264,7 @@ func restart(ctx context.Context, t *testing.T, c *lab.Cluster, serving *lab.Mac
 // newest there is, and copies it over what the other one still had.
 func restore(ctx context.Context, t *testing.T, c *lab.Cluster) {
 	t.Helper()
-	require.NoError(t, c.AwaitProblem(ctx, "nobody can serve"))
+	require.NoError(t, c.AwaitNoCandidate(ctx))
 
 	conn, err := c.Dial(c.Machine("n3"))
 	require.NoError(t, err)

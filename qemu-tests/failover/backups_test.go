@@ -4,10 +4,12 @@ package failover
 
 import (
 	"fmt"
-	"regexp"
+	"slices"
 	"testing"
 	"time"
 
+	antlerv1 "antler/api/antler/v1"
+	"antler/qemu-tests/lab"
 	"antler/services/node/config"
 )
 
@@ -17,7 +19,7 @@ func TestPlannedBackupsIntoAVolume(t *testing.T) {
 
 	s.must(s.cluster.ScheduleBackups(config.Backup{Every: time.Minute, Keep: 1, Volume: "backups"}))
 	s.configures(s.cluster.Machines...)
-	s.must(s.cluster.AwaitProblem(s.ctx, "there is no volume backups"))
+	s.must(s.cluster.AwaitProblem(s.ctx, "BACKUP_NOT_EXPORTED", lab.AnyNode))
 
 	volume, err := s.cluster.CreateVolume(s.ctx, witness, "backups", 1<<30)
 	s.must(err)
@@ -28,8 +30,14 @@ func TestPlannedBackupsIntoAVolume(t *testing.T) {
 	s.run(witness, fmt.Sprintf("mkdir %s/%s; while [ -d %[1]s/%[2]s ]; do sleep 1; done; echo gone", volume, old))
 	s.run(witness, fmt.Sprintf("mkdir -p %s && cp -a %s/2* %[1]s/carried && echo carried", config.DefaultBackupDir, volume))
 
-	if sources := s.says("", "metadata", "sources"); !regexp.MustCompile(`n3/backup-carried +[1-9]`).MatchString(sources) {
-		s.Errorf("what was carried out of the volume reaches no version: %s", sources)
+	var sources antlerv1.ListSourcesResponse
+
+	s.runJSON(&sources, "metadata", "sources")
+
+	if !slices.ContainsFunc(sources.GetSources(), func(source *antlerv1.MetadataSource) bool {
+		return source.GetName() == "n3/backup-carried" && source.GetVersion() > 0
+	}) {
+		s.Errorf("the backup copied out of the volume is not a usable source: %v", &sources)
 	}
 
 	s.must(s.cluster.ScheduleBackups(config.Backup{}))

@@ -5,10 +5,7 @@ package failover
 import (
 	"encoding/base64"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 	"antler/services/node/config"
 )
@@ -37,10 +35,17 @@ func TestPlannedCommands(t *testing.T) {
 		{"initialized", []string{"logs", "mfsmaster", "-n", serving}},
 		{"commands", []string{"volume", "create", "commands", "--size", "64MiB"}},
 		{"commands", []string{"volume", "get", "commands"}},
-		{"128", []string{"volume", "expand", "commands", "--size", "128MiB"}},
 		{"commands", []string{"volume", "list"}},
 	} {
 		s.says(c.want, c.args...)
+	}
+
+	var expanded antlerv1.VolumeServiceExpandResponse
+
+	s.runJSON(&expanded, "volume", "expand", "commands", "--size", "128MiB")
+
+	if size := expanded.GetVolume().GetSizeBytes(); size != 128<<20 {
+		s.Errorf("the expanded volume has %d bytes, want 128 MiB", size)
 	}
 
 	const file = "/var/lib/antler/mnt/volumes/commands/data/kept"
@@ -110,34 +115,25 @@ func (s *scenario) says(want string, args ...string) string {
 	return output
 }
 
-// comesToSay is says for what is true only after a while.
-func (s *scenario) comesToSay(want string, args ...string) {
+// runJSON runs antlerctl with `-o json`, which must succeed, and decodes its result.
+func (s *scenario) runJSON(result any, args ...string) {
+	s.Helper()
+	s.must(s.cli().RunJSON(s.ctx, result, args...))
+}
+
+// eventually retries check every second until it succeeds.
+func (s *scenario) eventually(check func() error) {
 	s.Helper()
 
-	for {
-		output, err := s.antlerctl(args...)
-		if err == nil && strings.Contains(output, want) {
-			return
-		}
-
+	for err := check(); err != nil; err = check() {
 		select {
 		case <-s.ctx.Done():
-			s.must(fmt.Errorf("antlerctl %s: want %q in: %s (%s)", strings.Join(args, " "), want, output, fmt.Sprint(err)))
+			s.must(err)
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-func (s *scenario) antlerctl(args ...string) (string, error) {
-	cmd := exec.CommandContext(s.ctx, root+"bin/antlerctl", args...)
-	cmd.Env = append(cmd.Environ(), "ANTLERCONFIG="+filepath.Join(s.cluster.Dir, "config", "admin.yaml"))
+func (s *scenario) antlerctl(args ...string) (string, error) { return s.cli().Run(s.ctx, args...) }
 
-	output, err := cmd.Output()
-
-	var failed *exec.ExitError
-	if errors.As(err, &failed) {
-		err = fmt.Errorf("%w: %s", err, failed.Stderr)
-	}
-
-	return string(output), err
-}
+func (s *scenario) cli() lab.CLI { return s.cluster.CLI(root + "bin/antlerctl") }

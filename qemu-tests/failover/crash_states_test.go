@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/qemu-tests/lab"
 	"antler/services/metadata"
 	"antler/services/node/config"
 )
@@ -24,26 +24,26 @@ import (
 var crashStates = []struct{ name, made, told, helps string }{
 	{
 		name: "no room", made: "fallocate -l $(($(stat -f -c '%a * %S' .) - (1 << 20))) ../filler; ! cat /dev/zero >> ../filler",
-		told: "the replica's file system is full", helps: "rm ../filler",
+		told: diskFull, helps: "rm ../filler",
 	},
 	{
 		name: "a changelog is missing in the middle",
 		made: "cat $(ls -rv changelog.*.mfs) > ../whole; rm changelog.*.mfs; head -n -20 ../whole > changelog.2.mfs; tail -n 10 ../whole > changelog.0.mfs; chown --reference=. ../whole",
-		told: "are missing, so those after them are of no use: `antlerctl metadata sources`", helps: "mv ../whole changelog.0.mfs",
+		told: changesMissing, helps: "mv ../whole changelog.0.mfs",
 	},
 	{
 		name: "another file system's metadata", made: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
-		told: "are of two file systems: `antlerctl metadata sources`", helps: "rm metadata.mfs.old",
+		told: twoFileSystems, helps: "rm metadata.mfs.old",
 	},
 	{
 		name: "no changelog", made: "rm changelog.*.mfs",
-		told: "starting it would destroy newer data: `antlerctl metadata sources`", helps: fromMetalogger,
+		told: olderMetadata, helps: fromMetalogger,
 	},
-	{name: "no metadata", made: "rm metadata*", told: "there is no metadata that could be loaded: `antlerctl metadata sources`", helps: fromMetalogger},
+	{name: "no metadata", made: "rm metadata*", told: noMetadata, helps: fromMetalogger},
 	{
 		// The metalogger is as far as the replica, which can't be started all the same.
 		name: "another file system's metadata, which is left there", made: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
-		told: "are of two file systems: `antlerctl metadata sources`", helps: fromMetalogger,
+		told: twoFileSystems, helps: fromMetalogger,
 	},
 	{name: "a lock that names a process that lives", made: "echo 1 > .mfsmaster.lock"},
 	{name: "a change that is torn", made: "printf '%d: 17954' $(($(tail -n 1 changelog.0.mfs | cut -d : -f 1) + 1)) >> changelog.0.mfs"},
@@ -53,6 +53,31 @@ var crashStates = []struct{ name, made, told, helps string }{
 	{name: "the last save is torn", made: "head -c 2000 metadata.mfs.back.1 > metadata.mfs.back"},
 	{name: "older metadata under the name of what is saved in distress", made: "cp metadata.mfs.back.1 metadata.mfs.emergency"},
 	{name: "metadata that seems newer wherever else mfsmaster looks", made: plant},
+}
+
+// Why mfsmaster is not started. A full disk is a phase of the master. The other causes share the reason NOT_SERVING and
+// differ only in their message, of which these are fragments.
+const (
+	diskFull       = "full"
+	changesMissing = "are missing"
+	twoFileSystems = "file systems"
+	olderMetadata  = "newer data"
+	noMetadata     = "no metadata"
+)
+
+// awaitRefusal waits until the status reports that mfsmaster is not started for that cause.
+func (s *scenario) awaitRefusal(cause string) {
+	s.Helper()
+
+	if cause != diskFull {
+		s.must(s.cluster.AwaitProblem(s.ctx, "NOT_SERVING", lab.AnyNode, cause, "antlerctl metadata sources"))
+
+		return
+	}
+
+	s.must(s.cluster.AwaitStatus(s.ctx, "a master that is stopped by a full disk", func(status *antlerv1.ClusterStatus) bool {
+		return status.GetServing().GetPhase() == diskFull && lab.HasProblem(status, "NOT_SERVING", lab.AnyNode)
+	}))
 }
 
 // fromMetalogger: nothing that is left there would help.
@@ -88,7 +113,7 @@ func TestPlannedCrashStates(t *testing.T) {
 			"(cd "+metadata.DataPath+" && { "+state.made+"; } && chown --reference=. *); made=$?; kill -CONT $(pidof antlerd); (exit $made)")
 
 		if state.told != "" {
-			s.comesToSay(state.told, "status")
+			s.awaitRefusal(state.told)
 			s.says("n3/metalogger", "metadata", "sources")
 		}
 
@@ -129,11 +154,21 @@ func (s *scenario) saved() {
 func (s *scenario) restored(source string) {
 	s.Helper()
 
-	_, found, _ := strings.Cut(s.says("--lose-after", "metadata", "restore", source), "--lose-after ")
-	version, _, _ := strings.Cut(found, " ")
+	var plan antlerv1.RestorePlan
 
-	// A node that is tried again just then is in the way.
-	s.comesToSay(" serves in epoch ", "metadata", "restore", source, "--lose-after", version, "--reason", "no changelog is left")
+	s.runJSON(&plan, "metadata", "restore", source)
+	version := strconv.FormatUint(plan.GetSource().GetVersion(), 10)
+
+	// The restore is refused while a failed node is being retried.
+	var progress antlerv1.Progress
+
+	s.eventually(func() error {
+		return s.cli().RunJSON(s.ctx, &progress, "metadata", "restore", source, "--lose-after", version, "--reason", "no changelog is left")
+	})
+
+	if !progress.GetDone() || progress.GetNode() == "" {
+		s.Errorf("the restore ended without an active node: %v", &progress)
+	}
 }
 
 // logged waits until each metalogger has all that was done until now, by the cluster's status.

@@ -4,14 +4,18 @@ package failover
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 	"antler/services/authority"
 )
@@ -64,15 +68,15 @@ func TestPlannedErrorOfTheReplicasFileSystem(t *testing.T) {
 	failed := s.harm(s.serving, "echo lab > /sys/fs/ext4/drbd0/trigger_fs_error")
 	s.goesOn(failed, gapPowerCut)
 	s.servedBy(other)
-	s.killedFor("the kernel found an error", "EXT4-fs error (device drbd0)")
+	s.killedFor("EXT4-fs error (device drbd0)")
 
 	s.healthy()
 	s.nothingLost()
 }
 
-// killedFor checks that the master was killed for the reason within a second of what the
-// kernel said of it. Both stand on one console.
-func (s *scenario) killedFor(reason, kernel string) {
+// killedFor checks that the master was killed within a second after the kernel logged the message. Both appear on the
+// same console.
+func (s *scenario) killedFor(kernel string) {
 	s.Helper()
 
 	var found time.Time
@@ -83,21 +87,21 @@ func (s *scenario) killedFor(reason, kernel string) {
 		}
 
 		event, told := lab.ParseEvent(line.Text)
-		if !told || event.Kind != "metadata.master-killed" || !strings.Contains(event.Message, reason) {
+		if !told || event.Kind != "metadata.master-killed" || found.IsZero() {
 			continue
 		}
 
 		took := line.At.Sub(found)
 		s.result.Figures["killed_after_ms"] = took.Milliseconds()
 
-		if found.IsZero() || took > time.Second {
+		if took > time.Second {
 			s.Errorf("the kernel told of the error at %s, and mfsmaster was killed at %s", found, line.At)
 		}
 
 		return
 	}
 
-	s.Errorf("mfsmaster was not killed because %s", reason)
+	s.Errorf("mfsmaster was not killed after the kernel logged %q", kernel)
 }
 
 func TestPlannedShutdownOfAll(t *testing.T) {
@@ -156,7 +160,11 @@ func TestPlannedReturnOfAnOutdatedReplica(t *testing.T) {
 	s.powerCut(s.serving)
 	s.powerOn(peer)
 	s.nobodyServes(20 * time.Second)
-	s.comesToSay("lacks acknowledged writes", "status")
+	s.must(s.cluster.AwaitStatus(s.ctx, "an outdated replica that does not serve", func(status *antlerv1.ClusterStatus) bool {
+		node := lab.NodeStatus(status, peer.Name)
+
+		return node.GetAlive() && node.GetReplica() != nil && !node.GetReplica().GetUpToDate() && lab.HasProblem(status, "NOT_SERVING", lab.AnyNode)
+	}))
 
 	back := time.Now()
 	s.powerOn(s.serving)
@@ -197,7 +205,8 @@ func TestPlannedAddressOnTwoNodes(t *testing.T) {
 	s.harm(peer, "ip address del "+lab.Floating+"/24 dev enp0s1")
 
 	for _, event := range s.told("address.conflict") {
-		if !strings.HasPrefix(event.Message, "the node at ") {
+		// The event names a cluster node by its IP address, and any other machine by its MAC address.
+		if !regexp.MustCompile(`10\.77\.0\.1[1-3]`).MatchString(event.Message) {
 			s.Errorf("%s doesn't know its own peer: %s", event.Node, event.Message)
 		}
 	}
@@ -263,13 +272,33 @@ func (s *scenario) losesItsDisk(how string) {
 	lost := s.harm(s.serving, how)
 	s.goesOn(lost, gapPowerCut)
 	s.servedBy(s.otherReplica())
-	s.comesToSay("replace it", "get", "replica", "-n", s.serving.Name)
+	s.awaitReplica(s.serving, "I/O errors", func(r replicaStatus) bool { return r.IOErrors > 0 && r.Error != "" })
 	s.outdated(s.serving)
 
 	_, _ = s.shutDown(s.serving)
 	s.powerOn(s.serving)
 	s.healthy()
 	s.nothingLost()
+}
+
+// replicaStatus is the part of the replica resource that the tests check.
+type replicaStatus struct {
+	Phase    string `json:"phase"`
+	IOErrors int    `json:"ioErrors"`
+	Error    string `json:"error"`
+}
+
+// awaitReplica waits until the machine's replica resource satisfies the condition, which what describes.
+func (s *scenario) awaitReplica(m *lab.Machine, what string, condition func(replicaStatus) bool) {
+	s.Helper()
+	s.eventually(func() error {
+		replicas, err := lab.Resources[replicaStatus](s.ctx, s.cluster, m, "replica")
+		if err == nil && !slices.ContainsFunc(replicas, condition) {
+			err = fmt.Errorf("the replica on %s does not report %s: %+v", m.Name, what, replicas)
+		}
+
+		return err
+	})
 }
 
 // MooseFS leaves the session of a client that has said goodbye out of what it saves, and
@@ -310,8 +339,8 @@ func TestPlannedUsedDisk(t *testing.T) {
 	s.must(s.cluster.Swap(peer, "replica", path))
 	s.powerOn(peer)
 
-	s.comesToSay("refused", "get", "replica", "-n", peer.Name)
-	s.comesToSay("ext4", "status")
+	s.awaitReplica(peer, "a refused device", func(r replicaStatus) bool { return r.Phase == "refused" })
+	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_FAILED", peer.Name, "ext4"))
 	s.servedBy(s.serving)
 
 	_, _ = s.shutDown(peer)

@@ -77,11 +77,11 @@ func TestPlannedForcedPromotion(t *testing.T) {
 	other := s.otherReplica()
 
 	cut := s.cut(s.serving, other)
-	s.must(s.cluster.AwaitProblem(s.ctx, "the replica on "+other.Name+" lacks acknowledged writes"))
+	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_OUTDATED", other.Name))
 	s.harm(other, "drbdsetup primary 0 --force")
 	s.cluster.Switch.HealAll()
 
-	s.must(s.cluster.AwaitProblem(s.ctx, "antlerctl replication resolve"))
+	s.must(s.cluster.AwaitSplitBrain(s.ctx))
 	s.goesOn(cut, gapPowerCut)
 	s.servedBy(s.serving)
 	s.neverSaw("metadata.mounted")

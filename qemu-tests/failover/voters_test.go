@@ -4,11 +4,14 @@ package failover
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 )
 
@@ -42,8 +45,7 @@ func TestPlannedVotersFewer(t *testing.T) {
 	stay, first, second := s.cluster.Machines[:3], s.cluster.Machine("n4"), s.cluster.Machine("n5")
 	s.must(s.cluster.NoVotes(first, second))
 	s.configures(stay...)
-	s.says("n4, n5", "voters")
-	s.says("left", "voters", "--apply", "--reason", "fewer plugs")
+	s.changeVoters(nil, []string{"n4", "n5"})
 	s.configures(first, second)
 	s.healthy()
 	s.wentOn()
@@ -86,8 +88,9 @@ func TestPlannedReplicaDiskReplaced(t *testing.T) {
 	s.powerCut(m)
 	s.must(s.cluster.NewReplicaDisk(m, "another"))
 	s.powerOn(m)
-	s.must(s.cluster.AwaitProblem(s.ctx, "is not there"))
-	s.says("the configuration is in force", "node", "configure", "--force", s.cluster.ConfigFile(m.Name))
+	s.awaitReplica(m, "a missing device", func(r replicaStatus) bool { return r.Phase == "missing" })
+	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_FAILED", m.Name))
+	s.configure(m, "node", "configure", "--force", s.cluster.ConfigFile(m.Name))
 	s.changedAndServes(m)
 }
 
@@ -104,8 +107,17 @@ func TestPlannedReplicaMoves(t *testing.T) {
 	s.must(s.cluster.AwaitMember(s.ctx, to.Name))
 
 	s.configures(to, s.serving)
-	s.says("The one of "+from.Name+" would move to "+to.Name, "replication", "move")
-	s.says(to.Name+" is being filled", "replication", "move", "--apply", "--reason", from.Name+" is to go")
+
+	for _, args := range [][]string{{"replication", "move"}, {"replication", "move", "--apply", "--reason", from.Name + " is retired"}} {
+		var move antlerv1.MoveReplicaResponse
+
+		s.runJSON(&move, args...)
+
+		if move.GetFrom() != from.Name || move.GetTo() != to.Name || move.GetDone() != slices.Contains(args, "--apply") {
+			s.Errorf("antlerctl %v: want a move from %s to %s, got %v", args, from.Name, to.Name, &move)
+		}
+	}
+
 	s.configures(from)
 	s.healthy()
 	s.wentOn()
@@ -136,11 +148,11 @@ func TestPlannedFloatingAddressChanges(t *testing.T) {
 		args = append(args, s.cluster.ConfigFile(m.Name))
 	}
 
-	if _, err := s.antlerctl(args...); err == nil || !strings.Contains(err.Error(), "node configure --force") {
-		s.must(fmt.Errorf("without --force: want to be told of it, and got: %s", fmt.Sprint(err)))
+	if err := s.cli().RunJSON(s.ctx, new(any), args...); lab.ErrorReason(err) != "FLOATING_ADDRESS_CHANGES" {
+		s.must(fmt.Errorf("without --force: want the reason FLOATING_ADDRESS_CHANGES, got: %s", fmt.Sprint(err)))
 	}
 
-	s.cluster.Say("%s", s.says(s.serving.Name+": the configuration is in force", append(args, "--force")...))
+	s.configure(s.serving, append(args, "--force")...)
 	s.healthy()
 	s.nothingLost()
 
@@ -184,11 +196,48 @@ func (s *scenario) fiveVoters() {
 	s.must(s.cluster.Witnesses(s.ctx, "n4", "n5"))
 	s.configures(three...)
 	s.powerOn(s.cluster.Machine("n4"), s.cluster.Machine("n5"))
-	s.must(s.cluster.AwaitProblem(s.ctx, "antlerctl voters"))
+	s.must(s.cluster.AwaitProblem(s.ctx, "AUTHORITY_FAILED", lab.AnyNode, "antlerctl voters"))
 
-	s.says("n4, n5", "voters")
-	s.says("joined", "voters", "--apply", "--reason", "more plugs to pull")
+	s.changeVoters([]string{"n4", "n5"}, nil)
 	s.healthy()
+}
+
+// changeVoters previews and then applies a change of voters, in which exactly these nodes must join and leave.
+func (s *scenario) changeVoters(join, leave []string) {
+	s.Helper()
+
+	for _, args := range [][]string{{"voters"}, {"voters", "--apply", "--reason", "a test"}} {
+		var change antlerv1.ChangeVotersResponse
+
+		s.runJSON(&change, args...)
+
+		if !slices.Equal(change.GetJoin(), join) || !slices.Equal(change.GetLeave(), leave) || change.GetDone() != slices.Contains(args, "--apply") {
+			s.Errorf("antlerctl %v: want %v to join and %v to leave, got %v", args, join, leave, &change)
+		}
+	}
+}
+
+// configure runs an `antlerctl node configure` command, which must change the configuration of m.
+func (s *scenario) configure(m *lab.Machine, args ...string) {
+	s.Helper()
+
+	output, err := s.antlerctl(append(args, "-o", "json")...)
+	s.must(err)
+
+	for decoder := json.NewDecoder(strings.NewReader(output)); decoder.More(); {
+		var result struct {
+			Node    string `json:"node"`
+			Changed bool   `json:"changed"`
+		}
+
+		s.must(decoder.Decode(&result))
+
+		if result.Node == m.Name && result.Changed {
+			return
+		}
+	}
+
+	s.Errorf("antlerctl %v did not change the configuration of %s: %s", args, m.Name, output)
 }
 
 // configures gives the machines their configuration, which was made anew.
@@ -204,5 +253,5 @@ func (s *scenario) configures(machines ...*lab.Machine) {
 		s.cluster.Say("%s is given its new configuration", m.Name)
 	}
 
-	s.says(machines[len(machines)-1].Name+": the configuration is in force", args...)
+	s.configure(machines[len(machines)-1], args...)
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"testing"
 	"time"
 
@@ -61,16 +60,21 @@ func (r *run) nodeReplaced() {
 	r.powerCut(m)
 	require.NoError(r, r.cluster.Replace(r.ctx, m))
 	r.powerOn()
-	r.awaitProblem(m, "antlerctl node replace")
+	r.awaitProblem("AUTHORITY_FAILED", m.Name, "antlerctl node replace")
 
 	witness := r.roles()[Witness]
 
-	plan := r.do(witness, "antlerctl node replace "+m.Name)
-	require.Contains(r, plan, "Nothing was changed")
+	// A preview changes nothing, and prints the flag that confirms the replacement.
+	preview := r.do(witness, "antlerctl node replace "+m.Name)
 
-	advised := regexp.MustCompile(`antlerctl node replace \S+ --forget \S+`).FindString(plan)
-	require.NotEmpty(r, advised, plan)
-	r.do(witness, advised+" --reason 'a test'")
+	plan, err := antlerv1.NewClusterServiceClient(r.dial()).ReplaceNode(r.ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name})
+	require.NoError(r, err)
+	require.False(r, plan.GetDone())
+	require.NotEmpty(r, plan.GetOldStore())
+
+	confirm := "antlerctl node replace " + m.Name + " --forget " + plan.GetOldStore()
+	require.Contains(r, preview, confirm)
+	r.do(witness, confirm+" --reason 'a test'")
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 	r.settle("the replacement of " + m.Name)
@@ -92,7 +96,7 @@ func (r *run) bothReplicasLost() {
 	r.harm(r.cluster.Machine("n3"), "kill -KILL $(pidof mfsmetalogger)")
 
 	source := r.bestSource()
-	require.Contains(r, r.restoreFrom(source)[0], fmt.Sprintf("the changes %d to ", source.GetVersion()))
+	r.requireLossReported(r.restoreFrom(source))
 
 	// The status may be a moment older than the source.
 	missing := max(before, source.GetVersion()) - source.GetVersion()
@@ -115,7 +119,6 @@ func (r *run) finishWork() {
 // loseReplicas puts blank disks in the place of both replicas, and returns the
 // version that was served at last.
 func (r *run) loseReplicas() uint64 {
-	serving := r.roles()[Serving]
 	status, err := r.cluster.Status(r.ctx)
 	require.NoError(r, err)
 
@@ -125,7 +128,7 @@ func (r *run) loseReplicas() uint64 {
 	}
 
 	r.powerOn()
-	r.awaitProblem(serving, "nobody can serve")
+	r.awaitNoCandidate()
 
 	return status.GetServing().GetMetaVersion()
 }
@@ -138,7 +141,7 @@ func (r *run) backToABackup() {
 	first := r.awaitBackup(serving, 0)
 	// A directory that can't be written to is a problem, until it can.
 	r.harm(serving, "mount -t tmpfs -o ro none "+config.DefaultBackupDir)
-	r.awaitProblem(serving, "no backup of the metadata is being made on "+serving.Name)
+	r.awaitProblem("BACKUP_FAILED", serving.Name)
 	r.harm(serving, "umount "+config.DefaultBackupDir)
 	r.awaitSettled()
 
@@ -153,8 +156,7 @@ func (r *run) backToABackup() {
 	require.Len(r, kept, r.backup.Keep)
 	require.GreaterOrEqual(r, kept[0].GetVersion(), second.GetVersion())
 
-	givenUp := r.restoreFrom(kept[0])
-	require.Contains(r, givenUp[0], fmt.Sprintf("the changes %d to ", kept[0].GetVersion()))
+	r.requireLossReported(r.restoreFrom(kept[0]))
 
 	missing, lost := before-kept[0].GetVersion(), r.lostAfterRestore()
 	require.NotZero(r, lost, "with so much done since the backup")
@@ -178,7 +180,7 @@ func (r *run) failoverForced() {
 	r.powerCut(first)
 	require.NoError(r, r.cluster.ReplaceDisk(first, "replica", replicaSize))
 	r.start([]*lab.Machine{second})
-	r.awaitProblem(second, "nobody can serve")
+	r.awaitNoCandidate()
 
 	// What is lacking are changes of the master's own, of clients that went.
 	r.failover(second.Name)
@@ -230,7 +232,7 @@ func (r *run) formedAnew() {
 	r.neverTwo(map[string]any{})
 	require.NoError(r, r.cluster.Reform(r.ctx))
 	r.powerOn()
-	r.awaitProblem(serving, "metadata.awaitRestore")
+	r.awaitProblem("NOT_SERVING", lab.AnyNode, "metadata.awaitRestore")
 	r.do(serving, fmt.Sprintf("until [ -d %s ]; do sleep 1; done; mkdir -p %s && cp -r %s %s/carried", carried, config.DefaultBackupDir, carried, config.DefaultBackupDir))
 
 	source := r.sourceCalled(serving.Name + "/backup-carried")
@@ -261,12 +263,23 @@ func (r *run) awaitSettled() {
 	require.NoError(r, r.cluster.AwaitSettled(ctx))
 }
 
-// awaitProblem waits until the cluster's status mentions the text.
-func (r *run) awaitProblem(m *lab.Machine, text string) {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+// awaitProblem waits for a problem: see lab.Cluster.AwaitProblem.
+func (r *run) awaitProblem(reason, node string, terms ...string) {
+	r.within(bootTime, func(ctx context.Context) error { return r.cluster.AwaitProblem(ctx, reason, node, terms...) })
+}
+
+// awaitNoCandidate waits until no replica is eligible to serve.
+func (r *run) awaitNoCandidate() { r.within(bootTime, r.cluster.AwaitNoCandidate) }
+
+// awaitSplitBrain waits until every node knows of a split brain.
+func (r *run) awaitSplitBrain() { r.within(bootTime, r.cluster.AwaitSplitBrain) }
+
+// within fails the test unless wait succeeds before the timeout.
+func (r *run) within(timeout time.Duration, wait func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(r.ctx, timeout)
 	defer cancel()
 
-	require.NoError(r, r.cluster.AwaitProblem(ctx, text), m.Name)
+	require.NoError(r, wait(ctx))
 }
 
 // awaitHeard waits until the others hear of the machine.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,13 +17,12 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// restoreFrom goes the way of a person who has picked a source, and returns what
-// the plan said is given up.
-func (r *run) restoreFrom(source *antlerv1.MetadataSource) []string {
+// restoreFrom goes the way of a person who has picked a source, and returns the plan.
+func (r *run) restoreFrom(source *antlerv1.MetadataSource) *antlerv1.RestorePlan {
 	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName()})
 	require.Equal(r, source.GetVersion(), last.GetPlan().GetSource().GetVersion())
 
-	givenUp := last.GetPlan().GetGivenUp()
+	plan := last.GetPlan()
 
 	last = r.restore(&antlerv1.RestoreRequest{Source: source.GetName(), LoseAfter: source.GetVersion(), Reason: "a test"})
 	require.True(r, last.GetProgress().GetDone())
@@ -30,7 +30,14 @@ func (r *run) restoreFrom(source *antlerv1.MetadataSource) []string {
 	r.awaitSettled()
 	r.version = source.GetVersion()
 
-	return givenUp
+	return plan
+}
+
+// requireLossReported checks that the plan names the range of changes that were served and that the source lacks.
+func (r *run) requireLossReported(plan *antlerv1.RestorePlan) {
+	require.Greater(r, plan.GetServedVersion(), plan.GetSource().GetVersion())
+	require.NotEmpty(r, plan.GetGivenUp())
+	require.Contains(r, plan.GetGivenUp()[0], strconv.FormatUint(plan.GetSource().GetVersion(), 10))
 }
 
 func (r *run) restore(request *antlerv1.RestoreRequest) (last *antlerv1.RestoreResponse) {

@@ -15,6 +15,9 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
+// restoreReason is the operator's reason for the restore. The history of the restored replica must repeat it.
+const restoreReason = "provoke a split brain"
+
 // splitBrain: one replica serves without the other and loses its power; a person
 // has the other one serve; then the first comes back. Both hold what the other
 // doesn't.
@@ -23,7 +26,7 @@ func (r *run) splitBrain() {
 	first, second := roles[Serving], roles[Standby]
 
 	heal := r.link([]*lab.Machine{first, second}, true, lab.Rule{Cut: true})
-	r.awaitProblem(second, "the replica on "+second.Name+" lacks acknowledged writes")
+	r.awaitProblem("REPLICA_OUTDATED", second.Name)
 	r.awaitAcknowledged(r.working[first.Name], 10)
 
 	// The one on the second machine may hang as long as the first one serves.
@@ -38,10 +41,10 @@ func (r *run) splitBrain() {
 
 	r.powerCut(first)
 	heal()
-	r.awaitProblem(second, "nobody can serve")
+	r.awaitNoCandidate()
 
 	source := r.sourceCalled(roles[Witness].Name + "/metalogger")
-	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName(), Target: second.Name, LoseAfter: source.GetVersion(), Reason: "a test"})
+	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName(), Target: second.Name, LoseAfter: source.GetVersion(), Reason: restoreReason})
 	require.True(r, last.GetProgress().GetDone())
 	require.Equal(r, second.Name, last.GetProgress().GetNode())
 
@@ -50,7 +53,7 @@ func (r *run) splitBrain() {
 
 	r.powerOn()
 	// The second one may tell of it before the first is heard of.
-	r.await("a split brain on every node", func() bool { return r.cluster.AllTell(r.ctx, "split brain") })
+	r.awaitSplitBrain()
 	r.awaitHeard(first)
 	r.cluster.Say("%s and %s are apart", first.Name, second.Name)
 
@@ -83,7 +86,7 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 	client := antlerv1.NewClusterServiceClient(r.dial())
 
 	_, err := client.ResolveSplitBrain(ctx, &antlerv1.ResolveSplitBrainRequest{Keep: first.Name})
-	require.ErrorContains(r, err, "does not serve")
+	require.Equal(r, "NOT_SERVED", lab.ErrorReason(err), "%v", err)
 
 	plan, err := client.ResolveSplitBrain(ctx, &antlerv1.ResolveSplitBrainRequest{Keep: second.Name})
 	require.NoError(r, err)
@@ -95,8 +98,12 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 	}
 
 	// Who wrote what, until when.
-	require.Contains(r, strings.Join(plan.GetKeep().GetStory(), "\n"), "was given to it by the word of")
-	require.Contains(r, strings.Join(plan.GetDiscard().GetStory(), "\n"), "the quorum does not count on it")
+	require.Contains(r, strings.Join(plan.GetKeep().GetStory(), "\n"), restoreReason)
+	require.Greater(r, len(plan.GetDiscard().GetStory()), 1, "the history has the replica's version, and that it is outdated")
+
+	status, err := r.cluster.Status(ctx)
+	require.NoError(r, err)
+	require.NotContains(r, status.GetAuthority().GetUpToDate(), first.Name)
 	require.WithinDuration(r, cut, plan.GetDiscard().GetTime().AsTime(), time.Minute, "the last change that only %s has", first.Name)
 
 	saved := r.sourceCalled(plan.GetSaved())
@@ -105,7 +112,7 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 
 	// Nothing happens by itself.
 	r.pass(10 * time.Second)
-	r.awaitProblem(first, "split brain")
+	r.awaitSplitBrain()
 
 	done, err := client.ResolveSplitBrain(ctx, &antlerv1.ResolveSplitBrainRequest{Keep: second.Name, Discard: first.Name, Reason: "a test"})
 	require.NoError(r, err)

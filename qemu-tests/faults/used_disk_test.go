@@ -47,7 +47,7 @@ func TestFirstBootOnAUsedDisk(t *testing.T) {
 
 	require.NoError(r, cluster.Swap(m, "replica", path))
 	require.NoError(r, cluster.PowerOn(ctx, cluster.Machines...))
-	r.awaitProblem(m, "ext4")
+	r.awaitProblem("REPLICA_FAILED", m.Name, "ext4")
 	r.neverServed()
 
 	for _, m := range cluster.Machines {

@@ -3,6 +3,7 @@
 package image
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,9 +31,9 @@ func TestFlashToADisk(t *testing.T) {
 
 	t.Cleanup(func() { run(t, "losetup", "--detach", card) })
 
-	require.Contains(t, flash(t, card), card+": written and read back")
-	require.Contains(t, refused(t, card), "is not blank: add --erase")
-	require.Contains(t, flash(t, card, "--erase"), card+": written and read back")
+	flash(t, card)
+	require.Contains(t, refused(t, card), "--erase")
+	flash(t, card, "--erase")
 
 	mountPoint := filepath.Join(dir, "mounted")
 	require.NoError(t, os.Mkdir(mountPoint, 0o755))
@@ -43,17 +44,26 @@ func TestFlashToADisk(t *testing.T) {
 
 	precious := filepath.Join(mountPoint, "precious")
 	require.NoError(t, os.WriteFile(precious, []byte("photos"), 0o600))
-	require.Contains(t, refused(t, card, "--erase"), "is mounted on "+mountPoint)
+	require.Contains(t, refused(t, card, "--erase"), mountPoint)
 
 	text, err := os.ReadFile(precious)
 	require.NoError(t, err)
 	require.Equal(t, "photos", string(text))
 }
 
-func flash(t *testing.T, card string, more ...string) string {
+// flash writes the image to the card, which must succeed.
+func flash(t *testing.T, card string, more ...string) {
 	t.Helper()
 
-	return run(t, "build/bin/antlerctl", append([]string{"flash", "build/image/antler.img", card}, more...)...)
+	var result struct {
+		Target string `json:"target"`
+		Bytes  int64  `json:"bytes"`
+	}
+
+	output := run(t, "build/bin/antlerctl", append([]string{"flash", "build/image/antler.img", card, "-o", "json"}, more...)...)
+	require.NoError(t, json.Unmarshal([]byte(output), &result), output)
+	require.Equal(t, card, result.Target)
+	require.Positive(t, result.Bytes)
 }
 
 // refused runs a flash that must fail and returns what it said.

@@ -34,7 +34,6 @@ func TestImageForRaspberryPi5(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, slots.Started{Slot: "a", Loader: true, Board: "pi5"}, slots.ParseStarted(started))
 
-	said, err := node.upgrade(ctx, "build/image/antler.img")
-	require.Error(t, err, "%s", said)
-	require.Contains(t, said, "the new system is from the image for most boards")
+	_, err = node.upgrade(ctx, "build/image/antler.img")
+	require.Equal(t, "UPGRADE_REFUSED", lab.ErrorReason(err), "%v", err)
 }

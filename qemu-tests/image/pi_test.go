@@ -43,7 +43,7 @@ func TestRaspberryPi3(t *testing.T) {
 		if event, found := lab.ParseEvent(console.Text()); found && event.Kind == "node.started" {
 			figures["boot_to_antlerd_s"] = seconds(begin)
 
-			require.Contains(t, said.String(), "took over the configuration of n1 of cluster lab")
+			require.Equal(t, "n1", event.Node, "antlerd runs with the configuration on the card")
 
 			return
 		}

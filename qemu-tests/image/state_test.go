@@ -41,7 +41,7 @@ func TestStateOfACard(t *testing.T) {
 
 	_, err = m.Console().Run(ctx, "echo lab > /sys/fs/ext4/vda4/trigger_fs_error")
 	require.NoError(t, err)
-	require.NoError(t, c.AwaitProblem(ctx, "the disk with the state of n1 (/var/lib/antler): it takes no more writes after an error"))
+	require.NoError(t, c.AwaitProblem(ctx, "STATE_FAILED", m.Name))
 	c.PowerCut(m)
 
 	// The second block, which says where everything is. There are copies of it.
@@ -56,21 +56,21 @@ func TestStateOfACard(t *testing.T) {
 	mark := m.Console().Len()
 	require.NoError(t, m.PowerOn())
 	_, err = m.Console().Wait(ctx, mark, func(line string) bool {
-		return strings.Contains(line, "holds something that is no file system of ours")
+		return strings.Contains(line, "("+layout.State+")")
 	})
 	require.NoError(t, err)
-	awaitOnCard(ctx, t, m, "This node does not start")
+	awaitOnCard(ctx, t, m, func(status string) bool { return strings.Contains(status, layout.ResetFile) })
 
 	require.NoError(t, m.WriteBoot(ctx, layout.ResetFile, ""))
 	require.NoError(t, m.WriteBoot(ctx, bootconfig.File, written))
 	require.NoError(t, c.PowerOn(ctx, m))
 	// Nobody formats what another installation made.
-	require.NoError(t, c.AwaitProblem(ctx, "the replica on n1"))
+	require.NoError(t, c.AwaitProblem(ctx, "REPLICA_FAILED", m.Name))
 	c.PowerCut(m)
 
 	_, err = m.ReadBoot(ctx, layout.ResetFile)
 	require.Error(t, err, "it is asked for once")
-	awaitOnCard(ctx, t, m, "is in force: this is n1 of cluster lab")
+	awaitOnCard(ctx, t, m, configApplied)
 }
 
 // overwrite a part of the machine's disk with what is no file system.
@@ -86,14 +86,14 @@ func overwrite(t *testing.T, m *lab.Machine, at, size int64) {
 	require.NoError(t, err)
 }
 
-// awaitOnCard waits until the card's status says the text, and pulls the plug: it is written when the
+// awaitOnCard waits until the card's status satisfies the condition, and pulls the plug: it is written when the
 // node has found out.
-func awaitOnCard(ctx context.Context, t *testing.T, m *lab.Machine, text string) {
+func awaitOnCard(ctx context.Context, t *testing.T, m *lab.Machine, condition func(status string) bool) {
 	t.Helper()
 
 	for {
 		status, err := m.ReadBoot(ctx, bootconfig.StatusFile)
-		if err == nil && strings.Contains(status, text) {
+		if err == nil && condition(status) {
 			m.PowerCut()
 
 			return
@@ -101,7 +101,7 @@ func awaitOnCard(ctx context.Context, t *testing.T, m *lab.Machine, text string)
 
 		select {
 		case <-ctx.Done():
-			t.Fatalf("%s does not say %q: %v: %s", bootconfig.StatusFile, text, err, status)
+			t.Fatalf("%s does not have the expected content: %v: %s", bootconfig.StatusFile, err, status)
 		case <-time.After(time.Second):
 		}
 	}

@@ -5,7 +5,6 @@ package image
 import (
 	"context"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -37,9 +36,8 @@ func TestUpgradeOfAllNodes(t *testing.T) {
 	begin := time.Now()
 
 	// Its progress is for whoever watches.
-	upgrade := exec.CommandContext(ctx, "build/bin/antlerctl", "upgrade", nextImage)
-	upgrade.Dir, upgrade.Stdout, upgrade.Stderr = root, os.Stdout, os.Stdout
-	upgrade.Env = append(os.Environ(), "ANTLERCONFIG="+c.ConfigFile("admin"))
+	upgrade := c.CLI(antlerctl).Command(ctx, "upgrade", root+nextImage)
+	upgrade.Stdout, upgrade.Stderr = os.Stdout, os.Stdout
 	require.NoError(t, upgrade.Run())
 
 	figures["upgrade_s"] = seconds(begin)

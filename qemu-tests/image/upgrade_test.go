@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -25,6 +23,12 @@ import (
 
 // nextImage is the version to upgrade to.
 const nextImage = "build/next/image/antler.img"
+
+// antlerctl is the host's binary.
+const antlerctl = root + "build/bin/antlerctl"
+
+// shortTrial is the trial timeout of the image that never becomes healthy.
+const shortTrial = "20s"
 
 // upgradeTime is for all of TestUpgrade, which starts its node many times.
 const upgradeTime = 40 * time.Minute
@@ -63,27 +67,36 @@ func TestUpgrade(t *testing.T) {
 	}
 
 	for _, bad := range []struct {
-		image, figure, why string
+		image, figure string
+		// timedOut is whether the new system ran until its trial timed out, and recorded that outcome.
+		timedOut bool
 	}{
-		{panicking(ctx, t), "bad_upgrade_to_back_s", "did not get as far as to say why"},
-		{unhealthy(ctx, t), "unhealthy_upgrade_to_back_s", "given up: the node was not healthy within 20s"},
+		{panicking(ctx, t), "bad_upgrade_to_back_s", false},
+		{unhealthy(ctx, t), "unhealthy_upgrade_to_back_s", true},
 	} {
+		bootID := node.system(ctx).GetBootId()
+
 		begin = time.Now()
-		said, err := node.upgrade(ctx, bad.image)
-		require.Error(t, err, "%s", said)
-		require.Contains(t, said, "is back in slot a with version "+before.GetVersion())
-		require.Contains(t, said, bad.why)
+		_, err := node.upgrade(ctx, bad.image)
+		require.Error(t, err)
 
 		figures[bad.figure] = seconds(begin)
+
+		back := node.system(ctx)
+		require.NotEqual(t, bootID, back.GetBootId(), "the node has tried the new system: %v", err)
+		require.Equal(t, layout.SlotA, back.GetSlot())
+		require.Equal(t, before.GetVersion(), back.GetVersion())
+		require.NotEmpty(t, back.GetLastUpgrade())
+		require.Equal(t, bad.timedOut, strings.Contains(back.GetLastUpgrade(), shortTrial), back.GetLastUpgrade())
 
 		require.NoError(t, m.ReadyAgent(ctx))
 		node.healthy(ctx)
 	}
 
 	begin = time.Now()
-	said, err := node.upgrade(ctx, nextImage)
-	require.NoError(t, err, "%s", said)
-	require.Contains(t, said, "n1: upgraded to version "+before.GetVersion()+"-next, in slot b")
+	result, err := node.upgrade(ctx, nextImage)
+	require.NoError(t, err)
+	require.Equal(t, lab.UpgradeResult{Node: m.Name, Version: before.GetVersion() + "-next", Slot: layout.SlotB, Changed: true}, result)
 
 	figures["upgrade_s"] = seconds(begin)
 
@@ -116,35 +129,26 @@ func (u upgraded) healthy(ctx context.Context) {
 func (u upgraded) system(ctx context.Context) *antlerv1.GetSystemResponse {
 	u.t.Helper()
 
-	conn, err := u.c.Dial(u.m)
-	require.NoError(u.t, err)
-
-	defer conn.Close()
-
-	system, err := antlerv1.NewNodeServiceClient(conn).GetSystem(ctx, &antlerv1.GetSystemRequest{})
+	system, err := u.c.System(ctx, u.m)
 	require.NoError(u.t, err)
 
 	return system
 }
 
-func (u upgraded) command(ctx context.Context, image string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "build/bin/antlerctl", "node", "upgrade", image, "-n", u.m.Name)
-	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "ANTLERCONFIG="+u.c.ConfigFile("admin"))
-
-	return cmd
-}
-
-// upgrade runs antlerctl as a person does.
-func (u upgraded) upgrade(ctx context.Context, image string) (string, error) {
+// upgrade runs `antlerctl node upgrade` with the image, whose path is absolute or relative to the source tree.
+func (u upgraded) upgrade(ctx context.Context, image string) (lab.UpgradeResult, error) {
 	u.c.Say("upgrading to %s", image)
 
-	out, err := u.command(ctx, image).CombinedOutput()
-	// Each progress overwrites the last.
-	said := string(out)[strings.LastIndex(string(out), "\r")+1:]
-	u.c.Say("%s", strings.TrimSpace(said))
+	if !filepath.IsAbs(image) {
+		image = root + image
+	}
 
-	return said, err
+	var result lab.UpgradeResult
+
+	err := u.c.CLI(antlerctl).RunJSON(ctx, &result, "node", "upgrade", image, "-n", u.m.Name)
+	u.c.Say("result: %+v, error: %v", result, err)
+
+	return result, err
 }
 
 func (u upgraded) cutWhileRootIsWritten(ctx context.Context) {
@@ -205,7 +209,7 @@ func (u upgraded) cutOnce(ctx context.Context, due func(line string) bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	cmd := u.command(ctx, nextImage)
+	cmd := u.c.CLI(antlerctl).Command(ctx, "node", "upgrade", root+nextImage, "-n", u.m.Name)
 	output, err := cmd.StderrPipe()
 	require.NoError(u.t, err)
 	require.NoError(u.t, cmd.Start())
@@ -261,7 +265,7 @@ func unhealthy(ctx context.Context, t *testing.T) string {
 	entry := layout.SlotA + "/" + slots.EntryFile
 	arguments, err := slots.ParseEntry([]byte(run(t, "mtype", "-i", path+"@@1M", "::"+entry)))
 	require.NoError(t, err)
-	writeBoot(ctx, t, path, entry, slots.Entry(arguments+" module_blacklist=drbd "+slots.TrialTimeArgument+"20s"))
+	writeBoot(ctx, t, path, entry, slots.Entry(arguments+" module_blacklist=drbd "+slots.TrialTimeArgument+shortTrial))
 
 	return path
 }

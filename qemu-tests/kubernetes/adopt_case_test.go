@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/qemu-tests/lab"
 )
 
 // adopted makes a directory as another provisioner would, has it become a volume,
@@ -27,7 +28,7 @@ func (k *trial) adopted() {
 	request := &antlerv1.VolumeServiceAdoptRequest{Name: "adopted", From: from, SizeBytes: 4 * mib, InodeLimit: 5}
 
 	_, err = volumes.Adopt(k.ctx, request)
-	if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "it holds") {
+	if status.Code(err) != codes.FailedPrecondition || lab.ErrorReason(err) != "VOLUME_STATE" {
 		k.fail("8 MiB don't fit into 4: %v", err)
 	}
 

@@ -52,7 +52,7 @@ func (k *trial) podDeadNode() {
 		k.fail("the pod ran elsewhere after %s, not within %s to %s", moved, dead, dead+movedWithin)
 	}
 
-	k.must(k.cluster.AwaitProblem(k.ctx, "its volumes are free for other nodes"))
+	k.must(k.cluster.AwaitProblem(k.ctx, "NODE_RELEASED", k.pods.Name))
 
 	// The control plane here has no collector of garbage, which would end the pod.
 	k.must(sets.Delete(k.ctx, "set", metav1.DeleteOptions{}))

@@ -43,6 +43,9 @@ func Dial(client *config.Client, node string) (*grpc.ClientConn, error) {
 // asked; a TLS handshake alone takes 100 ms under emulation.
 const answerWithin = 5 * time.Second
 
+// callTimeout bounds a call to one particular node, which may be busy.
+const callTimeout = time.Minute
+
 // Status asks the machines that are on, in order, until one answers that hears
 // from the quorum; one that does not will do if there is no other.
 func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {

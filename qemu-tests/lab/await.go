@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
@@ -71,24 +70,23 @@ func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	})
 }
 
-// What the summaries of two problems end in. A chunk that was promised to a client
-// and that nobody made counts for up to an hour (docs/limits.md): whether anything
-// is lost, reading it back shows. A copy is made again five minutes after a
-// chunkserver was lost, so that one which only boots costs nothing.
+// Reasons of two problems that MooseFS resolves by itself. A chunk that was allocated to a client and never created counts
+// as missing for up to an hour (docs/limits.md); reading the data back shows whether anything is lost. Re-replication
+// starts five minutes after a chunkserver was lost, so that a reboot causes none.
 const (
-	promisedChunk = "have no copy, though all chunkservers are there"
-	copyToMake    = "have one copy left of several"
+	chunksWithoutCopy = "CHUNKS_WITHOUT_COPY"
+	chunksEndangered  = "CHUNKS_ENDANGERED"
 )
 
 // AwaitSettled waits until all nodes, services and replicas are as they should
 // be. Chunks that MooseFS has yet to look after don't count.
 func (c *Cluster) AwaitSettled(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "a cluster that has healed", promisedChunk, copyToMake)
+	return c.awaitAllBut(ctx, "a cluster that has healed", chunksWithoutCopy, chunksEndangered)
 }
 
 // AwaitCopies waits until every chunk that was ever made has all its copies, too.
 func (c *Cluster) AwaitCopies(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "all copies of all chunks", promisedChunk)
+	return c.awaitAllBut(ctx, "all copies of all chunks", chunksWithoutCopy)
 }
 
 // AwaitMember waits until the node is healthy in the cluster's eyes, whatever is wrong with others.
@@ -105,35 +103,10 @@ func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 	})
 }
 
-// AwaitProblem waits until the status mentions the text as a problem.
-func (c *Cluster) AwaitProblem(ctx context.Context, text string) error {
-	return c.await(ctx, fmt.Sprintf("a problem that mentions %q", text), func(status *antlerv1.ClusterStatus) string {
-		if mentions(status, text) {
-			return ""
-		}
-
-		return problems(status)
-	})
-}
-
-// AllTell reports whether the status of every machine mentions the text as a problem. One knows first what is its own, the others
-// with its next report.
-func (c *Cluster) AllTell(ctx context.Context, text string) bool {
-	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
-		status, err := c.statusOf(ctx, m)
-
-		return err != nil || !mentions(status, text)
-	})
-}
-
-func mentions(status *antlerv1.ClusterStatus, text string) bool {
-	return slices.ContainsFunc(status.GetProblems(), func(p *antlerv1.Problem) bool { return strings.Contains(p.GetSummary()+p.GetAdvice(), text) })
-}
-
-func (c *Cluster) awaitAllBut(ctx context.Context, what string, passing ...string) error {
+func (c *Cluster) awaitAllBut(ctx context.Context, what string, ignored ...string) error {
 	return c.await(ctx, what, func(status *antlerv1.ClusterStatus) string {
 		for _, p := range status.GetProblems() {
-			if !slices.ContainsFunc(passing, func(end string) bool { return strings.HasSuffix(p.GetSummary(), end) }) {
+			if !slices.Contains(ignored, p.GetReason()) {
 				return problems(status)
 			}
 		}
@@ -149,7 +122,7 @@ func (c *Cluster) awaitAllBut(ctx context.Context, what string, passing ...strin
 func problems(status *antlerv1.ClusterStatus) string {
 	text := status.GetHealth().String()
 	for _, p := range status.GetProblems() {
-		text += fmt.Sprintf("; %s %s", p.GetNode(), p.GetSummary())
+		text += fmt.Sprintf("; %s %s: %s", p.GetReason(), p.GetNode(), p.GetSummary())
 	}
 
 	return text

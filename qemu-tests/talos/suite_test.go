@@ -21,6 +21,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
+	"antler/services/talos"
 )
 
 // suite is the one cluster and what was found with it.
@@ -227,8 +228,8 @@ func awaitTalos(ctx context.Context, t *testing.T, m *lab.Machine) {
 	}
 }
 
-// unconfigured is what the service says on a node without a configuration.
-const unconfigured = "this node has no ExtensionServiceConfig called antler"
+// unconfigured is the start of the error that the service logs on a node without a configuration.
+var unconfigured, _, _ = strings.Cut(talos.ErrUnconfigured.Error(), ":")
 
 // unconfigure takes the service's document out of the machine configuration; antlerd runs on.
 func unconfigure(ctx context.Context, t *testing.T, m *lab.Machine) {

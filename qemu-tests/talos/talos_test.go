@@ -223,7 +223,8 @@ func TestARefusedConfigurationChangesNothing(t *testing.T) {
 
 	talosctl(ctx, t, serving, "patch", "mc", "--patch", "@"+c.ConfigFile(other+".talos-service"))
 
-	reason := "node.name: " + other + " is not the host name that Talos has, " + serving.Name
+	// The error starts with the path of the rejected key.
+	const reason = "node.name: "
 
 	_, err = serving.Console().Wait(ctx, from, says(reason))
 	require.NoError(t, err)

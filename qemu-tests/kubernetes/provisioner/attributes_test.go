@@ -88,7 +88,7 @@ func (k *trial) attributesChanged() {
 	// One that can't be carried out, from which the claim goes back.
 	ask("wrong-copies")
 	k.awaitModify(name, corev1.PersistentVolumeClaimModifyVolumeInfeasible)
-	k.awaitEvent(name, "VolumeModifyFailed", `copies: "12" is not a number of copies in 1..9`)
+	k.awaitEvent(name, "VolumeModifyFailed", "copies", "12")
 	ask("more-copies")
 	k.awaitAttributes(name, "more-copies")
 
@@ -112,7 +112,7 @@ func (k *trial) attributesChanged() {
 	k.attributes("one-inode", map[string]string{"inodeLimit": "1"})
 	ask("one-inode")
 	k.awaitModify(name, corev1.PersistentVolumeClaimModifyVolumeInfeasible)
-	k.awaitEvent(name, "VolumeModifyFailed", "it has 2 files and directories")
+	k.awaitEvent(name, "VolumeModifyFailed", "inode", " 2 ")
 
 	k.remove(name)
 }

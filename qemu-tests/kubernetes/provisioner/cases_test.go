@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -94,13 +95,13 @@ func (k *trial) wrongParameters() {
 	})
 
 	k.make(k.claimOf("wrong", class))
-	k.awaitEvent("wrong", "ProvisioningFailed", `parameters.copies: "12" is not a number of copies in 1..9`, "parameters.size: is unknown")
+	k.awaitEvent("wrong", "ProvisioningFailed", "parameters.copies", "12", "parameters.size")
 
 	block := corev1.PersistentVolumeBlock
 	claim := k.claimOf("block", "moosefs")
 	claim.Spec.VolumeMode = &block
 	k.make(claim)
-	k.awaitEvent("block", "ProvisioningFailed", "volumes are directories: use volumeMode Filesystem")
+	k.awaitEvent("block", "ProvisioningFailed", "Filesystem")
 
 	// Each attempt writes to the claim; that must not be a reason for the next.
 	failed := k.n1.counts.Failed.Load()
@@ -169,7 +170,7 @@ func (k *trial) firstConsumer() {
 
 	// As the scheduler does it, which isn't there.
 	choose("x1")
-	k.awaitEvent("late", "ProvisioningFailed", "node x1", "the scheduler is asked for another one")
+	k.awaitEvent("late", "ProvisioningFailed", "x1", kubernetes.TopologyKey)
 	require.NotContains(k, k.get("late").Annotations, "volume.kubernetes.io/selected-node")
 	require.Empty(k, k.get("late").Spec.VolumeName)
 
@@ -199,7 +200,7 @@ func (k *trial) cloned() {
 	small := k.claimOf("small", "moosefs")
 	small.Spec.DataSource, small.Spec.Resources.Requests = claim.Spec.DataSource, controlplane.Sized("512Mi")
 	k.make(small)
-	k.awaitEvent("small", "ProvisioningFailed", "its source has")
+	k.awaitEvent("small", "ProvisioningFailed", strconv.Itoa(1<<30), strconv.Itoa(512<<20))
 
 	for _, name := range []string{"small", "copy", "original"} {
 		k.remove(name)
@@ -222,9 +223,9 @@ func (k *trial) lateKubeconfig() {
 		})
 	}
 
-	says("is not there")
+	says("antlerctl kubeconfig set")
 	require.NoError(k, os.WriteFile(path, []byte("nonsense"), 0o600))
-	says("write a new one")
+	says("error loading config file") // client-go's message
 
 	wrong, err := k.Kubeconfig("nobody", "a-wrong-token", controlplane.Host)
 	require.NoError(k, err)
