@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errCut = errors.New("the power was cut")
+var errPowerCut = errors.New("power cut")
 
-// foreign makes a directory elsewhere in MooseFS, with a file and a directory in
-// it, and returns its path there.
-func (b *bench) foreign(t *testing.T, path string) string {
+// createForeign creates a directory outside /volumes that contains a file and a subdirectory, and returns its MooseFS
+// path.
+func (b *bench) createForeign(t *testing.T, path string) string {
 	t.Helper()
 
 	at := filepath.Join(b.root, path)
@@ -35,8 +35,8 @@ func (b *bench) inodeAt(t *testing.T, path string) uint64 {
 	return inode(openDir(t, filepath.Join(b.root, path)).File)
 }
 
-// requireThere looks whether a directory is where it was, and all that it held.
-func (b *bench) requireThere(t *testing.T, path string) {
+// requireIntact asserts that a directory from createForeign is at path with all its contents.
+func (b *bench) requireIntact(t *testing.T, path string) {
 	t.Helper()
 
 	content, err := os.ReadFile(filepath.Join(b.root, path, "f"))
@@ -47,7 +47,7 @@ func (b *bench) requireThere(t *testing.T, path string) {
 
 func TestAdopt(t *testing.T) {
 	b := newBench(t)
-	from := b.foreign(t, "/exports/pvc-0815")
+	from := b.createForeign(t, "/exports/pvc-0815")
 	ino := b.inodeAt(t, from)
 	spec := Spec{Name: "photos", Size: 10 << 20, Copies: 3, InodeLimit: 5}
 
@@ -59,9 +59,9 @@ func TestAdopt(t *testing.T) {
 	}, v)
 	require.Contains(t, b.events, "volume.adopted")
 
-	// It is the directory itself, and its mode is its owner's.
-	require.Equal(t, ino, b.ino(t, "photos"))
-	require.Equal(t, "precious", b.content(t, "photos", "data", "f"))
+	// The volume is the same directory, with its mode unchanged.
+	require.Equal(t, ino, b.dataInode(t, "photos"))
+	require.Equal(t, "precious", b.readFile(t, "photos", "data", "f"))
 	require.NoDirExists(t, filepath.Join(b.root, from))
 
 	info, err := os.Stat(b.path("photos", "data"))
@@ -72,33 +72,33 @@ func TestAdopt(t *testing.T) {
 	require.Equal(t, "3CP", b.tools.class[ino])
 	require.Equal(t, v.TrashTime, b.tools.trash[ino])
 
-	// The same again, on another node too, and without a size.
+	// A retry succeeds on another node too, with or without a size.
 	for _, size := range []uint64{spec.Size, 0} {
 		spec.Size = size
-		again, err := b.another("cluster-1").Adopt(t.Context(), spec, from)
+		again, err := b.newStore("cluster-1").Adopt(t.Context(), spec, from)
 		require.NoError(t, err)
 		require.Equal(t, v, again)
 	}
 
-	// It is a volume like any other.
+	// An adopted volume can be modified like any other.
 	_, err = b.Modify(t.Context(), "photos", v.ID, Modification{InodeLimit: 9})
 	require.NoError(t, err)
 
 	again, err := b.Adopt(t.Context(), spec, from)
-	require.NoError(t, err, "and still the one that was adopted")
+	require.NoError(t, err, "the modified volume still matches the adoption")
 	require.EqualValues(t, 9, again.InodeLimit)
 
 	_, err = b.Create(t.Context(), Spec{Name: "photos", Size: 10 << 20, Copies: 3})
 	require.ErrorIs(t, err, ErrExists)
 }
 
-func TestAdoptTakesOverTheQuota(t *testing.T) {
+func TestAdoptInheritsQuota(t *testing.T) {
 	b := newBench(t)
-	from := b.foreign(t, "/pvc-1")
+	from := b.createForeign(t, "/pvc-1")
 
 	_, err := b.Adopt(t.Context(), Spec{Name: "web"}, from)
 	require.ErrorIs(t, err, ErrInvalid)
-	require.ErrorContains(t, err, "give a size")
+	require.ErrorContains(t, err, "specify a size")
 
 	ino := b.inodeAt(t, from)
 	b.tools.quota[ino], b.tools.inodes[ino] = 7<<20, 70
@@ -109,26 +109,26 @@ func TestAdoptTakesOverTheQuota(t *testing.T) {
 	require.EqualValues(t, 70, v.InodeLimit)
 }
 
-func TestAdoptRefusesWhatDoesNotFit(t *testing.T) {
+func TestAdoptRejectsLimitsBelowUsage(t *testing.T) {
 	for want, spec := range map[string]Spec{
-		"it holds 3145728 bytes, more than a size of 2097152": {Name: "web", Size: 2 << 20},
-		"it has 2 files and directories":                      {Name: "web", Size: 10 << 20, InodeLimit: 1},
+		"holds 3145728 bytes, which exceeds the size of 2097152": {Name: "web", Size: 2 << 20},
+		"2 files and directories exceed the inode limit of 1":    {Name: "web", Size: 10 << 20, InodeLimit: 1},
 	} {
 		b := newBench(t)
-		from := b.foreign(t, "/pvc-1")
+		from := b.createForeign(t, "/pvc-1")
 
 		_, err := b.Adopt(t.Context(), spec, from)
 		require.ErrorIs(t, err, ErrPrecondition)
 		require.ErrorContains(t, err, want)
-		require.Empty(t, b.tools.class, "nothing about it was changed")
+		require.Empty(t, b.tools.class, "the directory is unchanged")
 		require.False(t, b.exists("web"))
-		b.requireThere(t, from)
+		b.requireIntact(t, from)
 	}
 }
 
-func TestAdoptRefusesANameThatIsTaken(t *testing.T) {
+func TestAdoptRejectsTakenName(t *testing.T) {
 	b := newBench(t)
-	from, other := b.foreign(t, "/pvc-1"), b.foreign(t, "/pvc-2")
+	from, other := b.createForeign(t, "/pvc-1"), b.createForeign(t, "/pvc-2")
 	b.create(t, "created")
 	require.NoError(t, os.Mkdir(b.path("byhand"), 0o755))
 
@@ -138,62 +138,61 @@ func TestAdoptRefusesANameThatIsTaken(t *testing.T) {
 	for name, want := range map[string]error{"created": ErrExists, "adopted": ErrExists, "byhand": ErrPrecondition} {
 		_, err = b.Adopt(t.Context(), Spec{Name: name, Size: 10 << 20}, from)
 		require.ErrorIs(t, err, want, name)
-		b.requireThere(t, from)
+		b.requireIntact(t, from)
 	}
 
 	_, err = b.Adopt(t.Context(), Spec{Name: "web", Size: 10 << 20}, "/no/such")
 	require.ErrorIs(t, err, ErrNotFound)
-	require.ErrorContains(t, err, "there is no directory /no in MooseFS")
+	require.ErrorContains(t, err, "directory /no does not exist in MooseFS")
 }
 
-// Up to the rename the directory is where it was and the name is nobody's; from
-// there on it is a volume.
-func TestAdoptInterruptedAnywhere(t *testing.T) {
-	for _, tool := range []string{"Quotas", "EnsureClass", "SetClass", "SetTrashTime", "SetQuota", "the lease"} {
+// Before the rename, the directory stays in place and the name is free. After it, the volume is complete.
+func TestAdoptSurvivesInterruption(t *testing.T) {
+	for _, tool := range []string{"Quotas", "EnsureClass", "SetClass", "SetTrashTime", "SetQuota", "MayChange"} {
 		t.Run(tool, func(t *testing.T) {
 			b := newBench(t)
-			from := b.foreign(t, "/pvc-1")
-			spec, asked := Spec{Name: "web", Size: 10 << 20}, 0
+			from := b.createForeign(t, "/pvc-1")
+			spec, checks := Spec{Name: "web", Size: 10 << 20}, 0
 			b.tools.fail = func(name string) error {
 				if name == tool {
-					return errCut
+					return errPowerCut
 				}
 
 				return nil
 			}
-			// The second time it is asked for is right before the rename.
+			// The second check is the one immediately before the rename.
 			b.opts.MayChange = func() error {
-				if asked++; asked == 2 && tool == "the lease" {
-					return errCut
+				if checks++; checks == 2 && tool == "MayChange" {
+					return errPowerCut
 				}
 
 				return nil
 			}
 
 			_, err := b.Adopt(t.Context(), spec, from)
-			require.ErrorIs(t, err, errCut)
-			b.requireThere(t, from)
+			require.ErrorIs(t, err, errPowerCut)
+			b.requireIntact(t, from)
 			require.False(t, b.exists("web"))
 
 			b.tools.fail = func(string) error { return nil }
-			_, err = b.another("cluster-1").Adopt(t.Context(), spec, from)
+			_, err = b.newStore("cluster-1").Adopt(t.Context(), spec, from)
 			require.NoError(t, err)
-			require.Equal(t, "precious", b.content(t, "web", "data", "f"))
+			require.Equal(t, "precious", b.readFile(t, "web", "data", "f"))
 		})
 	}
 }
 
-// The power is cut when all is ready for the rename.
-func TestAdoptInterruptedBeforeTheRename(t *testing.T) {
+// Simulate a power cut immediately before the rename.
+func TestAdoptInterruptedBeforeRename(t *testing.T) {
 	b := newBench(t)
-	from := b.foreign(t, "/pvc-1")
+	from := b.createForeign(t, "/pvc-1")
 
-	_, err := change(t.Context(), b.Store, "begin", func(_ context.Context, tr *tree) (struct{}, error) {
-		r, err := Spec{Name: "web", Size: 10 << 20}.complete(b.opts.Defaults)
+	_, err := mutate(t.Context(), b.Store, "begin", func(_ context.Context, tr *tree) (struct{}, error) {
+		r, err := Spec{Name: "web", Size: 10 << 20}.toRecord(b.opts.Defaults)
 		require.NoError(t, err)
 
 		r.ID, r.Adopted = "id-cut", from
-		_, err = b.shell(tr, r)
+		_, err = b.createStub(tr, r)
 
 		return struct{}{}, err
 	})
@@ -209,23 +208,23 @@ func TestAdoptInterruptedBeforeTheRename(t *testing.T) {
 
 	for _, err := range []error{created, got, deleted} {
 		require.ErrorIs(t, err, ErrPrecondition)
-		require.ErrorContains(t, err, `before "/pvc-1" was moved: adopt that again`)
+		require.ErrorContains(t, err, `before "/pvc-1" was moved: repeat the adoption`)
 	}
 
-	b.requireThere(t, from)
+	b.requireIntact(t, from)
 
-	// With other settings, too: nothing was done with those.
+	// A retry may use different settings, because the first ones never took effect.
 	v, err := b.Adopt(t.Context(), Spec{Name: "web", Size: 20 << 20}, from)
 	require.NoError(t, err)
 	require.EqualValues(t, 20<<20, v.Size)
-	require.Equal(t, "precious", b.content(t, "web", "data", "f"))
+	require.Equal(t, "precious", b.readFile(t, "web", "data", "f"))
 }
 
-func TestAdoptDoesNotLeaveTheTree(t *testing.T) {
+func TestAdoptRejectsEscapingPaths(t *testing.T) {
 	target, untouched := outside(t)
 	b := newBench(t)
 	b.create(t, "there")
-	b.foreign(t, "/dir/pvc-1")
+	b.createForeign(t, "/dir/pvc-1")
 	require.NoError(t, os.Symlink(filepath.Join(target, "volumes", "web"), filepath.Join(b.root, "abs")))
 	require.NoError(t, os.Symlink("dir/pvc-1", filepath.Join(b.root, "within")))
 	require.NoError(t, os.Symlink("..", filepath.Join(b.root, "dir", "up")))
@@ -250,19 +249,19 @@ func TestAdoptDoesNotLeaveTheTree(t *testing.T) {
 		require.ErrorIs(t, err, ErrInvalid, "%q", name)
 	}
 
-	b.requireThere(t, "/dir/pvc-1")
+	b.requireIntact(t, "/dir/pvc-1")
 	require.True(t, b.exists("there", "data"))
 	untouched()
 }
 
-func TestAdoptStopsAtAMount(t *testing.T) {
+func TestAdoptStopsAtMountPoint(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to mount")
 	}
 
 	target, untouched := outside(t)
 	b := newBench(t)
-	b.foreign(t, "/dir/pvc-1")
+	b.createForeign(t, "/dir/pvc-1")
 
 	at := filepath.Join(b.root, "dir")
 	require.NoError(t, unix.Mount(target, at, "", unix.MS_BIND, ""))
@@ -276,18 +275,17 @@ func TestAdoptStopsAtAMount(t *testing.T) {
 	untouched()
 }
 
-// What is put in the directory's place between the look at it and the rename is
-// not made a volume, and stays where it was put.
-func TestAdoptOfWhatWasExchanged(t *testing.T) {
+// An entry that replaces the directory between the open and the rename is not adopted and stays in place.
+func TestAdoptDetectsReplacedDirectory(t *testing.T) {
 	target, untouched := outside(t)
 
 	for what, exchange := range map[string]func(path string) error{
-		"for a link":      func(path string) error { return os.Symlink(filepath.Join(target, "volumes", "web"), path) },
-		"for a directory": func(path string) error { return os.Mkdir(path, 0o700) },
+		"by a link":      func(path string) error { return os.Symlink(filepath.Join(target, "volumes", "web"), path) },
+		"by a directory": func(path string) error { return os.Mkdir(path, 0o700) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			b := newBench(t)
-			from := b.foreign(t, "/pvc-1")
+			from := b.createForeign(t, "/pvc-1")
 			path := filepath.Join(b.root, from)
 
 			b.tools.fail = func(tool string) error {
@@ -300,12 +298,12 @@ func TestAdoptOfWhatWasExchanged(t *testing.T) {
 
 			_, err := b.Adopt(t.Context(), Spec{Name: "web", Size: 10 << 20}, from)
 			require.ErrorIs(t, err, ErrPrecondition)
-			require.ErrorContains(t, err, "something else has taken its place")
+			require.ErrorContains(t, err, "the directory was replaced during the adoption")
 			require.False(t, b.exists("web"))
-			b.requireThere(t, from+"-aside")
+			b.requireIntact(t, from+"-aside")
 
 			_, err = os.Lstat(path)
-			require.NoError(t, err, "it is back where it was")
+			require.NoError(t, err, "the replacement was moved back")
 			untouched()
 		})
 	}
@@ -317,19 +315,19 @@ func FuzzParsePath(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, path string) {
-		steps, err := parsePath(path)
+		components, err := parsePath(path)
 		if err != nil {
 			require.ErrorIs(t, err, ErrInvalid)
 
 			return
 		}
 
-		require.Equal(t, path, "/"+strings.Join(steps, "/"))
-		require.Equal(t, path, filepath.Clean(path), "there is one way to write it")
-		require.NotEqual(t, volumesDir, steps[0])
+		require.Equal(t, path, "/"+strings.Join(components, "/"))
+		require.Equal(t, path, filepath.Clean(path), "only canonical paths are accepted")
+		require.NotEqual(t, volumesDir, components[0])
 
-		for _, step := range steps {
-			require.NoError(t, component(step))
+		for _, component := range components {
+			require.NoError(t, checkComponent(component))
 		}
 	})
 }

@@ -11,41 +11,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Delete moves a volume to the archive, from where Undelete brings it back
-// during keep; 0 is DefaultKeep. Idempotent: of a volume that was deleted
-// before, it returns that. One that never was is ErrNotFound, and one that somebody
-// uses ErrInUse: a mount holds the directory and not its name, so what is written there
-// would go with it when its time is over.
+// Delete moves a volume to the archive, from which Undelete can restore it for the duration keep (DefaultKeep if 0).
+// It is idempotent: for a volume that is already deleted, it returns the archive entry. It returns ErrNotFound for an
+// unknown volume and ErrInUse for an attached one. A mount follows the directory rather than its name, so data written
+// through it would be purged when the archive entry expires.
 func (s *Store) Delete(ctx context.Context, name string, keep time.Duration) (Archived, error) {
-	return s.delete(ctx, name, keep, unused)
+	return s.delete(ctx, name, keep, checkDetached)
 }
 
-func unused(r record) error {
-	if len(r.Uses) == 0 {
+func checkDetached(r record) error {
+	if len(r.Attachments) == 0 {
 		return nil
 	}
 
-	return failf(ErrInUse, "it is used on %s: end its pods first", r.volume(Quota{}).UsersText())
+	return failf(ErrInUse, "the volume is attached to %s: stop its pods first", r.volume(Quota{}).UsersText())
 }
 
-// DeleteUnused is Delete of the volume with this name and id, which nobody may
-// be using: if somebody does the error is of kind ErrInUse. Another volume of
-// this name is ErrNotFound, and so is one that was deleted before.
+// DeleteDetached is like Delete, but also checks the volume's ID. It returns ErrInUse if the volume is attached, and
+// ErrNotFound if the name now belongs to another volume.
 func (s *Store) DeleteUnused(ctx context.Context, name, id string, keep time.Duration) (Archived, error) {
 	return s.delete(ctx, name, keep, func(r record) error {
 		if r.ID != id {
-			return failf(ErrNotFound, "the volume called %s now is another one", name)
+			return failf(ErrNotFound, "volume %s now has a different ID", name)
 		}
 
-		return unused(r)
+		return checkDetached(r)
 	})
 }
 
 func (s *Store) delete(ctx context.Context, name string, keep time.Duration, check func(record) error) (Archived, error) {
-	doing := fmt.Sprintf("delete volume %.*s", MaxName, name)
+	op := fmt.Sprintf("delete volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return Archived{}, classify(doing, err)
+		return Archived{}, classify(op, err)
 	}
 
 	if keep == 0 {
@@ -53,11 +51,11 @@ func (s *Store) delete(ctx context.Context, name string, keep time.Duration, che
 	}
 
 	if keep < time.Second || keep > MaxKeep {
-		return Archived{}, classify(doing, failf(ErrInvalid, "keeping it for %s is outside 1s..%s", keep, MaxKeep))
+		return Archived{}, classify(op, failf(ErrInvalid, "retention period %s is outside 1s..%s", keep, MaxKeep))
 	}
 
-	return change(ctx, s, doing, func(_ context.Context, t *tree) (Archived, error) {
-		archive, err := t.keep(t.volumes.mkdir(archiveDir, 0o700))
+	return mutate(ctx, s, op, func(_ context.Context, t *tree) (Archived, error) {
+		archive, err := t.track(t.volumes.mkdir(archiveDir, 0o700))
 		if err != nil {
 			return Archived{}, err
 		}
@@ -75,17 +73,17 @@ func (s *Store) delete(ctx context.Context, name string, keep time.Duration, che
 			return Archived{}, err
 		}
 
-		gone, err := t.toArchive(archive, r, s.opts.Now(), keep)
+		archived, err := t.toArchive(archive, r, s.opts.Now(), keep)
 		if err == nil {
-			s.opts.Emit("volume.deleted", fmt.Sprintf("volume %s was deleted and can be brought back until %s", name, gone.Expires.Format(time.RFC3339)))
+			s.opts.Emit("volume.deleted", fmt.Sprintf("volume %s was deleted and can be undeleted until %s", name, archived.Expires.Format(time.RFC3339)))
 		}
 
-		return gone, err
+		return archived, err
 	})
 }
 
-// toArchive renames a volume into the archive. Another one of this name may
-// have gone there in the same second: then this one was deleted in the next.
+// toArchive renames a volume into the archive. If the archive ID is taken, because a volume of the same name was
+// deleted in the same second, it advances the deletion time by a second.
 func (t *tree) toArchive(archive dir, r record, now time.Time, keep time.Duration) (Archived, error) {
 	deleted := now.UTC().Truncate(time.Second)
 
@@ -104,10 +102,10 @@ func (t *tree) toArchive(archive dir, r record, now time.Time, keep time.Duratio
 		deleted = deleted.Add(time.Second)
 	}
 
-	return Archived{}, failf(ErrUnavailable, "it was deleted 60 times in a minute: try again later")
+	return Archived{}, failf(ErrUnavailable, "a volume of this name was deleted 60 times within a minute: retry later")
 }
 
-// archived returns what the caller sees of a record in the archive.
+// archived converts a record in the archive to an Archived.
 func (a archiveID) archived(r record) Archived {
 	v := r.volume(Quota{})
 	v.Path = "/" + volumesDir + "/" + archiveDir + "/" + a.String() + "/" + dataDir
@@ -115,11 +113,10 @@ func (a archiveID) archived(r record) Archived {
 	return Archived{ID: a.String(), Volume: v, Deleted: a.deleted, Expires: a.expires}
 }
 
-// ListArchived returns what Undelete can bring back, the latest first. What the
-// volumes use is not measured.
+// ListArchived returns the volumes that can be undeleted, most recently deleted first. It does not report their usage.
 func (s *Store) ListArchived(ctx context.Context) ([]Archived, error) {
-	return look(ctx, s, "list deleted volumes", func(_ context.Context, t *tree) ([]Archived, error) {
-		archive, err := t.keep(t.volumes.sub(archiveDir))
+	return withTree(ctx, s, "list deleted volumes", func(_ context.Context, t *tree) ([]Archived, error) {
+		archive, err := t.track(t.volumes.sub(archiveDir))
 		if err != nil {
 			return nil, err
 		}
@@ -128,8 +125,7 @@ func (s *Store) ListArchived(ctx context.Context) ([]Archived, error) {
 	})
 }
 
-// listArchive returns the archive, the latest first; only what was called name
-// if that isn't empty.
+// listArchive returns the archived volumes, most recently deleted first. A non-empty name filters them.
 func (t *tree) listArchive(archive dir, name string) ([]Archived, error) {
 	entries, err := archive.names(0)
 	if err != nil {
@@ -163,7 +159,7 @@ func (t *tree) listArchive(archive dir, name string) ([]Archived, error) {
 	return out, nil
 }
 
-// latest returns what was deleted last under a name.
+// latest returns the most recently deleted volume with the given name.
 func (t *tree) latest(archive dir, name string) (Archived, error) {
 	all, err := t.listArchive(archive, name)
 	if err != nil {
@@ -171,40 +167,40 @@ func (t *tree) latest(archive dir, name string) (Archived, error) {
 	}
 
 	if len(all) == 0 {
-		return Archived{}, failf(ErrNotFound, "there is no volume %s, nor was one deleted lately", name)
+		return Archived{}, failf(ErrNotFound, "volume %s does not exist and is not in the archive", name)
 	}
 
 	return all[0], nil
 }
 
-// Undelete brings back the volume that was deleted last under name, or the one
-// with the given archive id. If it is back already it is returned; if another
-// one has taken its name the error is of kind ErrExists.
+// Undelete restores the volume with the given archive ID or, if that is empty, the most recently deleted volume with
+// the given name. If the volume has already been restored, Undelete returns it. If another volume has taken the name,
+// it returns ErrExists.
 func (s *Store) Undelete(ctx context.Context, name, archived string) (Volume, error) {
-	doing := fmt.Sprintf("undelete volume %.*s", MaxName, name)
+	op := fmt.Sprintf("undelete volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return Volume{}, classify(doing, err)
+		return Volume{}, classify(op, err)
 	}
 
 	if archived != "" {
 		id, err := parseArchiveID(archived)
 		if err != nil {
-			return Volume{}, classify(doing, err)
+			return Volume{}, classify(op, err)
 		}
 
 		if id.name != name {
-			return Volume{}, classify(doing, failf(ErrInvalid, "archive id %s is of another volume", archived))
+			return Volume{}, classify(op, failf(ErrInvalid, "archive ID %s belongs to another volume", archived))
 		}
 	}
 
-	return change(ctx, s, doing, func(ctx context.Context, t *tree) (Volume, error) {
-		archive, err := t.keep(t.volumes.mkdir(archiveDir, 0o700))
+	return mutate(ctx, s, op, func(ctx context.Context, t *tree) (Volume, error) {
+		archive, err := t.track(t.volumes.mkdir(archiveDir, 0o700))
 		if err != nil {
 			return Volume{}, err
 		}
 
-		chosen, err := t.choose(archive, name, archived)
+		chosen, err := t.findArchived(archive, name, archived)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return Volume{}, err
 		}
@@ -213,9 +209,9 @@ func (s *Store) Undelete(ctx context.Context, name, archived string) (Volume, er
 
 		switch {
 		case liveErr == nil && err != nil && archived == "":
-			return s.measure(ctx, t, live) // back already
+			return s.withUsage(ctx, t, live) // already restored
 		case liveErr == nil && err == nil:
-			return Volume{}, failf(ErrExists, "another volume has its name: delete that one first")
+			return Volume{}, failf(ErrExists, "another volume has this name: delete it first")
 		case err != nil:
 			return Volume{}, err
 		case !errors.Is(liveErr, ErrNotFound):
@@ -226,19 +222,19 @@ func (s *Store) Undelete(ctx context.Context, name, archived string) (Volume, er
 			return Volume{}, err
 		}
 
-		s.opts.Emit("volume.undeleted", fmt.Sprintf("volume %s is back", name))
+		s.opts.Emit("volume.undeleted", fmt.Sprintf("volume %s was undeleted", name))
 
 		r, err := t.load(t.volumes, name, name)
 		if err != nil {
 			return Volume{}, err
 		}
 
-		return s.measure(ctx, t, r)
+		return s.withUsage(ctx, t, r)
 	})
 }
 
-// choose returns the archived volume with an id, the latest if that is empty.
-func (t *tree) choose(archive dir, name, id string) (Archived, error) {
+// findArchived returns the archived volume with the given archive ID, or the latest one if id is empty.
+func (t *tree) findArchived(archive dir, name, id string) (Archived, error) {
 	if id == "" {
 		return t.latest(archive, name)
 	}
@@ -254,5 +250,5 @@ func (t *tree) choose(archive dir, name, id string) (Archived, error) {
 		}
 	}
 
-	return Archived{}, failf(ErrNotFound, "there is nothing with the archive id %s: it is back already, or its time was over", id)
+	return Archived{}, failf(ErrNotFound, "archive ID %s does not exist: the volume was already undeleted, or it has expired", id)
 }

@@ -41,12 +41,12 @@ func TestDeleteAndUndelete(t *testing.T) {
 	require.Equal(t, "precious", string(content))
 
 	back, err = b.Undelete(t.Context(), "web", "")
-	require.NoError(t, err, "it is back already")
+	require.NoError(t, err, "idempotent")
 	require.Equal(t, v, back)
-	require.Equal(t, []string{"volume.created", "volume.deleted", "volume.undeleted"}, b.events, "once each")
+	require.Equal(t, []string{"volume.created", "volume.deleted", "volume.undeleted"}, b.events, "each event is emitted once")
 }
 
-func TestDeleteOfWhatNeverWas(t *testing.T) {
+func TestDeleteRejectsUnknownVolumeAndInvalidRetention(t *testing.T) {
 	b := newBench(t)
 
 	_, err := b.Delete(t.Context(), "web", 0)
@@ -63,14 +63,14 @@ func TestDeleteOfWhatNeverWas(t *testing.T) {
 	}
 }
 
-func TestUndeleteChooses(t *testing.T) {
+func TestUndeleteSelectsByArchiveID(t *testing.T) {
 	b := newBench(t)
 
 	var gone []Archived
 
 	for range 3 {
 		b.create(t, "web")
-		// All in the same second.
+		// All deletions happen in the same second.
 		a, err := b.Delete(t.Context(), "web", time.Hour)
 		require.NoError(t, err)
 
@@ -79,14 +79,14 @@ func TestUndeleteChooses(t *testing.T) {
 
 	list, err := b.ListArchived(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []Archived{gone[2], gone[1], gone[0]}, list, "the latest first")
+	require.Equal(t, []Archived{gone[2], gone[1], gone[0]}, list, "most recently deleted first")
 
 	v, err := b.Undelete(t.Context(), "web", gone[0].ID)
 	require.NoError(t, err)
 	require.Equal(t, gone[0].Volume.ID, v.ID)
 
 	_, err = b.Undelete(t.Context(), "web", "")
-	require.ErrorIs(t, err, ErrExists, "another one has the name")
+	require.ErrorIs(t, err, ErrExists, "another volume has the name")
 
 	_, err = b.Undelete(t.Context(), "web", gone[0].ID)
 	require.ErrorIs(t, err, ErrNotFound)
@@ -100,7 +100,7 @@ func TestUndeleteChooses(t *testing.T) {
 	}
 }
 
-// expire makes so many passes of Purge that an expired volume goes.
+// expire runs enough Purge passes to remove an expired volume.
 func expire(t *testing.T, b *bench) (volumes []string) {
 	t.Helper()
 
@@ -117,7 +117,7 @@ func expire(t *testing.T, b *bench) (volumes []string) {
 	return volumes
 }
 
-func TestPurgeRemovesWhatIsOver(t *testing.T) {
+func TestPurgeRemovesExpiredVolumes(t *testing.T) {
 	b := newBench(t)
 	b.create(t, "web")
 	b.create(t, "shop")
@@ -131,7 +131,7 @@ func TestPurgeRemovesWhatIsOver(t *testing.T) {
 	long, err := b.Delete(t.Context(), "shop", 3*time.Hour)
 	require.NoError(t, err)
 
-	require.Empty(t, expire(t, b), "before its time")
+	require.Empty(t, expire(t, b), "nothing has expired yet")
 
 	b.now = b.now.Add(time.Hour)
 	require.Equal(t, []string{short.ID}, expire(t, b))
@@ -145,14 +145,14 @@ func TestPurgeRemovesWhatIsOver(t *testing.T) {
 	require.Empty(t, left)
 }
 
-func TestPurgeDoesNotTrustAClockThatJumps(t *testing.T) {
+func TestPurgeToleratesClockJumps(t *testing.T) {
 	b := newBench(t)
 	b.create(t, "web")
 
 	_, err := b.Delete(t.Context(), "web", time.Hour)
 	require.NoError(t, err)
 
-	// The clock is wrong for a while, and right again.
+	// The clock jumps ahead for a few passes, then is corrected.
 	b.now = b.now.Add(24 * time.Hour)
 
 	for range expiryPasses - 1 {
@@ -160,7 +160,7 @@ func TestPurgeDoesNotTrustAClockThatJumps(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	// Those that follow a pass with much to remove come soon, and don't count.
+	// Resumed passes follow in quick succession and do not count.
 	for range expiryPasses {
 		_, err := b.Purge(t.Context(), true)
 		require.NoError(t, err)
@@ -170,7 +170,7 @@ func TestPurgeDoesNotTrustAClockThatJumps(t *testing.T) {
 	_, err = b.Purge(t.Context(), false)
 	require.NoError(t, err)
 
-	// It is wrong again: it counts from the beginning.
+	// After another jump, the count restarts from zero.
 	b.now = b.now.Add(24 * time.Hour)
 	_, err = b.Purge(t.Context(), false)
 	require.NoError(t, err)
@@ -179,7 +179,7 @@ func TestPurgeDoesNotTrustAClockThatJumps(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestPurgeWorksInPieces(t *testing.T) {
+func TestPurgeRemovesInBatches(t *testing.T) {
 	b := newBench(t)
 	require.NoError(t, b.Prepare(t.Context()))
 
@@ -193,7 +193,7 @@ func TestPurgeWorksInPieces(t *testing.T) {
 	for more := true; more; passes++ {
 		require.Less(t, passes, 100)
 
-		w := wrecker{purge: openDir(t, b.path(".purge")), newID: b.opts.NewID, budget: 3}
+		w := remover{purge: openDir(t, b.path(".purge")), newID: b.opts.NewID, budget: 3}
 		require.NoError(t, w.pass(t.Context()))
 		more, removed = w.more, removed+w.removed
 	}

@@ -9,14 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dir is an open directory. Every step from it goes exactly one component down:
-// never through a symbolic link, "..", an absolute path or a mount point,
-// whatever stands there. (os.Root would follow links within the tree and cross
-// mounts.)
+// dir is an open directory. Its methods descend exactly one path component and never follow a symbolic link, "..", an
+// absolute path or a mount point. os.Root is not strict enough: it follows links within the tree and crosses mounts.
 type dir struct{ *os.File }
 
-// component refuses what isn't a single path component.
-func component(name string) error {
+// checkComponent returns EINVAL unless name is a single path component.
+func checkComponent(name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
 		return &os.PathError{Op: "open", Path: name, Err: unix.EINVAL}
 	}
@@ -24,9 +22,9 @@ func component(name string) error {
 	return nil
 }
 
-// sub opens the directory called name.
+// sub opens the named subdirectory.
 func (d dir) sub(name string) (dir, error) {
-	if err := component(name); err != nil {
+	if err := checkComponent(name); err != nil {
 		return dir{}, err
 	}
 
@@ -49,8 +47,8 @@ func (d dir) sub(name string) (dir, error) {
 	return dir{os.NewFile(uintptr(fd), d.Name()+"/"+name)}, nil
 }
 
-// again opens the directory once more.
-func (d dir) again() (dir, error) {
+// reopen returns a new descriptor for the directory.
+func (d dir) reopen() (dir, error) {
 	var fd int
 
 	err := d.do("open", ".", func() (err error) {
@@ -65,10 +63,9 @@ func (d dir) again() (dir, error) {
 	return dir{os.NewFile(uintptr(fd), d.Name())}, nil
 }
 
-// mkdir makes and opens a directory with exactly this mode, or opens the one
-// that is there as it is.
+// mkdir creates a directory with exactly the given mode and opens it. An existing directory is opened unchanged.
 func (d dir) mkdir(name string, mode uint32) (dir, error) {
-	if err := component(name); err != nil {
+	if err := checkComponent(name); err != nil {
 		return dir{}, err
 	}
 
@@ -86,7 +83,7 @@ func (d dir) mkdir(name string, mode uint32) (dir, error) {
 		return dir{}, err
 	}
 
-	// Again, because the umask is the process's and may be anything.
+	// Set the mode explicitly, because mkdir applies the process's umask.
 	if err := d.do("chmod", name, func() error { return unix.Fchmod(int(sub.Fd()), mode) }); err != nil {
 		return dir{}, errors.Join(err, sub.Close())
 	}
@@ -94,10 +91,9 @@ func (d dir) mkdir(name string, mode uint32) (dir, error) {
 	return sub, nil
 }
 
-// rename moves a directory from here to another one. It never replaces anything
-// but an empty directory.
+// rename moves the named subdirectory to to/newName. It can replace only an empty directory.
 func (d dir) rename(name string, to dir, newName string) error {
-	if err := errors.Join(component(name), component(newName)); err != nil {
+	if err := errors.Join(checkComponent(name), checkComponent(newName)); err != nil {
 		return err
 	}
 
@@ -108,7 +104,7 @@ func (d dir) rename(name string, to dir, newName string) error {
 
 // remove removes a file, link or empty directory.
 func (d dir) remove(name string) error {
-	if err := component(name); err != nil {
+	if err := checkComponent(name); err != nil {
 		return err
 	}
 
@@ -120,8 +116,7 @@ func (d dir) remove(name string) error {
 	return d.do("rmdir", name, func() error { return unix.Unlinkat(int(d.Fd()), name, unix.AT_REMOVEDIR) })
 }
 
-// names returns at most limit names from the beginning of the directory, all
-// of them if limit is 0.
+// names returns the first limit entry names of the directory, or all of them if limit is 0.
 func (d dir) names(limit int) ([]string, error) {
 	if _, err := d.Seek(0, io.SeekStart); err != nil {
 		return nil, err
@@ -135,9 +130,9 @@ func (d dir) names(limit int) ([]string, error) {
 	return names, err
 }
 
-// mark returns an extended attribute of the directory, nil if there is none.
-func (d dir) mark(name string) ([]byte, error) {
-	// 64 KiB is the largest that Linux allows (XATTR_SIZE_MAX).
+// getXattr returns an extended attribute of the directory, or nil if it is not set.
+func (d dir) getXattr(name string) ([]byte, error) {
+	// Linux limits a value to 64 KiB (XATTR_SIZE_MAX).
 	value := make([]byte, 64<<10)
 
 	var n int
@@ -158,13 +153,12 @@ func (d dir) mark(name string) ([]byte, error) {
 	return value[:n], nil
 }
 
-// setMark sets an extended attribute of the directory.
-func (d dir) setMark(name string, value []byte) error {
+// setXattr sets an extended attribute of the directory.
+func (d dir) setXattr(name string, value []byte) error {
 	return d.do("setxattr", name, func() error { return unix.Fsetxattr(int(d.Fd()), name, value, 0) })
 }
 
-// do calls f until no signal interrupts it (the Go runtime sends some), and
-// says what failed.
+// do calls f, retries on EINTR (the Go runtime sends signals), and wraps other errors in an os.PathError.
 func (d dir) do(op, name string, f func() error) error {
 	for {
 		err := f()

@@ -8,23 +8,22 @@ import (
 	"time"
 )
 
-// Create makes the volume that spec asks for. If it exists already it is
-// returned; if one of this name exists that differs, the error is of kind
-// ErrExists and says how. A volume in the archive doesn't take the name.
+// Create creates the volume described by spec, or returns it if it already exists. If a volume of that name has a
+// different spec, Create returns ErrExists with the differences. An archived volume does not reserve its name.
 func (s *Store) Create(ctx context.Context, spec Spec) (Volume, error) {
-	doing := fmt.Sprintf("create volume %.*s", MaxName, spec.Name)
+	op := fmt.Sprintf("create volume %.*s", MaxName, spec.Name)
 
-	want, err := spec.complete(s.opts.Defaults)
+	want, err := spec.toRecord(s.opts.Defaults)
 	if err != nil {
-		return Volume{}, classify(doing, err)
+		return Volume{}, classify(op, err)
 	}
 
-	return change(ctx, s, doing, func(ctx context.Context, t *tree) (Volume, error) {
+	return mutate(ctx, s, op, func(ctx context.Context, t *tree) (Volume, error) {
 		have, err := t.load(t.volumes, want.Name, want.Name)
 
 		switch {
 		case err == nil:
-			return s.found(ctx, t, have, want)
+			return s.matchExisting(ctx, t, have, want)
 		case !errors.Is(err, ErrNotFound):
 			return Volume{}, err
 		}
@@ -42,43 +41,43 @@ func (s *Store) Create(ctx context.Context, spec Spec) (Volume, error) {
 	})
 }
 
-// found returns the volume that exists if it is the wanted one.
-func (s *Store) found(ctx context.Context, t *tree, have record, want record) (Volume, error) {
-	if differs := have.differs(want); differs != "" {
-		return Volume{}, failf(ErrExists, "it exists and %s: choose another name, or change what is there (\"antlerctl volume expand\" for its size)", differs)
+// matchExisting returns the existing volume if it matches want, and ErrExists otherwise.
+func (s *Store) matchExisting(ctx context.Context, t *tree, have record, want record) (Volume, error) {
+	if diff := have.diff(want); diff != "" {
+		return Volume{}, failf(ErrExists, "the volume already exists and %s: choose another name, or change the existing volume (\"antlerctl volume expand\" changes its size)", diff)
 	}
 
-	return s.measure(ctx, t, have)
+	return s.withUsage(ctx, t, have)
 }
 
-// build makes a volume under a temporary name and renames it when it is whole.
+// build creates a volume under a temporary name and renames it when it is complete.
 func (s *Store) build(ctx context.Context, t *tree, r *record) error {
-	name := creating + r.Name
+	name := creatingPrefix + r.Name
 
-	// What an interrupted Create left is not looked at: it is removed later.
+	// Never reuse the leftovers of an interrupted Create. Purge removes them later.
 	if err := s.discard(t, t.volumes, name); err != nil {
 		return err
 	}
 
-	if err := s.fill(ctx, t, name, r); err != nil {
+	if err := s.populate(ctx, t, name, r); err != nil {
 		return errors.Join(err, s.discard(t, t.volumes, name))
 	}
 
-	if err := s.mayStill(); err != nil {
+	if err := s.checkFence(); err != nil {
 		return err
 	}
 
 	return t.volumes.rename(name, t.volumes, r.Name)
 }
 
-// fill makes all parts of a volume in the directory called name.
-func (s *Store) fill(ctx context.Context, t *tree, name string, r *record) error {
-	top, err := t.keep(t.volumes.mkdir(name, 0o755))
+// populate creates the named directory with the volume's data, settings and record.
+func (s *Store) populate(ctx context.Context, t *tree, name string, r *record) error {
+	top, err := t.track(t.volumes.mkdir(name, 0o755))
 	if err != nil {
 		return err
 	}
 
-	// What would be refused is refused before anything is copied.
+	// Reject an invalid storage class before copying any data.
 	if r.Source != (Source{}) {
 		err = s.setClass(ctx, t, top.File, *r, false)
 		if err != nil {
@@ -86,49 +85,49 @@ func (s *Store) fill(ctx context.Context, t *tree, name string, r *record) error
 		}
 	}
 
-	data, err := s.data(ctx, t, top, r)
+	data, err := s.createData(ctx, t, top, r)
 	if err != nil {
 		return err
 	}
 
-	// A copy's directories have the settings of its source.
-	if err := s.configure(ctx, t, data.File, *r, existing{class: true, trash: true}); err != nil {
+	// A clone's directories start with the source's settings, so apply the new ones recursively.
+	if err := s.configure(ctx, t, data.File, *r, recursion{class: true, trash: true}); err != nil {
 		return err
 	}
 
-	mark, err := r.encode()
+	attr, err := r.encode()
 	if err != nil {
 		return err
 	}
 
-	return top.setMark(volumeMark, mark)
+	return top.setXattr(volumeAttr, attr)
 }
 
-// data makes the directory of a volume's data: empty, or as its source is. What r
-// leaves to the source is put into it.
-func (s *Store) data(ctx context.Context, t *tree, top dir, r *record) (dir, error) {
+// createData creates a volume's data directory, either empty or as a clone of r.Source. If r has no inode limit, it is
+// set to the source's.
+func (s *Store) createData(ctx context.Context, t *tree, top dir, r *record) (dir, error) {
 	if r.Source == (Source{}) {
-		// Anybody may write here: who gets here is decided by who mounts it, and on
-		// a node that mounts all of MooseFS by the mode of /volumes.
-		return t.keep(top.mkdir(dataDir, 0o777))
+		// The directory is world-writable. Access is controlled by mounting the volume or, on a node that mounts all
+		// of MooseFS, by the mode of /volumes.
+		return t.track(top.mkdir(dataDir, 0o777))
 	}
 
-	from, limits, err := s.source(ctx, t, r.Source)
+	from, limits, err := s.openSource(ctx, t, r.Source)
 	if err != nil {
 		return dir{}, err
 	}
 
 	if r.Size < limits.Limit {
-		return dir{}, failf(ErrTooSmall, "its source has %d bytes and it would have %d: ask for at least as much", limits.Limit, r.Size)
+		return dir{}, failf(ErrTooSmall, "the source size of %d bytes exceeds the requested size of %d: request at least the source size", limits.Limit, r.Size)
 	}
 
 	if r.InodeLimit == 0 {
 		r.InodeLimit = limits.InodeLimit
 	}
 
-	source, err := t.keep(from.sub(dataDir))
+	source, err := t.track(from.sub(dataDir))
 	if err == nil {
-		err = s.fits(ctx, source, ErrTooSmall, r.InodeLimit)
+		err = s.checkInodes(ctx, source, ErrTooSmall, r.InodeLimit)
 	}
 
 	if err != nil {
@@ -137,7 +136,7 @@ func (s *Store) data(ctx context.Context, t *tree, top dir, r *record) (dir, err
 
 	take := func() error { return s.opts.Tools.Snapshot(ctx, from.File, top.File, dataDir) }
 
-	// Nobody writes to a snapshot.
+	// Only a volume needs quiescing; a snapshot has no writers.
 	if r.Source.Volume != "" {
 		err = s.opts.Still(ctx, take)
 	} else {
@@ -148,17 +147,17 @@ func (s *Store) data(ctx context.Context, t *tree, top dir, r *record) (dir, err
 		return dir{}, err
 	}
 
-	data, err := t.keep(top.sub(dataDir))
+	data, err := t.track(top.sub(dataDir))
 	if err != nil {
 		return dir{}, err
 	}
 
-	// Files may have been made meanwhile.
-	return data, s.fits(ctx, data, ErrTooSmall, r.InodeLimit)
+	// Check again: clients may have created files since the first check.
+	return data, s.checkInodes(ctx, data, ErrTooSmall, r.InodeLimit)
 }
 
-// fits refuses a limit of inodes below what data has; 0 is none.
-func (s *Store) fits(ctx context.Context, data dir, kind error, inodes uint64) error {
+// checkInodes returns an error of the given kind if data uses more inodes than the limit. 0 means unlimited.
+func (s *Store) checkInodes(ctx context.Context, data dir, kind error, inodes uint64) error {
 	if inodes == 0 {
 		return nil
 	}
@@ -168,49 +167,48 @@ func (s *Store) fits(ctx context.Context, data dir, kind error, inodes uint64) e
 		return err
 	}
 
-	return quotas[0].enough(kind, inodes)
+	return quotas[0].checkInodeLimit(kind, inodes)
 }
 
-// enough refuses a limit of inodes below what is used of q; 0 is none.
-func (q Quota) enough(kind error, inodes uint64) error {
+// checkInodeLimit returns an error of the given kind if q uses more inodes than the limit. 0 means unlimited.
+func (q Quota) checkInodeLimit(kind error, inodes uint64) error {
 	if inodes > 0 && q.UsedInodes > inodes {
-		return failf(kind, "it has %d files and directories, more than an inode limit of %d: ask for at least as many", q.UsedInodes, inodes)
+		return failf(kind, "%d files and directories exceed the inode limit of %d: request a higher limit", q.UsedInodes, inodes)
 	}
 
 	return nil
 }
 
-// existing says which of a volume's settings are also for what is in its data already.
-type existing struct{ class, trash bool }
+// recursion selects the settings that also apply to a volume's existing contents.
+type recursion struct{ class, trash bool }
 
-// configure sets what MooseFS looks after.
-func (s *Store) configure(ctx context.Context, t *tree, data *os.File, r record, also existing) error {
-	if err := s.setClass(ctx, t, data, r, also.class); err != nil {
+// configure applies the settings that MooseFS enforces: storage class, trash time and quota.
+func (s *Store) configure(ctx context.Context, t *tree, data *os.File, r record, recurse recursion) error {
+	if err := s.setClass(ctx, t, data, r, recurse.class); err != nil {
 		return err
 	}
 
-	if err := s.opts.Tools.SetTrashTime(ctx, data, time.Duration(r.TrashSeconds)*time.Second, also.trash); err != nil {
+	if err := s.opts.Tools.SetTrashTime(ctx, data, time.Duration(r.TrashSeconds)*time.Second, recurse.trash); err != nil {
 		return err
 	}
 
 	return s.opts.Tools.SetQuota(ctx, data, r.Size, r.InodeLimit)
 }
 
-// setClass gives a directory the volume's storage class, with below also all that is in it.
-func (s *Store) setClass(ctx context.Context, t *tree, data *os.File, r record, below bool) error {
+// setClass sets the volume's storage class on a directory and, if recursive, on its contents.
+func (s *Store) setClass(ctx context.Context, t *tree, data *os.File, r record, recursive bool) error {
 	if r.Copies > 0 {
 		if err := s.opts.Tools.EnsureClass(ctx, t.mount.File, r.StorageClass, r.Copies); err != nil {
 			return err
 		}
 	}
 
-	return s.opts.Tools.SetClass(ctx, data, r.StorageClass, below)
+	return s.opts.Tools.SetClass(ctx, data, r.StorageClass, recursive)
 }
 
-// discard moves what is called name in parent out of the way, if there is
-// anything.
+// discard moves the named entry of parent to .purge, if it exists.
 func (s *Store) discard(t *tree, parent dir, name string) error {
-	purge, err := t.keep(t.volumes.mkdir(purgeDir, 0o700))
+	purge, err := t.track(t.volumes.mkdir(purgeDir, 0o700))
 	if err != nil {
 		return err
 	}
@@ -223,27 +221,26 @@ func (s *Store) discard(t *tree, parent dir, name string) error {
 	return err
 }
 
-// Expand makes a volume larger; size is the new size in bytes. The same size is
-// no error; a smaller one is of kind ErrPrecondition.
+// Expand grows a volume to size bytes. The current size is accepted; a smaller one returns ErrPrecondition.
 func (s *Store) Expand(ctx context.Context, name string, size uint64) (Volume, error) {
-	doing := fmt.Sprintf("expand volume %.*s", MaxName, name)
+	op := fmt.Sprintf("expand volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return Volume{}, classify(doing, err)
+		return Volume{}, classify(op, err)
 	}
 
 	if size < MinSize || size > MaxSize {
-		return Volume{}, classify(doing, failf(ErrInvalid, "size of %d bytes is outside %d..%d", size, MinSize, MaxSize))
+		return Volume{}, classify(op, failf(ErrInvalid, "size of %d bytes is outside %d..%d", size, MinSize, MaxSize))
 	}
 
-	return change(ctx, s, doing, func(ctx context.Context, t *tree) (Volume, error) {
+	return mutate(ctx, s, op, func(ctx context.Context, t *tree) (Volume, error) {
 		r, err := t.load(t.volumes, name, name)
 		if err != nil {
 			return Volume{}, err
 		}
 
 		if size < r.Size {
-			return Volume{}, failf(ErrPrecondition, "it has %d bytes and can't be shrunk to %d: create a smaller one and copy", r.Size, size)
+			return Volume{}, failf(ErrPrecondition, "cannot shrink the volume from %d to %d bytes: create a smaller volume and copy the data", r.Size, size)
 		}
 
 		before := r.Size
@@ -256,19 +253,19 @@ func (s *Store) Expand(ctx context.Context, name string, size uint64) (Volume, e
 			s.opts.Emit("volume.expanded", fmt.Sprintf("volume %s was expanded from %d to %d bytes", name, before, size))
 		}
 
-		return s.measure(ctx, t, r)
+		return s.withUsage(ctx, t, r)
 	})
 }
 
-// resize sets the quota, then the mark: if it is interrupted between the two,
-// the volume is larger than it says and the next attempt puts that right.
+// resize sets the quota and then updates the record. If it is interrupted in between, the volume is larger than its
+// record states until the caller retries.
 func (s *Store) resize(ctx context.Context, t *tree, r *record, size uint64) error {
-	top, err := t.keep(t.volumes.sub(r.Name))
+	top, err := t.track(t.volumes.sub(r.Name))
 	if err != nil {
 		return err
 	}
 
-	data, err := t.keep(top.sub(dataDir))
+	data, err := t.track(top.sub(dataDir))
 	if err != nil {
 		return err
 	}
@@ -279,15 +276,16 @@ func (s *Store) resize(ctx context.Context, t *tree, r *record, size uint64) err
 
 	r.Size = size
 
-	mark, err := r.encode()
+	attr, err := r.encode()
 	if err == nil {
-		// Setting the quota may have outlasted a failover, and who uses the volume is in the mark.
-		err = s.mayStill()
+		// A failover may have happened while the quota was being set, and writing a stale record would overwrite the
+		// attachments.
+		err = s.checkFence()
 	}
 
 	if err != nil {
 		return err
 	}
 
-	return top.setMark(volumeMark, mark)
+	return top.setXattr(volumeAttr, attr)
 }

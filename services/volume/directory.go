@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// OpenDirectory opens a directory that is no volume, at a path below the root of
-// MooseFS, after the same checks as OpenData. The caller closes it.
+// OpenDirectory opens a directory that is not a volume, given its path from the MooseFS root. It verifies the mount as
+// OpenData does. The caller must close the file.
 func (s *Store) OpenDirectory(ctx context.Context, path string) (*os.File, error) {
 	return inDirectory(ctx, s, "open", path, func(ctx context.Context, d dir) (*os.File, error) {
-		// One of its own: d is closed with the tree.
-		own, err := d.again()
+		// The caller needs its own descriptor, because d is closed with the tree.
+		own, err := d.reopen()
 		if err != nil {
 			return nil, err
 		}
 
-		// Nobody takes what comes too late.
+		// After a timeout the caller is gone and would never close the file.
 		if err := ctx.Err(); err != nil {
 			return nil, errors.Join(err, own.Close())
 		}
@@ -27,9 +27,9 @@ func (s *Store) OpenDirectory(ctx context.Context, path string) (*os.File, error
 	})
 }
 
-// DirectoryQuota returns the quota of such a directory.
+// DirectoryQuota returns the quota of a directory that is not a volume. See OpenDirectory.
 func (s *Store) DirectoryQuota(ctx context.Context, path string) (Quota, error) {
-	return inDirectory(ctx, s, "look at the quota of", path, func(ctx context.Context, d dir) (Quota, error) {
+	return inDirectory(ctx, s, "get quota of", path, func(ctx context.Context, d dir) (Quota, error) {
 		quotas, err := s.opts.Tools.Quotas(ctx, []*os.File{d.File})
 		if err != nil {
 			return Quota{}, err
@@ -39,72 +39,72 @@ func (s *Store) DirectoryQuota(ctx context.Context, path string) (Quota, error) 
 	})
 }
 
-// inDirectory runs f with the directory at a path.
-func inDirectory[T any](ctx context.Context, s *Store, what, path string, f func(context.Context, dir) (T, error)) (T, error) {
-	doing := fmt.Sprintf("%s directory %.200q", what, path)
+// inDirectory opens the directory at path and runs f on it.
+func inDirectory[T any](ctx context.Context, s *Store, verb, path string, f func(context.Context, dir) (T, error)) (T, error) {
+	op := fmt.Sprintf("%s directory %.200q", verb, path)
 
-	steps, err := parsePath(path)
+	components, err := parsePath(path)
 	if err != nil {
-		var none T
+		var zero T
 
-		return none, classify(doing, err)
+		return zero, classify(op, err)
 	}
 
-	return look(ctx, s, doing, func(ctx context.Context, t *tree) (T, error) {
-		_, found, err := t.walk(steps)
+	return withTree(ctx, s, op, func(ctx context.Context, t *tree) (T, error) {
+		_, found, err := t.walk(components)
 		if err != nil {
-			var none T
+			var zero T
 
-			return none, err
+			return zero, err
 		}
 
 		return f(ctx, found)
 	})
 }
 
-// Limits of a path: Linux's own.
+// Linux's limits on the length of a path and of one component.
 const (
 	maxPath      = 4095
 	maxComponent = 255
 )
 
-// parsePath returns the components of a path below the root of MooseFS, and refuses
-// what isn't written in full, the root, and all that Antler keeps.
+// parsePath splits a path from the MooseFS root into components. It rejects paths that are not absolute and canonical,
+// the root itself, and /volumes with everything below it.
 func parsePath(path string) ([]string, error) {
 	rest, absolute := strings.CutPrefix(path, "/")
 
 	switch {
 	case !absolute || len(path) > maxPath:
-		return nil, failf(ErrInvalid, "path %.200q must begin with / at the root of MooseFS, and have at most %d bytes", path, maxPath)
+		return nil, failf(ErrInvalid, "path %.200q must begin with / (the MooseFS root) and be at most %d bytes long", path, maxPath)
 	case rest == "":
-		return nil, failf(ErrInvalid, "the root of MooseFS has all volumes in it: name a directory below it")
+		return nil, failf(ErrInvalid, "the MooseFS root contains all volumes: specify a subdirectory")
 	}
 
-	steps := strings.Split(rest, "/")
+	components := strings.Split(rest, "/")
 
-	for _, step := range steps {
-		if component(step) != nil || len(step) > maxComponent {
-			return nil, failf(ErrInvalid, "path %.200q has %.50q in it: write it in full, without \"..\" and without a slash at its end", path, step)
+	for _, component := range components {
+		if checkComponent(component) != nil || len(component) > maxComponent {
+			return nil, failf(ErrInvalid, "path %.200q has the invalid component %.50q: use a canonical path without \"..\" or a trailing slash", path, component)
 		}
 	}
 
-	if steps[0] == volumesDir {
-		return nil, failf(ErrInvalid, "path %.200q is where the volumes are kept: name a directory elsewhere", path)
+	if components[0] == volumesDir {
+		return nil, failf(ErrInvalid, "path %.200q is reserved for volumes: specify another directory", path)
 	}
 
-	return steps, nil
+	return components, nil
 }
 
-// walk opens a directory and the one above it, one component after the other.
-func (t *tree) walk(steps []string) (parent, last dir, err error) {
+// walk opens a path one component at a time, and returns the last directory and its parent.
+func (t *tree) walk(components []string) (parent, last dir, err error) {
 	last = t.mount
 
-	for i, step := range steps {
+	for i, component := range components {
 		parent = last
 
-		last, err = t.keep(parent.sub(step))
+		last, err = t.track(parent.sub(component))
 		if isNotExist(err) {
-			return parent, last, failf(ErrNotFound, "there is no directory /%s in MooseFS: the path begins at the root of MooseFS, not at that of a node", strings.Join(steps[:i+1], "/"))
+			return parent, last, failf(ErrNotFound, "directory /%s does not exist in MooseFS: the path is relative to the MooseFS root, not to a node's root", strings.Join(components[:i+1], "/"))
 		}
 
 		if err != nil {

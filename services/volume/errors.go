@@ -9,37 +9,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kinds of errors that this package returns, to be told apart with
-// errors.Is. Whatever is none of them is a fault inside.
+// Error kinds returned by this package; test for them with errors.Is. Any other error is internal.
 var (
-	// ErrInvalid: the request can't be right, whatever the state.
+	// ErrInvalid means that the request is invalid regardless of the current state.
 	ErrInvalid = errors.New("invalid request")
-	// ErrNotFound: there is no such volume.
+	// ErrNotFound means that the volume does not exist.
 	ErrNotFound = errors.New("volume not found")
-	// ErrExists: the name is taken by something else than what was asked for.
+	// ErrExists means that the name is taken by an object that differs from the requested one.
 	ErrExists = errors.New("volume exists")
-	// ErrPrecondition: the state doesn't allow it, and trying again won't help.
-	ErrPrecondition = errors.New("volume not in the right state")
-	// ErrTooSmall: a copy must have room for its source.
+	// ErrPrecondition means that the current state forbids the operation. Retrying does not help.
+	ErrPrecondition = errors.New("volume precondition failed")
+	// ErrTooSmall means that a clone would be smaller than its source.
 	ErrTooSmall = errors.New("volume too small")
-	// ErrInUse: a node uses the volume in a way that rules this out.
+	// ErrInUse means that an attachment conflicts with the operation.
 	ErrInUse = errors.New("volume in use")
-	// ErrUnavailable: MooseFS is not mounted or doesn't answer. Try again. A
-	// change may or may not have been made.
+	// ErrUnavailable means that MooseFS is not mounted or does not respond. The caller should retry. A change may or
+	// may not have been applied.
 	ErrUnavailable = errors.New("volumes unavailable")
 )
 
-// fault is an error of a kind with a text of its own.
-type fault struct {
+// kindError is an error that matches one of the kinds and has its own message.
+type kindError struct {
 	kind error
 	text string
-	// cause is the error that it was made of, if any.
+	// cause is the wrapped error, if any.
 	cause error
 }
 
-func (f *fault) Error() string { return f.text }
+func (f *kindError) Error() string { return f.text }
 
-func (f *fault) Unwrap() []error {
+func (f *kindError) Unwrap() []error {
 	if f.cause == nil {
 		return []error{f.kind}
 	}
@@ -51,28 +50,28 @@ func (f *fault) Unwrap() []error {
 func failf(kind error, format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
 
-	return &fault{kind: kind, text: err.Error(), cause: errors.Unwrap(err)}
+	return &kindError{kind: kind, text: err.Error(), cause: errors.Unwrap(err)}
 }
 
-// classify gives errors of the file system their kind and says what was done.
-func classify(doing string, err error) error {
+// classify prefixes err with the operation and assigns a kind to file system errors.
+func classify(op string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case kindOf(err) != nil:
-		return fmt.Errorf("%s: %w", doing, err)
+		return fmt.Errorf("%s: %w", op, err)
 	case errors.Is(err, unix.ENOTCONN), errors.Is(err, unix.EIO), errors.Is(err, unix.ETIMEDOUT),
 		errors.Is(err, unix.ESTALE), errors.Is(err, unix.ECONNABORTED),
 		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return failf(ErrUnavailable, "%s: MooseFS does not answer, try again when a master serves: %w", doing, err)
+		return failf(ErrUnavailable, "%s: MooseFS is not responding, retry when a master is active: %w", op, err)
 	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.EXDEV):
-		return failf(ErrPrecondition, "%s: there is a link, a file or a mount where a directory belongs: look who put it there and move it away: %w", doing, err)
+		return failf(ErrPrecondition, "%s: found a link, file or mount point instead of a directory: find out where it came from and move it away: %w", op, err)
 	default:
-		return fmt.Errorf("%s: %w", doing, err)
+		return fmt.Errorf("%s: %w", op, err)
 	}
 }
 
-// kindOf returns the kind of err, nil if it has none.
+// kindOf returns the kind of err, or nil if it has none.
 func kindOf(err error) error {
 	for _, kind := range []error{ErrInvalid, ErrNotFound, ErrExists, ErrPrecondition, ErrTooSmall, ErrInUse, ErrUnavailable} {
 		if errors.Is(err, kind) {

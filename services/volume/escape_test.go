@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outside is a directory that no operation may touch, with a whole volume in it
-// so that nothing but the path is wrong.
+// outside returns a directory that no operation may touch, and a function that checks this. The directory holds a
+// valid volume, so that only the path is wrong.
 func outside(t *testing.T) (path string, check func()) {
 	t.Helper()
 
@@ -42,8 +42,8 @@ func outside(t *testing.T) (path string, check func()) {
 	}
 }
 
-// everything calls each operation on the name and returns their errors.
-func everything(t *testing.T, b *bench, name string) map[string]error {
+// callAll calls every operation on the named volume and returns the errors by operation.
+func callAll(t *testing.T, b *bench, name string) map[string]error {
 	t.Helper()
 
 	out := map[string]error{}
@@ -65,7 +65,7 @@ func everything(t *testing.T, b *bench, name string) map[string]error {
 	return out
 }
 
-func TestLinkInPlaceOfAVolume(t *testing.T) {
+func TestSymlinkAsVolumeIsRejected(t *testing.T) {
 	target, untouched := outside(t)
 
 	for what, to := range map[string]string{
@@ -78,9 +78,9 @@ func TestLinkInPlaceOfAVolume(t *testing.T) {
 			b.create(t, "web2")
 			require.NoError(t, os.Symlink(to, b.path("web")))
 
-			for op, err := range everything(t, b, "web") {
+			for op, err := range callAll(t, b, "web") {
 				if op == "Undelete" {
-					continue // nothing in the archive: not found is right too
+					continue // the archive is empty, so ErrNotFound is also correct
 				}
 
 				require.ErrorIs(t, err, ErrPrecondition, op)
@@ -90,20 +90,20 @@ func TestLinkInPlaceOfAVolume(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, list, 1)
 			require.Equal(t, "web2", list[0].Name)
-			require.EqualValues(t, 10<<20, b.tools.quota[b.ino(t, "web2")])
+			require.EqualValues(t, 10<<20, b.tools.quota[b.dataInode(t, "web2")])
 			untouched()
 		})
 	}
 }
 
-func TestLinkInPlaceOfData(t *testing.T) {
+func TestSymlinkAsDataIsRejected(t *testing.T) {
 	target, untouched := outside(t)
 	b := newBench(t)
 	b.create(t, "web")
 	require.NoError(t, os.Remove(b.path("web", "data")))
 	require.NoError(t, os.Symlink(filepath.Join(target, "volumes", "web", "data"), b.path("web", "data")))
 
-	for op, err := range everything(t, b, "web") {
+	for op, err := range callAll(t, b, "web") {
 		if op != "Undelete" {
 			require.ErrorIs(t, err, ErrPrecondition, op)
 		}
@@ -112,7 +112,7 @@ func TestLinkInPlaceOfData(t *testing.T) {
 	untouched()
 }
 
-func TestLinkInPlaceOfTheTopDirectories(t *testing.T) {
+func TestSymlinkAsTopDirectoryIsRejected(t *testing.T) {
 	for _, name := range []string{".", ".archive", ".purge"} {
 		t.Run(name, func(t *testing.T) {
 			target, untouched := outside(t)
@@ -138,7 +138,7 @@ func TestLinkInPlaceOfTheTopDirectories(t *testing.T) {
 	}
 }
 
-func TestPurgeRemovesLinksNotWhatTheyPointTo(t *testing.T) {
+func TestPurgeDoesNotFollowSymlinks(t *testing.T) {
 	target, untouched := outside(t)
 	b := newBench(t)
 	b.create(t, "web")
@@ -150,7 +150,7 @@ func TestPurgeRemovesLinksNotWhatTheyPointTo(t *testing.T) {
 
 	_, err := b.Delete(t.Context(), "web", time.Hour)
 	require.NoError(t, err)
-	// One beside the volumes in the archive, with a name as if it were one.
+	// Add a link to the archive that is named like an archived volume.
 	require.NoError(t, os.Symlink(target, b.path(".archive", "evil@20251120T120000Z~20251120T120001Z")))
 
 	b.now = b.now.Add(2 * time.Hour)
@@ -162,7 +162,7 @@ func TestPurgeRemovesLinksNotWhatTheyPointTo(t *testing.T) {
 	untouched()
 }
 
-func TestPurgeStopsAtAMount(t *testing.T) {
+func TestPurgeStopsAtMountPoint(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to mount")
 	}
@@ -173,7 +173,7 @@ func TestPurgeStopsAtAMount(t *testing.T) {
 
 	inside := b.path(".purge", "x", "mnt")
 	require.NoError(t, os.MkdirAll(inside, 0o755))
-	// A bind mount of the same file system: its device number is no different.
+	// A bind mount of the same file system has the same device number.
 	require.NoError(t, unix.Mount(target, inside, "", unix.MS_BIND, ""))
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(inside, unix.MNT_DETACH)) })
 
@@ -182,7 +182,7 @@ func TestPurgeStopsAtAMount(t *testing.T) {
 	untouched()
 }
 
-func TestMountInPlaceOfAVolume(t *testing.T) {
+func TestMountPointAsVolumeIsRejected(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to mount")
 	}
@@ -194,7 +194,7 @@ func TestMountInPlaceOfAVolume(t *testing.T) {
 	require.NoError(t, unix.Mount(filepath.Join(target, "volumes", "web"), b.path("web"), "", unix.MS_BIND, ""))
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(b.path("web"), unix.MNT_DETACH)) })
 
-	for op, err := range everything(t, b, "web") {
+	for op, err := range callAll(t, b, "web") {
 		if op != "Undelete" {
 			require.ErrorIs(t, err, ErrPrecondition, op)
 		}
@@ -203,7 +203,7 @@ func TestMountInPlaceOfAVolume(t *testing.T) {
 	untouched()
 }
 
-func TestComponentsOnly(t *testing.T) {
+func TestDirAcceptsOnlySingleComponents(t *testing.T) {
 	b := newBench(t)
 	require.NoError(t, b.Prepare(t.Context()))
 
@@ -226,7 +226,7 @@ func TestNothingIsWrittenWithoutMooseFS(t *testing.T) {
 		Defaults: Defaults{Copies: 2}, NewID: func() string { return "id" },
 	})
 
-	for op, err := range everything(t, b, "web") {
+	for op, err := range callAll(t, b, "web") {
 		require.ErrorIs(t, err, ErrUnavailable, op)
 		require.ErrorContains(t, err, "MooseFS is not mounted at", op)
 	}
@@ -241,12 +241,12 @@ func TestNothingIsWrittenWithoutMooseFS(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnavailable)
 }
 
-func TestAnotherClustersVolumesAreLeftAlone(t *testing.T) {
+func TestOtherClustersVolumesAreRejected(t *testing.T) {
 	b := newBench(t)
 	b.create(t, "web")
-	b.Store = b.another("cluster-2")
+	b.Store = b.newStore("cluster-2")
 
-	for op, err := range everything(t, b, "web") {
+	for op, err := range callAll(t, b, "web") {
 		require.ErrorIs(t, err, ErrUnavailable, op)
 	}
 
@@ -254,19 +254,19 @@ func TestAnotherClustersVolumesAreLeftAlone(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnavailable)
 }
 
-func TestUnmarkedVolumesAreNotAdopted(t *testing.T) {
+func TestVolumesWithoutClusterIDAreNotClaimed(t *testing.T) {
 	b := newBench(t)
 	require.NoError(t, os.MkdirAll(b.path("web", "data"), 0o755))
 
 	err := b.Prepare(t.Context())
 	require.ErrorIs(t, err, ErrPrecondition)
-	require.ErrorContains(t, err, `has "web" in it`)
+	require.ErrorContains(t, err, `contains "web" but has no cluster ID`)
 
 	_, err = b.List(t.Context())
 	require.ErrorIs(t, err, ErrUnavailable)
 }
 
-func TestForeignDirectoriesAreNoVolumes(t *testing.T) {
+func TestForeignEntriesAreNotVolumes(t *testing.T) {
 	b := newBench(t)
 	b.create(t, "web")
 	require.NoError(t, os.Mkdir(b.path("byhand"), 0o755))
@@ -285,14 +285,14 @@ func TestForeignDirectoriesAreNoVolumes(t *testing.T) {
 	}
 }
 
-func TestHangingMountDoesNotHangTheCaller(t *testing.T) {
+func TestHungMountTimesOut(t *testing.T) {
 	b := newBench(t)
 
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		s := New(Options{
 			Mount: b.root, Cluster: "cluster-1", Tools: b.tools, Now: time.Now, NewID: func() string { return "id" },
-			Defaults: Defaults{Copies: 2}, Timeout: 10 * time.Second, Stuck: 2,
+			Defaults: Defaults{Copies: 2}, Timeout: 10 * time.Second, MaxBlocked: 2,
 			Verify: func(*os.File) error { <-hang; return nil },
 		})
 
@@ -303,9 +303,9 @@ func TestHangingMountDoesNotHangTheCaller(t *testing.T) {
 			require.Equal(t, 10*time.Second, time.Since(start))
 		}
 
-		require.EqualValues(t, 2, s.calls.running.Load(), "no more than Stuck calls may hang")
+		require.EqualValues(t, 2, s.calls.running.Load(), "at most MaxBlocked calls may be blocked")
 
-		// What held the lock lets others in when it goes on.
+		// The blocked calls release their slots when they return.
 		close(hang)
 		synctest.Wait()
 		require.Zero(t, s.calls.running.Load())
@@ -313,7 +313,7 @@ func TestHangingMountDoesNotHangTheCaller(t *testing.T) {
 	})
 }
 
-func TestCallerThatGivesUpIsNotKeptWaiting(t *testing.T) {
+func TestCanceledCallReturnsUnavailable(t *testing.T) {
 	b := newBench(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -322,15 +322,14 @@ func TestCallerThatGivesUpIsNotKeptWaiting(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnavailable)
 }
 
-// A storm of changes takes longer than one call may, and fails neither itself nor
-// those who look meanwhile.
-func TestChangesThatWaitFailNobody(t *testing.T) {
+// A burst of changes takes longer than the call timeout, but neither the changes nor concurrent reads fail.
+func TestQueuedChangesDoNotFailOtherCalls(t *testing.T) {
 	b := newBench(t)
 
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{
 			Mount: b.root, Cluster: "cluster-1", Tools: b.tools, Now: time.Now, NewID: func() string { return "id" },
-			Defaults: Defaults{Copies: 2}, Timeout: 10 * time.Second, Stuck: 2,
+			Defaults: Defaults{Copies: 2}, Timeout: 10 * time.Second, MaxBlocked: 2,
 			Verify: func(*os.File) error { time.Sleep(2 * time.Second); return nil },
 		})
 		require.NoError(t, s.Prepare(t.Context()))
@@ -347,8 +346,7 @@ func TestChangesThatWaitFailNobody(t *testing.T) {
 		require.NoError(t, err)
 		group.Wait()
 
-		// One that hangs is given up on by those who wait, and lets the next ones go
-		// on when it ends.
+		// Changes that wait behind a hung change time out. Later changes proceed once it returns.
 		hang := make(chan struct{})
 		s.opts.Verify = func(*os.File) error { <-hang; return nil }
 

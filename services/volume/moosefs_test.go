@@ -16,8 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOnMooseFS needs a MooseFS of its own with nothing in it, mounted with the
-// admin flag, and at least one chunkserver:
+// TestOnMooseFS needs a dedicated, empty MooseFS with at least one chunkserver, mounted with the admin flag:
 //
 //	ANTLER_TEST_MOOSEFS=/mnt/mfs ANTLER_TEST_MOOSEFS_TOOLS=/usr/bin go test -run OnMooseFS -v ./services/volume
 func TestOnMooseFS(t *testing.T) {
@@ -61,7 +60,7 @@ func TestOnMooseFS(t *testing.T) {
 	_, err := s.Create(ctx, Spec{Name: "other", Size: 8 << 20, StorageClass: "nosuch"})
 	require.ErrorIs(t, err, ErrInvalid)
 
-	// The quota holds.
+	// The quota is enforced.
 	data := filepath.Join(mount, v.Path)
 	fill := func(name string, size int) error {
 		f, err := os.Create(filepath.Join(data, name))
@@ -97,10 +96,10 @@ func TestOnMooseFS(t *testing.T) {
 		return err
 	})
 
-	// Away, back, and away for good.
+	// Prepare a tree to modify, delete, undelete and finally purge.
 	require.NoError(t, os.MkdirAll(data+"/deep/er", 0o755))
 
-	// Other settings are also for what is there, and for what is made in it.
+	// Modified settings apply to existing entries and to files created in them.
 	measure("modify", func(ctx context.Context) error {
 		_, err := s.Modify(ctx, "web", v.ID, Modification{Copies: 3, TrashTime: new(5 * time.Hour)})
 

@@ -5,21 +5,19 @@ import (
 	"time"
 )
 
-// MaxName is the longest name in bytes. With a ':' and the volume's id after it it is what
-// Kubernetes knows the volume by, and CSI allows 128 bytes for that. With the times of an
-// archived volume (34 bytes) it is the name of a directory, which may have 255.
+// MaxName is the maximum length of a name in bytes. Kubernetes identifies a volume as NAME:ID, which CSI limits to 128
+// bytes. An archived volume's directory name adds 34 bytes of timestamps and is limited to 255 bytes.
 const MaxName = 91
 
-// CheckName returns an error of kind ErrInvalid unless name is 1 to MaxName
-// lower-case letters, digits, '-' and '.', begins and ends with a letter or
-// digit, and has no two dots in a row. So it is one path component, never a
-// hidden one, and nothing that a shell or a file system treats specially.
+// CheckName returns ErrInvalid unless name consists of 1 to MaxName lower-case letters, digits, '-' and '.', begins
+// and ends with a letter or digit, and has no consecutive dots. A valid name is therefore a single, non-hidden path
+// component with no special meaning to a shell or a file system.
 func CheckName(name string) error {
 	switch {
 	case name == "":
-		return failf(ErrInvalid, "the volume needs a name")
+		return failf(ErrInvalid, "volume name is required")
 	case len(name) > MaxName:
-		return failf(ErrInvalid, "volume name %.20q... has %d bytes: choose one of at most %d", name, len(name), MaxName)
+		return failf(ErrInvalid, "volume name %.20q... is %d bytes long: use at most %d", name, len(name), MaxName)
 	}
 
 	for i := range len(name) {
@@ -32,7 +30,7 @@ func CheckName(name string) error {
 	case !alphanumeric(name[0]) || !alphanumeric(name[len(name)-1]):
 		return failf(ErrInvalid, "volume name %q must begin and end with a letter or digit", name)
 	case strings.Contains(name, ".."):
-		return failf(ErrInvalid, "volume name %q must not have two dots in a row", name)
+		return failf(ErrInvalid, "volume name %q must not contain consecutive dots", name)
 	}
 
 	return nil
@@ -40,11 +38,10 @@ func CheckName(name string) error {
 
 func alphanumeric(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }
 
-// archiveTime is the form of times in names below .archive, in UTC.
+// archiveTime is the layout of the UTC timestamps in archive IDs.
 const archiveTime = "20060102T150405Z"
 
-// archiveID names a deleted volume: NAME@DELETED~EXPIRES. It is the name of its
-// directory below .archive.
+// archiveID identifies a deleted volume as NAME@DELETED~EXPIRES, which is also its directory name in .archive.
 type archiveID struct {
 	name             string
 	deleted, expires time.Time
@@ -55,28 +52,28 @@ func (a archiveID) String() string {
 	return a.name + "@" + a.deleted.UTC().Format(archiveTime) + "~" + a.expires.UTC().Format(archiveTime)
 }
 
-// parseArchiveID reads an archive id. It accepts only what String returns.
+// parseArchiveID parses an archive ID. It accepts only the canonical form that String returns.
 func parseArchiveID(text string) (archiveID, error) {
 	name, times, _ := strings.Cut(text, "@")
 	from, to, _ := strings.Cut(times, "~")
 
 	if err := CheckName(name); err != nil {
-		return archiveID{}, failf(ErrInvalid, "archive id %.200q: %w", text, err)
+		return archiveID{}, failf(ErrInvalid, "archive ID %.200q: %w", text, err)
 	}
 
 	deleted, err := time.Parse(archiveTime, from)
 	if err != nil {
-		return archiveID{}, failf(ErrInvalid, "archive id %.200q has no time of deletion", text)
+		return archiveID{}, failf(ErrInvalid, "archive ID %.200q has no valid deletion time", text)
 	}
 
 	expires, err := time.Parse(archiveTime, to)
 	if err != nil {
-		return archiveID{}, failf(ErrInvalid, "archive id %.200q has no time of expiry", text)
+		return archiveID{}, failf(ErrInvalid, "archive ID %.200q has no valid expiry time", text)
 	}
 
 	id := archiveID{name: name, deleted: deleted, expires: expires}
 	if id.String() != text {
-		return archiveID{}, failf(ErrInvalid, "archive id %.200q is not in its usual form", text)
+		return archiveID{}, failf(ErrInvalid, "archive ID %.200q is not in canonical form", text)
 	}
 
 	return id, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNames(t *testing.T) {
+func TestCheckName(t *testing.T) {
 	for _, good := range []string{"a", "0", "web", "pvc-4f0b6e0a-7a3b-4a44-9d1e-0f8d5a3f6a11", "a.b-c", strings.Repeat("x", 91)} {
 		require.NoError(t, CheckName(good), good)
 	}
@@ -31,7 +31,7 @@ func FuzzName(f *testing.F) {
 			return
 		}
 
-		if component(name) != nil || filepath.Join("/volumes", name) != "/volumes/"+name ||
+		if checkComponent(name) != nil || filepath.Join("/volumes", name) != "/volumes/"+name ||
 			strings.HasPrefix(name, ".") || strings.HasPrefix(name, "-") || len(name) > MaxName {
 			t.Fatalf("%q was accepted", name)
 		}
@@ -52,7 +52,7 @@ func FuzzArchiveID(f *testing.F) {
 		}
 
 		require.Equal(t, text, id.String())
-		require.NoError(t, component(text))
+		require.NoError(t, checkComponent(text))
 		require.NoError(t, CheckName(id.name))
 	})
 }
@@ -62,8 +62,8 @@ func FuzzRecord(f *testing.F) {
 	f.Add([]byte(`{"version":2}`))
 	f.Add([]byte(`{"version":1,"id":"x","name":"../web","size":1048576}`))
 
-	f.Fuzz(func(t *testing.T, mark []byte) {
-		r, err := parseRecord(mark)
+	f.Fuzz(func(t *testing.T, attr []byte) {
+		r, err := parseRecord(attr)
 		if err != nil {
 			require.ErrorIs(t, err, ErrPrecondition)
 

@@ -9,27 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenData opens the data of the volume with this name and id, after checking
-// that it is on this cluster's MooseFS, that a master answers and that the mark
-// is that volume's. The caller closes it.
+// OpenData opens the data directory of the volume with the given name and ID. It first verifies that the mount is this
+// cluster's MooseFS, that a master responds and that the record matches. The caller must close the file.
 func (s *Store) OpenData(ctx context.Context, name, id string) (*os.File, error) {
-	doing := fmt.Sprintf("open volume %.*s", MaxName, name)
+	op := fmt.Sprintf("open volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return nil, classify(doing, err)
+		return nil, classify(op, err)
 	}
 
-	return look(ctx, s, doing, func(ctx context.Context, t *tree) (*os.File, error) {
+	return withTree(ctx, s, op, func(ctx context.Context, t *tree) (*os.File, error) {
 		r, data, err := loadWithData(t.volumes, name, name)
 		if err != nil {
 			return nil, err
 		}
 
 		if r.ID != id {
-			err = failf(ErrNotFound, "the volume called %s now is another one", name)
+			err = failf(ErrNotFound, "volume %s now has a different ID", name)
 		}
 
-		// Nobody takes what comes too late.
+		// After a timeout the caller is gone and would never close the file.
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			_ = data.Close()
 
@@ -40,17 +39,16 @@ func (s *Store) OpenData(ctx context.Context, name, id string) (*os.File, error)
 	})
 }
 
-// Quota returns the quota of the volume with this name and id, as the master
-// knows it. A client's mount may remember a volume's mark for half a minute
-// (mfsxattrcacheto), so what the mark says about its size may be old there.
+// Quota returns the quota of the volume with the given name and ID, as reported by the master. A client mount may
+// cache the volume's record for 30 s (mfsxattrcacheto), so the size in the record can be stale.
 func (s *Store) Quota(ctx context.Context, name, id string) (Quota, error) {
-	doing := fmt.Sprintf("look at the quota of volume %.*s", MaxName, name)
+	op := fmt.Sprintf("get quota of volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return Quota{}, classify(doing, err)
+		return Quota{}, classify(op, err)
 	}
 
-	return look(ctx, s, doing, func(ctx context.Context, t *tree) (Quota, error) {
+	return withTree(ctx, s, op, func(ctx context.Context, t *tree) (Quota, error) {
 		r, data, err := loadWithData(t.volumes, name, name)
 		if err != nil {
 			return Quota{}, err
@@ -58,7 +56,7 @@ func (s *Store) Quota(ctx context.Context, name, id string) (Quota, error) {
 		defer data.Close()
 
 		if r.ID != id {
-			return Quota{}, failf(ErrNotFound, "the volume called %s now is another one", name)
+			return Quota{}, failf(ErrNotFound, "volume %s now has a different ID", name)
 		}
 
 		quotas, err := s.opts.Tools.Quotas(ctx, []*os.File{data.File})
@@ -70,12 +68,12 @@ func (s *Store) Quota(ctx context.Context, name, id string) (Quota, error) {
 	})
 }
 
-// Capacity is how many bytes are free on all chunkservers, before copies.
+// Capacity returns the raw free space of all chunkservers in bytes, not divided by the number of copies.
 func (s *Store) Capacity(ctx context.Context) (uint64, error) {
-	return look(ctx, s, "ask for the free space", func(_ context.Context, t *tree) (uint64, error) {
+	return withTree(ctx, s, "get free space", func(_ context.Context, t *tree) (uint64, error) {
 		var fs unix.Statfs_t
 
-		if err := retry(func() error { return unix.Fstatfs(int(t.mount.Fd()), &fs) }); err != nil {
+		if err := ignoringEINTR(func() error { return unix.Fstatfs(int(t.mount.Fd()), &fs) }); err != nil {
 			return 0, err
 		}
 

@@ -10,44 +10,44 @@ import (
 )
 
 const (
-	// expiryPasses is how many passes of Purge in a row must find an entry of
-	// the archive expired before it goes. The passes are made at intervals that
-	// don't depend on the system clock, so a clock that jumps takes nobody's
-	// time to bring a volume back.
+	// expiryPasses is the number of consecutive Purge passes that must find an archive entry expired before it is
+	// removed. The interval between passes does not depend on the system clock, so a clock jump does not take away the
+	// chance to undelete a volume.
 	expiryPasses = 6
-	// purgeStep is how many names one step of the removal looks at.
+	// purgeStep is the number of directory entries that the remover reads at a time.
 	purgeStep = 256
-	// purgeBudget is how many things one pass removes, so that it ends before
-	// its deadline on slow hardware; the next pass goes on.
+	// purgeBudget limits the removals in one pass, so that the pass finishes before its timeout on slow hardware. The
+	// next pass continues the work.
 	purgeBudget = 2000
 )
 
-// expiry counts in how many passes in a row an entry of the archive was found
-// to be expired. It is used under Store.changing.
+// expiry counts, for each archive entry, the consecutive passes that found it expired. It is guarded by
+// Store.changeLock.
 type expiry map[string]int
 
-// Purged is what a pass of Purge did.
-type Purged struct {
-	// Volumes whose time in the archive was over, by archive id.
+// PurgeResult is the result of one Purge pass.
+type PurgeResult struct {
+	// Volumes lists the archive IDs of the volumes that expired.
 	Volumes []string
-	// Removed files and directories; More remain for the next pass.
+	// Removed counts the removed files and directories. More is true if some remain for the next pass.
 	Removed int
 	More    bool
 }
 
-// Purge makes one pass: what has been expired for expiryPasses passes leaves
-// the archive for good, and some of what is to be removed is removed. Files go
-// through MooseFS's trash first, as always. goOn only removes more, after a pass that
-// had more to remove: those come soon, and none of them may count for the archive.
-func (s *Store) Purge(ctx context.Context, goOn bool) (Purged, error) {
+// Purge runs one pass. It moves entries that have been expired for expiryPasses passes from the archive to .purge,
+// then removes a batch of the contents of .purge. Removed files go through MooseFS's trash as usual.
+//
+// If resume is true, Purge only continues the removal after a pass that reported More. Such passes follow in quick
+// succession, so they must not count toward expiryPasses.
+func (s *Store) Purge(ctx context.Context, resume bool) (PurgeResult, error) {
 	var volumes []string
 
-	if !goOn {
+	if !resume {
 		var err error
 
 		volumes, err = s.expired(ctx)
 		if err != nil {
-			return Purged{}, err
+			return PurgeResult{}, err
 		}
 	}
 
@@ -55,40 +55,39 @@ func (s *Store) Purge(ctx context.Context, goOn bool) (Purged, error) {
 }
 
 func (s *Store) expired(ctx context.Context) ([]string, error) {
-	return change(ctx, s, "purge deleted volumes", func(_ context.Context, t *tree) ([]string, error) {
+	return mutate(ctx, s, "purge deleted volumes", func(_ context.Context, t *tree) ([]string, error) {
 		return s.expire(t)
 	})
 }
 
-// remove some of what is in .purge, after the volumes went there.
-func (s *Store) remove(ctx context.Context, volumes []string) (Purged, error) {
-	// Nobody else touches .purge, so the others needn't wait for this.
-	return look(ctx, s, "remove purged volumes", func(ctx context.Context, t *tree) (Purged, error) {
-		purge, err := t.keep(t.volumes.sub(purgeDir))
+// remove removes a batch of the contents of .purge. volumes lists the archive IDs that this pass moved there.
+func (s *Store) remove(ctx context.Context, volumes []string) (PurgeResult, error) {
+	// No other operation uses the contents of .purge, so this does not take the change lock.
+	return withTree(ctx, s, "remove purged volumes", func(ctx context.Context, t *tree) (PurgeResult, error) {
+		purge, err := t.track(t.volumes.sub(purgeDir))
 		if err != nil {
-			return Purged{}, err
+			return PurgeResult{}, err
 		}
 
-		// So that it stops by itself before it is given up for hanging.
+		// Stop well before the call's timeout, so that a long removal is not mistaken for a hung mount.
 		ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout/2)
 		defer cancel()
 
-		w := wrecker{purge: purge, newID: s.opts.NewID, budget: purgeBudget}
+		w := remover{purge: purge, newID: s.opts.NewID, budget: purgeBudget}
 		err = w.pass(ctx)
 
-		return Purged{Volumes: volumes, Removed: w.removed, More: w.more}, err
+		return PurgeResult{Volumes: volumes, Removed: w.removed, More: w.more}, err
 	})
 }
 
-// expire moves what is over from the archive to .purge, and what an interrupted
-// Create left.
+// expire moves expired archive entries, and the leftovers of interrupted creations, to .purge.
 func (s *Store) expire(t *tree) ([]string, error) {
-	archive, err := t.keep(t.volumes.mkdir(archiveDir, 0o700))
+	archive, err := t.track(t.volumes.mkdir(archiveDir, 0o700))
 	if err != nil {
 		return nil, err
 	}
 
-	purge, err := t.keep(t.volumes.mkdir(purgeDir, 0o700))
+	purge, err := t.track(t.volumes.mkdir(purgeDir, 0o700))
 	if err != nil {
 		return nil, err
 	}
@@ -125,15 +124,15 @@ func (s *Store) expire(t *tree) ([]string, error) {
 	return out, s.discardUnfinished(t)
 }
 
-// discardUnfinished moves away what interrupted Creates left. No Create runs
-// now, as this holds Store.changing.
+// discardUnfinished discards the leftovers of interrupted volume and snapshot creations. The caller holds
+// Store.changeLock, so no creation is in progress.
 func (s *Store) discardUnfinished(t *tree) error {
 	names, err := t.volumes.names(0)
 	if err != nil {
 		return err
 	}
 
-	snapshots, err := t.keep(t.volumes.sub(snapshotDir))
+	snapshots, err := t.track(t.volumes.sub(snapshotDir))
 	if err != nil && !isNotExist(err) {
 		return err
 	}
@@ -154,7 +153,7 @@ func (s *Store) discardUnfinished(t *tree) error {
 
 func (s *Store) discardCreating(t *tree, parent dir, names []string) error {
 	for _, name := range names {
-		if strings.HasPrefix(name, creating) {
+		if strings.HasPrefix(name, creatingPrefix) {
 			if err := s.discard(t, parent, name); err != nil {
 				return err
 			}
@@ -164,11 +163,10 @@ func (s *Store) discardCreating(t *tree, parent dir, names []string) error {
 	return nil
 }
 
-// wrecker removes what is in .purge. It never goes down more than one level:
-// a directory that isn't empty is renamed to .purge itself and has its turn
-// later. So neither its stack nor its open files depend on what people made,
-// and it can stop at any moment.
-type wrecker struct {
+// remover empties .purge. It descends at most one level: it renames a non-empty subdirectory into .purge and handles
+// it later. Its stack depth and open files therefore do not depend on the depth of the user's tree, and it can stop at
+// any point.
+type remover struct {
 	purge   dir
 	newID   func() string
 	budget  int
@@ -176,8 +174,8 @@ type wrecker struct {
 	more    bool
 }
 
-// pass removes until nothing is left that can be, or the budget is spent.
-func (w *wrecker) pass(ctx context.Context) error {
+// pass removes entries until it can remove no more or the budget is exhausted.
+func (w *remover) pass(ctx context.Context) error {
 	for {
 		before := w.removed
 
@@ -195,7 +193,7 @@ func (w *wrecker) pass(ctx context.Context) error {
 				return errors.Join(errs...)
 			}
 
-			if err := w.entry(ctx, name); err != nil {
+			if err := w.removeEntry(ctx, name); err != nil {
 				errs = append(errs, err)
 			}
 		}
@@ -206,8 +204,8 @@ func (w *wrecker) pass(ctx context.Context) error {
 	}
 }
 
-// entry removes one entry of .purge, or makes it emptier.
-func (w *wrecker) entry(ctx context.Context, name string) error {
+// removeEntry removes one entry of .purge, or some of its contents.
+func (w *remover) removeEntry(ctx context.Context, name string) error {
 	w.budget--
 
 	err := w.purge.remove(name)
@@ -235,8 +233,8 @@ func (w *wrecker) entry(ctx context.Context, name string) error {
 		}
 
 		for _, child := range names {
-			if err := w.child(top, child); err != nil {
-				return fmt.Errorf("something can't be removed: %w", err)
+			if err := w.removeChild(top, child); err != nil {
+				return fmt.Errorf("remove purged entry: %w", err)
 			}
 		}
 	}
@@ -244,8 +242,8 @@ func (w *wrecker) entry(ctx context.Context, name string) error {
 	return nil
 }
 
-// child removes something one level down, or lifts it up.
-func (w *wrecker) child(top dir, name string) error {
+// removeChild removes top/name, or moves it up into .purge if it is a non-empty directory.
+func (w *remover) removeChild(top dir, name string) error {
 	w.budget--
 
 	err := top.remove(name)

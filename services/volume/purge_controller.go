@@ -13,30 +13,29 @@ import (
 	"antler/services/resources"
 )
 
-// Housekeeping is the part of Store that nobody asks for by name.
-type Housekeeping interface {
+// Purger is the part of Store that PurgeController uses.
+type Purger interface {
 	Prepare(ctx context.Context) error
-	Purge(ctx context.Context, goOn bool) (Purged, error)
+	Purge(ctx context.Context, resume bool) (PurgeResult, error)
 }
 
-// Events is the cluster's log of what happened.
+// Events is the cluster's event log.
 type Events interface {
 	Emit(kind string, epoch uint64, message string)
 }
 
-// PurgeInterval is the time between two passes of Purge. A deleted volume goes
-// expiryPasses of them, an hour, after its time is over.
+// PurgeInterval is the interval between Purge passes. A deleted volume is purged expiryPasses passes (an hour) after
+// it expires.
 const PurgeInterval = 10 * time.Minute
 
-// purgeRetry is the time after which something that failed, or wasn't finished
-// in one pass, is tried again. It also keeps a large removal from taking all of
-// the master's time.
+// purgeRetry is the delay before retrying a failed Prepare or resuming an unfinished removal. It also keeps a large
+// removal from monopolizing the master.
 const purgeRetry = 2 * time.Second
 
-// PurgeController prepares a MooseFS for volumes and removes volumes whose time
-// in the archive is over. It works where the master serves, and nowhere else.
+// PurgeController prepares MooseFS for volumes and purges expired volumes from the archive. It acts only on the active
+// node.
 type PurgeController struct {
-	Store  Housekeeping
+	Store  Purger
 	Events Events
 }
 
@@ -53,8 +52,7 @@ func (*PurgeController) Outputs() []controller.Output { return nil }
 
 // Run implements controller.Controller.
 func (c *PurgeController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	// The next pass is due at once where the master begins to serve, and not
-	// with every change of its status.
+	// A pass is due immediately when the local master becomes active, but not on other changes of its status.
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 
@@ -92,10 +90,11 @@ func (c *PurgeController) Run(ctx context.Context, r controller.Runtime, logger 
 	}
 }
 
-// pass does what is due and returns the time until the next one. more says whether the last one left something to remove.
+// pass runs one pass. It returns the delay until the next pass and whether entries remain to be removed. more is the
+// latter result of the previous pass.
 func (c *PurgeController) pass(ctx context.Context, epoch uint64, more bool, logger *zap.Logger) (time.Duration, bool) {
 	if err := c.Store.Prepare(ctx); err != nil {
-		// Not mounted yet, most likely: nobody is hurt by trying again.
+		// MooseFS is probably not mounted yet. Retrying is harmless.
 		logger.Debug("volumes are not ready", zap.Error(err))
 
 		return purgeRetry, more
@@ -104,7 +103,7 @@ func (c *PurgeController) pass(ctx context.Context, epoch uint64, more bool, log
 	purged, err := c.Store.Purge(ctx, more)
 	for _, id := range purged.Volumes {
 		name, _, _ := strings.Cut(id, "@")
-		c.Events.Emit("volume.expired", epoch, fmt.Sprintf("deleted volume %s is gone for good, its time was over", name))
+		c.Events.Emit("volume.expired", epoch, fmt.Sprintf("deleted volume %s expired and was purged", name))
 		logger.Info("deleted volume purged", zap.String("archive", id))
 	}
 

@@ -21,17 +21,17 @@ import (
 	"antler/services/metadata"
 )
 
-// fakeStore notes when it was asked to do what.
+// fakeStore logs each call with its time.
 type fakeStore struct {
-	mu      sync.Mutex
-	log     []string
-	start   time.Time
-	missing bool
-	purged  Purged
-	broken  error
+	mu        sync.Mutex
+	log       []string
+	start     time.Time
+	unmounted bool
+	purged    PurgeResult
+	purgeErr  error
 }
 
-func (s *fakeStore) note(what string) {
+func (s *fakeStore) logCall(what string) {
 	s.log = append(s.log, fmt.Sprintf("%s %s", time.Since(s.start), what))
 }
 
@@ -39,41 +39,41 @@ func (s *fakeStore) Prepare(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.note("prepare")
+	s.logCall("prepare")
 
-	if s.missing {
+	if s.unmounted {
 		return ErrUnavailable
 	}
 
 	return nil
 }
 
-func (s *fakeStore) Purge(_ context.Context, goOn bool) (Purged, error) {
+func (s *fakeStore) Purge(_ context.Context, resume bool) (PurgeResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if goOn {
-		s.note("purge goes on")
+	if resume {
+		s.logCall("purge resumed")
 	} else {
-		s.note("purge")
+		s.logCall("purge")
 	}
 
-	return s.purged, s.broken
+	return s.purged, s.purgeErr
 }
 
 func (s *fakeStore) Emit(kind string, epoch uint64, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.note(fmt.Sprintf("%s@%d: %s", kind, epoch, message))
+	s.logCall(fmt.Sprintf("%s@%d: %s", kind, epoch, message))
 }
 
-// next says what the following calls find.
-func (s *fakeStore) next(missing bool, purged Purged, broken error) {
+// setResults sets the results of subsequent calls.
+func (s *fakeStore) setResults(unmounted bool, purged PurgeResult, purgeErr error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.missing, s.purged, s.broken = missing, purged, broken
+	s.unmounted, s.purged, s.purgeErr = unmounted, purged, purgeErr
 }
 
 // take returns the log and empties it.
@@ -87,9 +87,9 @@ func (s *fakeStore) take() []string {
 	return log
 }
 
-func TestPurgeControllerWorksWhereTheMasterServes(t *testing.T) {
+func TestPurgeControllerRunsOnlyOnActiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &fakeStore{start: time.Now(), missing: true}
+		store := &fakeStore{start: time.Now(), unmounted: true}
 		st := state.WrapCore(namespaced.NewState(inmem.Build))
 
 		rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
@@ -125,31 +125,31 @@ func TestPurgeControllerWorksWhereTheMasterServes(t *testing.T) {
 		}
 
 		sleep(time.Second)
-		require.Empty(t, store.take(), "nothing serves here")
+		require.Empty(t, store.take(), "this node is not active")
 
 		set(func(s *metadata.MasterStatusSpec) { s.Phase, s.Answering = metadata.PhaseServing, true })
 		require.Equal(t, []string{"1s prepare"}, store.take())
 
-		store.next(false, Purged{Volumes: []string{"web@20251120T120000Z~20251120T120000Z"}, More: true}, nil)
+		store.setResults(false, PurgeResult{Volumes: []string{"web@20251120T120000Z~20251120T120000Z"}, More: true}, nil)
 
 		sleep(2 * time.Second)
 		require.Equal(t, []string{
-			"3s prepare", "3s purge", "3s volume.expired@5: deleted volume web is gone for good, its time was over",
-		}, store.take(), "the mount is there now")
+			"3s prepare", "3s purge", "3s volume.expired@5: deleted volume web expired and was purged",
+		}, store.take(), "MooseFS is mounted now")
 
-		store.next(false, Purged{}, errors.New("something is in the way"))
+		store.setResults(false, PurgeResult{}, errors.New("purge failed"))
 
 		set(func(s *metadata.MasterStatusSpec) { s.Chunks = 7 })
-		require.Empty(t, store.take(), "a change of the status is no reason")
+		require.Empty(t, store.take(), "a status change does not trigger a pass")
 
 		sleep(2 * time.Second)
-		require.Equal(t, []string{"5s prepare", "5s purge goes on"}, store.take(), "the rest")
+		require.Equal(t, []string{"5s prepare", "5s purge resumed"}, store.take(), "the removal is resumed")
 
 		sleep(PurgeInterval)
 		require.Equal(t, []string{"10m5s prepare", "10m5s purge"}, store.take())
 
 		set(func(s *metadata.MasterStatusSpec) { s.Phase = metadata.PhaseStopping })
 		sleep(2 * PurgeInterval)
-		require.Empty(t, store.take(), "another node's business now")
+		require.Empty(t, store.take(), "this node is no longer active")
 	})
 }

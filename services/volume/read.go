@@ -9,35 +9,33 @@ import (
 	"strings"
 )
 
-// measured is how many volumes are measured by one run of a tool: each takes an
-// open directory.
-const measured = 64
+// quotaBatchSize is the number of volumes per Tools.Quotas call. Each needs an open directory.
+const quotaBatchSize = 64
 
-// Get returns a volume.
+// Get returns the named volume.
 func (s *Store) Get(ctx context.Context, name string) (Volume, error) {
-	doing := fmt.Sprintf("look at volume %.*s", MaxName, name)
+	op := fmt.Sprintf("get volume %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return Volume{}, classify(doing, err)
+		return Volume{}, classify(op, err)
 	}
 
-	return look(ctx, s, doing, func(ctx context.Context, t *tree) (Volume, error) {
+	return withTree(ctx, s, op, func(ctx context.Context, t *tree) (Volume, error) {
 		r, err := t.load(t.volumes, name, name)
 		if err != nil {
 			return Volume{}, err
 		}
 
-		return s.measure(ctx, t, r)
+		return s.withUsage(ctx, t, r)
 	})
 }
 
-// List returns all volumes in the order of their names. What is in the way
-// without being a volume (a link, a directory without a mark) is left out: Get
-// says what it is.
+// List returns all volumes sorted by name. It skips entries that are not volumes, such as links and directories
+// without a record; Get reports what is wrong with them.
 func (s *Store) List(ctx context.Context) ([]Volume, error) {
-	const doing = "list volumes"
+	const op = "list volumes"
 
-	names, err := look(ctx, s, doing, func(_ context.Context, t *tree) ([]string, error) { return t.volumes.names(0) })
+	names, err := withTree(ctx, s, op, func(_ context.Context, t *tree) ([]string, error) { return t.volumes.names(0) })
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +44,9 @@ func (s *Store) List(ctx context.Context) ([]Volume, error) {
 
 	var out []Volume
 
-	// Each batch has its own deadline: how many volumes there are must not decide whether
-	// they can be listed.
-	for batch := range slices.Chunk(names, measured) {
-		volumes, err := look(ctx, s, doing, func(ctx context.Context, t *tree) ([]Volume, error) { return s.list(ctx, t, batch) })
+	// Each batch has its own timeout, so that List works for any number of volumes.
+	for batch := range slices.Chunk(names, quotaBatchSize) {
+		volumes, err := withTree(ctx, s, op, func(ctx context.Context, t *tree) ([]Volume, error) { return s.list(ctx, t, batch) })
 		if err != nil {
 			return nil, err
 		}
@@ -60,7 +57,7 @@ func (s *Store) List(ctx context.Context) ([]Volume, error) {
 	return out, nil
 }
 
-// list returns those of names that are volumes, measured at one go.
+// list returns the volumes among names. It fetches their usage with a single Tools.Quotas call.
 func (s *Store) list(ctx context.Context, t *tree, names []string) ([]Volume, error) {
 	var (
 		records []record
@@ -80,7 +77,7 @@ func (s *Store) list(ctx context.Context, t *tree, names []string) ([]Volume, er
 
 		r, data, err := loadWithData(t.volumes, name, name)
 		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrPrecondition) {
-			continue // removed just now, or in the way
+			continue // removed concurrently, or not a volume
 		}
 
 		if err != nil {
@@ -107,8 +104,8 @@ func (s *Store) list(ctx context.Context, t *tree, names []string) ([]Volume, er
 	return out, nil
 }
 
-// measure returns the volume of a record with what it uses.
-func (s *Store) measure(ctx context.Context, t *tree, r record) (Volume, error) {
+// withUsage returns the volume for r, including its current usage.
+func (s *Store) withUsage(ctx context.Context, t *tree, r record) (Volume, error) {
 	_, data, err := loadWithData(t.volumes, r.Name, r.Name)
 	if err != nil {
 		return Volume{}, err
@@ -124,10 +121,10 @@ func (s *Store) measure(ctx context.Context, t *tree, r record) (Volume, error) 
 	return r.volume(quotas[0]), nil
 }
 
-// load reads the record of the volume called name in the directory at of
-// parent. These two differ in the archive.
-func (t *tree) load(parent dir, at, name string) (record, error) {
-	r, data, err := loadWithData(parent, at, name)
+// load reads the record of the named volume from the directory parent/entry. entry differs from name only in the
+// archive.
+func (t *tree) load(parent dir, entry, name string) (record, error) {
+	r, data, err := loadWithData(parent, entry, name)
 	if err != nil {
 		return record{}, err
 	}
@@ -135,44 +132,44 @@ func (t *tree) load(parent dir, at, name string) (record, error) {
 	return r, data.Close()
 }
 
-// loadWithData reads a record and opens the volume's data.
-func loadWithData(parent dir, at, name string) (record, dir, error) {
-	top, err := parent.sub(at)
+// loadWithData is like load, and also opens the volume's data directory.
+func loadWithData(parent dir, entry, name string) (record, dir, error) {
+	top, err := parent.sub(entry)
 	if isNotExist(err) {
-		return record{}, dir{}, failf(ErrNotFound, "there is no volume %s: \"antlerctl volume list\" shows those there are, with --archived the deleted ones too", name)
+		return record{}, dir{}, failf(ErrNotFound, "volume %s does not exist: run \"antlerctl volume list\", with --archived to include deleted volumes", name)
 	}
 
 	if err != nil {
-		return record{}, dir{}, classify("open /"+volumesDir+"/"+at, err)
+		return record{}, dir{}, classify("open /"+volumesDir+"/"+entry, err)
 	}
 
 	defer top.Close()
 
-	mark, err := top.mark(volumeMark)
+	attr, err := top.getXattr(volumeAttr)
 	if err != nil {
 		return record{}, dir{}, err
 	}
 
-	if mark == nil {
-		return record{}, dir{}, failf(ErrPrecondition, "/%s/%s is not a volume, it has no mark: look who put it there and move it away", volumesDir, at)
+	if attr == nil {
+		return record{}, dir{}, failf(ErrPrecondition, "/%s/%s is not a volume, it has no volume record: find out where it came from and move it away", volumesDir, entry)
 	}
 
-	r, err := parseRecord(mark)
+	r, err := parseRecord(attr)
 	if err != nil {
-		return record{}, dir{}, fmt.Errorf("/%s/%s: %w", volumesDir, at, err)
+		return record{}, dir{}, fmt.Errorf("/%s/%s: %w", volumesDir, entry, err)
 	}
 
 	if r.Name != name {
-		return record{}, dir{}, failf(ErrPrecondition, "/%s/%s bears the mark of volume %s: it was renamed or copied by hand", volumesDir, at, r.Name)
+		return record{}, dir{}, failf(ErrPrecondition, "/%s/%s has the record of volume %s: it was renamed or copied manually", volumesDir, entry, r.Name)
 	}
 
 	data, err := top.sub(dataDir)
 	if isNotExist(err) && r.Adopted != "" {
-		return record{}, dir{}, failf(ErrPrecondition, "volume %s has no directory %q, as when its adoption was interrupted before %q was moved: adopt that again", name, dataDir, r.Adopted)
+		return record{}, dir{}, failf(ErrPrecondition, "volume %s has no %q directory, probably because its adoption was interrupted before %q was moved: repeat the adoption", name, dataDir, r.Adopted)
 	}
 
 	if err != nil {
-		return record{}, dir{}, failf(ErrPrecondition, "volume %s has lost its directory %q: %w", name, dataDir, err)
+		return record{}, dir{}, failf(ErrPrecondition, "volume %s has no usable %q directory: %w", name, dataDir, err)
 	}
 
 	return r, data, nil

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// Snapshot is a volume as it was at one moment. It stays when the volume goes.
+// Snapshot is a point-in-time copy of a volume. It outlives the volume.
 type Snapshot struct {
 	Name string
-	// ID is a UUID, so that another snapshot of this name is told apart.
+	// ID is a UUID that distinguishes snapshots that had the same name.
 	ID string
-	// Volume and VolumeID name what it was taken of.
+	// Volume and VolumeID identify the source volume.
 	Volume, VolumeID string
-	// Size is what a volume made of it must have at least, in bytes.
+	// Size is the minimum size in bytes of a volume created from the snapshot.
 	Size uint64
-	// InodeLimit is what such a volume gets if nothing else is said; 0: none.
+	// InodeLimit is the default inode limit of such a volume. 0 means unlimited.
 	InodeLimit uint64
 	Labels     map[string]string
 	Created    time.Time
-	// Group that it was taken with; the zero value: alone.
+	// Group is the snapshot's group, or the zero value for an individual snapshot.
 	Group Group
 }
 
-// snapshotRecord is what stands in a snapshot's mark.
+// snapshotRecord is the JSON document in a snapshot's extended attribute.
 type snapshotRecord struct {
 	Version    int               `json:"version"`
 	ID         string            `json:"id"`
@@ -47,18 +47,17 @@ func (r snapshotRecord) snapshot() Snapshot {
 	}
 }
 
-// CreateSnapshot takes a snapshot of the volume with this name and id. It is
-// idempotent by the snapshot's name; a snapshot of this name of another volume
-// is ErrExists.
+// CreateSnapshot takes a snapshot of the volume with the given name and ID. It is idempotent by snapshot name, and
+// returns ErrExists if that name belongs to a snapshot of another volume.
 func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels map[string]string) (Snapshot, error) {
-	doing := fmt.Sprintf("take snapshot %.*s of volume %.*s", MaxName, name, MaxName, of)
+	op := fmt.Sprintf("take snapshot %.*s of volume %.*s", MaxName, name, MaxName, of)
 
 	if err := errors.Join(CheckName(name), CheckName(of), checkLabels(labels)); err != nil {
-		return Snapshot{}, classify(doing, err)
+		return Snapshot{}, classify(op, err)
 	}
 
-	return change(ctx, s, doing, func(ctx context.Context, t *tree) (Snapshot, error) {
-		snapshots, err := t.keep(t.volumes.mkdir(snapshotDir, 0o700))
+	return mutate(ctx, s, op, func(ctx context.Context, t *tree) (Snapshot, error) {
+		snapshots, err := t.track(t.volumes.mkdir(snapshotDir, 0o700))
 		if err != nil {
 			return Snapshot{}, err
 		}
@@ -69,12 +68,12 @@ func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels 
 		case err == nil && have.VolumeID == id:
 			return have.snapshot(), nil
 		case err == nil:
-			return Snapshot{}, failf(ErrExists, "it exists and is of volume %s: choose another name", have.Volume)
+			return Snapshot{}, failf(ErrExists, "the snapshot already exists for volume %s: choose another name", have.Volume)
 		case !errors.Is(err, ErrNotFound):
 			return Snapshot{}, err
 		}
 
-		taken, err := s.snapshotOf(t, name, of, id)
+		taken, err := s.newSnapshotRecord(t, name, of, id)
 		if err != nil {
 			return Snapshot{}, err
 		}
@@ -91,12 +90,11 @@ func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels 
 	})
 }
 
-// snapshotOf is the record of a snapshot that is to be taken of the volume with this name
-// and id.
-func (s *Store) snapshotOf(t *tree, name, of, id string) (snapshotRecord, error) {
+// newSnapshotRecord returns the record for a new snapshot of the volume with the given name and ID.
+func (s *Store) newSnapshotRecord(t *tree, name, of, id string) (snapshotRecord, error) {
 	r, err := t.load(t.volumes, of, of)
 	if err == nil && r.ID != id {
-		err = failf(ErrNotFound, "the volume called %s now is another one", of)
+		err = failf(ErrNotFound, "volume %s now has a different ID", of)
 	}
 
 	return snapshotRecord{
@@ -105,24 +103,24 @@ func (s *Store) snapshotOf(t *tree, name, of, id string) (snapshotRecord, error)
 	}, err
 }
 
-// takeSnapshots takes all of them at one moment, under temporary names, and renames them
-// when they are whole.
+// takeSnapshots takes all wanted snapshots at the same point in time under temporary names, and renames them when all
+// are complete.
 func (s *Store) takeSnapshots(ctx context.Context, t *tree, snapshots dir, wanted ...snapshotRecord) error {
 	err := s.copyAll(ctx, t, snapshots, wanted)
 	if err == nil {
-		err = s.mayStill()
+		err = s.checkFence()
 	}
 
 	if err != nil {
 		for _, r := range wanted {
-			err = errors.Join(err, s.discard(t, snapshots, creating+r.Name))
+			err = errors.Join(err, s.discard(t, snapshots, creatingPrefix+r.Name))
 		}
 
 		return err
 	}
 
 	for _, r := range wanted {
-		if err := snapshots.rename(creating+r.Name, snapshots, r.Name); err != nil {
+		if err := snapshots.rename(creatingPrefix+r.Name, snapshots, r.Name); err != nil {
 			return err
 		}
 	}
@@ -130,18 +128,18 @@ func (s *Store) takeSnapshots(ctx context.Context, t *tree, snapshots dir, wante
 	return nil
 }
 
-// copyAll makes the copies. What can be done before or after nobody waits for.
+// copyAll copies the volumes and writes the snapshot records. Clients are quiesced only for the copies themselves.
 func (s *Store) copyAll(ctx context.Context, t *tree, snapshots dir, wanted []snapshotRecord) error {
 	from, to := make([]dir, len(wanted)), make([]dir, len(wanted))
 
 	for i, r := range wanted {
-		err := s.discard(t, snapshots, creating+r.Name)
+		err := s.discard(t, snapshots, creatingPrefix+r.Name)
 		if err == nil {
-			from[i], err = t.keep(t.volumes.sub(r.Volume))
+			from[i], err = t.track(t.volumes.sub(r.Volume))
 		}
 
 		if err == nil {
-			to[i], err = t.keep(snapshots.mkdir(creating+r.Name, 0o700))
+			to[i], err = t.track(snapshots.mkdir(creatingPrefix+r.Name, 0o700))
 		}
 
 		if err != nil {
@@ -163,9 +161,9 @@ func (s *Store) copyAll(ctx context.Context, t *tree, snapshots dir, wanted []sn
 	}
 
 	for i, r := range wanted {
-		mark, err := encode(r)
+		attr, err := encode(r)
 		if err == nil {
-			err = to[i].setMark(snapshotMark, mark)
+			err = to[i].setXattr(snapshotAttr, attr)
 		}
 
 		if err != nil {
@@ -176,17 +174,17 @@ func (s *Store) copyAll(ctx context.Context, t *tree, snapshots dir, wanted []sn
 	return nil
 }
 
-// DeleteSnapshot removes the snapshot with this name and id for good. Volumes
-// made of it stay. One that isn't there is ErrNotFound.
+// DeleteSnapshot permanently removes the snapshot with the given name and ID. Volumes created from it are not
+// affected. It returns ErrNotFound if the snapshot does not exist.
 func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
-	doing := fmt.Sprintf("delete snapshot %.*s", MaxName, name)
+	op := fmt.Sprintf("delete snapshot %.*s", MaxName, name)
 
 	if err := CheckName(name); err != nil {
-		return classify(doing, err)
+		return classify(op, err)
 	}
 
-	_, err := change(ctx, s, doing, func(_ context.Context, t *tree) (struct{}, error) {
-		snapshots, err := t.keep(t.volumes.mkdir(snapshotDir, 0o700))
+	_, err := mutate(ctx, s, op, func(_ context.Context, t *tree) (struct{}, error) {
+		snapshots, err := t.track(t.volumes.mkdir(snapshotDir, 0o700))
 		if err != nil {
 			return struct{}{}, err
 		}
@@ -197,11 +195,11 @@ func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
 		}
 
 		if r.ID != id {
-			return struct{}{}, failf(ErrNotFound, "the snapshot called %s now is another one", name)
+			return struct{}{}, failf(ErrNotFound, "snapshot %s now has a different ID", name)
 		}
 
 		if r.Group != (Group{}) {
-			return struct{}{}, failf(ErrPrecondition, "it was taken with others in group %s: delete that", r.Group.Name)
+			return struct{}{}, failf(ErrPrecondition, "the snapshot belongs to group %s: delete the group instead", r.Group.Name)
 		}
 
 		if err := s.discard(t, snapshots, name); err != nil {
@@ -216,10 +214,10 @@ func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
 	return err
 }
 
-// ListSnapshots returns all snapshots in the order of their names.
+// ListSnapshots returns all snapshots sorted by name.
 func (s *Store) ListSnapshots(ctx context.Context) ([]Snapshot, error) {
-	return look(ctx, s, "list snapshots", func(_ context.Context, t *tree) ([]Snapshot, error) {
-		snapshots, err := t.keep(t.volumes.sub(snapshotDir))
+	return withTree(ctx, s, "list snapshots", func(_ context.Context, t *tree) ([]Snapshot, error) {
+		snapshots, err := t.track(t.volumes.sub(snapshotDir))
 		if isNotExist(err) {
 			return nil, nil
 		}
@@ -228,11 +226,11 @@ func (s *Store) ListSnapshots(ctx context.Context) ([]Snapshot, error) {
 			return nil, err
 		}
 
-		all, err := recordsOf(snapshots)
+		all, err := snapshotRecords(snapshots)
 
-		// Of a group that was not made to its end nobody was told.
-		whole := sizes(all)
-		all = slices.DeleteFunc(all, func(r snapshotRecord) bool { return whole[r.Group] < r.Group.Members })
+		// Hide incomplete groups: their creation was never acknowledged.
+		members := countMembers(all)
+		all = slices.DeleteFunc(all, func(r snapshotRecord) bool { return members[r.Group] < r.Group.Members })
 
 		var out []Snapshot
 		for _, r := range all {
@@ -243,8 +241,8 @@ func (s *Store) ListSnapshots(ctx context.Context) ([]Snapshot, error) {
 	})
 }
 
-// recordsOf all snapshots, in the order of their names.
-func recordsOf(snapshots dir) ([]snapshotRecord, error) {
+// snapshotRecords returns the records of all snapshots sorted by name.
+func snapshotRecords(snapshots dir) ([]snapshotRecord, error) {
 	names, err := snapshots.names(0)
 	if err != nil {
 		return nil, err
@@ -261,7 +259,7 @@ func recordsOf(snapshots dir) ([]snapshotRecord, error) {
 
 		r, top, err := loadSnapshot(snapshots, name)
 		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrPrecondition) {
-			continue // removed just now, or in the way
+			continue // removed concurrently, or not a snapshot
 		}
 
 		if err != nil {
@@ -276,32 +274,32 @@ func recordsOf(snapshots dir) ([]snapshotRecord, error) {
 	return out, nil
 }
 
-// source opens the directory above a source's data, and returns its limits.
-func (s *Store) source(_ context.Context, t *tree, source Source) (dir, Quota, error) {
-	if source.Snapshot != "" {
-		snapshots, err := t.keep(t.volumes.mkdir(snapshotDir, 0o700))
+// openSource opens the parent of a source's data directory and returns the source's limits.
+func (s *Store) openSource(_ context.Context, t *tree, openSource Source) (dir, Quota, error) {
+	if openSource.Snapshot != "" {
+		snapshots, err := t.track(t.volumes.mkdir(snapshotDir, 0o700))
 		if err != nil {
 			return dir{}, Quota{}, err
 		}
 
-		r, top, err := t.loadSnapshot(snapshots, source.Snapshot)
-		if err == nil && r.ID != source.ID {
-			err = failf(ErrNotFound, "the snapshot called %s now is another one", source.Snapshot)
+		r, top, err := t.loadSnapshot(snapshots, openSource.Snapshot)
+		if err == nil && r.ID != openSource.ID {
+			err = failf(ErrNotFound, "snapshot %s now has a different ID", openSource.Snapshot)
 		}
 
 		return top, Quota{Limit: r.Size, InodeLimit: r.InodeLimit}, err
 	}
 
-	r, err := t.load(t.volumes, source.Volume, source.Volume)
-	if err == nil && r.ID != source.ID {
-		err = failf(ErrNotFound, "the volume called %s now is another one", source.Volume)
+	r, err := t.load(t.volumes, openSource.Volume, openSource.Volume)
+	if err == nil && r.ID != openSource.ID {
+		err = failf(ErrNotFound, "volume %s now has a different ID", openSource.Volume)
 	}
 
 	if err != nil {
 		return dir{}, Quota{}, err
 	}
 
-	top, err := t.keep(t.volumes.sub(source.Volume))
+	top, err := t.track(t.volumes.sub(openSource.Volume))
 
 	return top, Quota{Limit: r.Size, InodeLimit: r.InodeLimit}, err
 }
@@ -314,7 +312,7 @@ func (t *tree) loadSnapshot(snapshots dir, name string) (snapshotRecord, dir, er
 		return r, dir{}, err
 	}
 
-	top, err = t.keep(top, nil)
+	top, err = t.track(top, nil)
 
 	return r, top, err
 }
@@ -326,7 +324,7 @@ func loadSnapshot(snapshots dir, name string) (snapshotRecord, dir, error) {
 
 	top, err := snapshots.sub(name)
 	if isNotExist(err) {
-		return snapshotRecord{}, dir{}, failf(ErrNotFound, "there is no snapshot %s", name)
+		return snapshotRecord{}, dir{}, failf(ErrNotFound, "snapshot %s does not exist", name)
 	}
 
 	if err != nil {
@@ -342,23 +340,23 @@ func loadSnapshot(snapshots dir, name string) (snapshotRecord, dir, error) {
 }
 
 func readSnapshot(top dir, name string) (snapshotRecord, error) {
-	mark, err := top.mark(snapshotMark)
+	attr, err := top.getXattr(snapshotAttr)
 	if err != nil {
 		return snapshotRecord{}, err
 	}
 
-	if mark == nil {
-		return snapshotRecord{}, failf(ErrPrecondition, "snapshot %s has no mark: look who put it there and move it away", name)
+	if attr == nil {
+		return snapshotRecord{}, failf(ErrPrecondition, "snapshot %s has no record: find out where its directory came from and move it away", name)
 	}
 
 	var r snapshotRecord
 
-	if err := decode(mark, &r); err != nil {
+	if err := decode(attr, &r); err != nil {
 		return snapshotRecord{}, err
 	}
 
 	if r.Version != recordVersion || r.Name != name || r.ID == "" {
-		return snapshotRecord{}, failf(ErrPrecondition, "the mark of snapshot %s is of another version or another snapshot", name)
+		return snapshotRecord{}, failf(ErrPrecondition, "the record of snapshot %s has an unsupported version or belongs to another snapshot", name)
 	}
 
 	return r, nil

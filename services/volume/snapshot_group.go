@@ -10,24 +10,23 @@ import (
 	"strings"
 )
 
-// Group of snapshots that were taken at one moment.
+// Group identifies a set of snapshots that were taken at the same point in time.
 type Group struct {
 	Name string `json:"name"`
-	// ID is a UUID, so that another group of this name is told apart.
+	// ID is a UUID that distinguishes groups that had the same name.
 	ID string `json:"id"`
-	// Members is how many snapshots it has: with fewer it was not made to its end.
+	// Members is the number of snapshots in the group. A group with fewer is incomplete.
 	Members int `json:"members"`
 }
 
-// MaxGroupName is the longest name of a group in bytes: its members have a number more.
+// MaxGroupName is the maximum length of a group name in bytes. It leaves space for the members' numeric suffix.
 const MaxGroupName = MaxName - len(".999")
 
-// maxMembers of a group. All clients wait while it is made.
+// maxMembers limits the size of a group, because all clients are quiesced while it is taken.
 const maxMembers = 100
 
-// sizes counts the members that there are of each group; those without one count as the
-// zero Group.
-func sizes(all []snapshotRecord) map[Group]int {
+// countMembers counts the existing snapshots of each group. Individual snapshots count toward the zero Group.
+func countMembers(all []snapshotRecord) map[Group]int {
 	out := map[Group]int{}
 	for _, r := range all {
 		out[r.Group]++
@@ -36,27 +35,29 @@ func sizes(all []snapshotRecord) map[Group]int {
 	return out
 }
 
-// CreateSnapshotGroup takes a snapshot of each of the volumes, all at one moment: what was
-// acknowledged to any client before is in them, and nothing that a client wrote after it had
-// heard so of something that is not. It is idempotent by the group's name; one of this name
-// of other volumes is ErrExists. The snapshots are in the order of the volumes' names.
+// CreateSnapshotGroup takes a snapshot of each volume, all at the same point in time. The snapshots contain every
+// write that was acknowledged to any client before the call. They also preserve write order: if they lack a write,
+// they lack every write that a client issued after that one was acknowledged.
+//
+// It is idempotent by group name, and returns ErrExists if that name belongs to a group of other volumes. The result
+// is sorted by volume name.
 func (s *Store) CreateSnapshotGroup(ctx context.Context, name string, volumes []Source) ([]Snapshot, error) {
-	doing := fmt.Sprintf("take snapshots %.*s", MaxName, name)
+	op := fmt.Sprintf("take snapshot group %.*s", MaxName, name)
 
 	volumes = slices.Clone(volumes)
 	slices.SortFunc(volumes, func(a, b Source) int { return strings.Compare(a.Volume, b.Volume) })
 
 	if err := checkGroup(name, volumes); err != nil {
-		return nil, classify(doing, err)
+		return nil, classify(op, err)
 	}
 
-	return change(ctx, s, doing, func(ctx context.Context, t *tree) ([]Snapshot, error) {
-		snapshots, err := t.keep(t.volumes.mkdir(snapshotDir, 0o700))
+	return mutate(ctx, s, op, func(ctx context.Context, t *tree) ([]Snapshot, error) {
+		snapshots, err := t.track(t.volumes.mkdir(snapshotDir, 0o700))
 		if err != nil {
 			return nil, err
 		}
 
-		have, err := s.group(t, snapshots, name)
+		have, err := s.loadGroup(t, snapshots, name)
 		if err != nil || len(have) > 0 {
 			return have, sameVolumes(have, volumes, err)
 		}
@@ -68,10 +69,10 @@ func (s *Store) CreateSnapshotGroup(ctx context.Context, name string, volumes []
 			member := name + "." + strconv.Itoa(i)
 
 			if _, _, err := t.loadSnapshot(snapshots, member); !errors.Is(err, ErrNotFound) {
-				return nil, cmp.Or(err, failf(ErrExists, "a snapshot called %s exists: choose another name", member))
+				return nil, cmp.Or(err, failf(ErrExists, "snapshot %s already exists: choose another name", member))
 			}
 
-			wanted[i], err = s.snapshotOf(t, member, v.Volume, v.ID)
+			wanted[i], err = s.newSnapshotRecord(t, member, v.Volume, v.ID)
 			if err != nil {
 				return nil, err
 			}
@@ -83,7 +84,7 @@ func (s *Store) CreateSnapshotGroup(ctx context.Context, name string, volumes []
 			return nil, err
 		}
 
-		s.opts.Emit("volume.snapshot-taken", fmt.Sprintf("snapshots %s of %d volumes were taken at one moment", name, len(volumes)))
+		s.opts.Emit("volume.snapshot-taken", fmt.Sprintf("snapshot group %s of %d volumes was taken", name, len(volumes)))
 
 		return snapshotsOf(wanted), nil
 	})
@@ -95,11 +96,11 @@ func checkGroup(name string, volumes []Source) error {
 	}
 
 	if len(name) > MaxGroupName {
-		return failf(ErrInvalid, "its name has %d bytes: choose one of at most %d", len(name), MaxGroupName)
+		return failf(ErrInvalid, "the group name is %d bytes long: use at most %d", len(name), MaxGroupName)
 	}
 
 	if len(volumes) == 0 || len(volumes) > maxMembers {
-		return failf(ErrInvalid, "it is of %d volumes: name 1 to %d", len(volumes), maxMembers)
+		return failf(ErrInvalid, "the group has %d volumes: specify 1 to %d", len(volumes), maxMembers)
 	}
 
 	for i, v := range volumes {
@@ -108,7 +109,7 @@ func checkGroup(name string, volumes []Source) error {
 		}
 
 		if i > 0 && volumes[i-1].Volume == v.Volume {
-			return failf(ErrInvalid, "volume %s is named twice", v.Volume)
+			return failf(ErrInvalid, "volume %s is listed twice", v.Volume)
 		}
 	}
 
@@ -122,16 +123,15 @@ func sameVolumes(have []Snapshot, volumes []Source, err error) error {
 
 	same := func(a Snapshot, b Source) bool { return a.Volume == b.Volume && a.VolumeID == b.ID }
 	if !slices.EqualFunc(have, volumes, same) {
-		return failf(ErrExists, "they exist and are of other volumes: choose another name")
+		return failf(ErrExists, "the group already exists with different volumes: choose another name")
 	}
 
 	return nil
 }
 
-// group returns the snapshots of a group, in the order of their volumes' names. What there is
-// of one that was not made to its end is removed.
-func (s *Store) group(t *tree, snapshots dir, name string) ([]Snapshot, error) {
-	all, err := recordsOf(snapshots)
+// loadGroup returns the snapshots of a group sorted by volume name. It discards an incomplete group.
+func (s *Store) loadGroup(t *tree, snapshots dir, name string) ([]Snapshot, error) {
+	all, err := snapshotRecords(snapshots)
 	if err != nil {
 		return nil, err
 	}
@@ -169,32 +169,32 @@ func (s *Store) discardAll(t *tree, snapshots dir, records []snapshotRecord) err
 	return nil
 }
 
-// DeleteSnapshotGroup removes all snapshots of the group with this name and id for good. One
-// that isn't there is ErrNotFound.
+// DeleteSnapshotGroup permanently removes all snapshots of the group with the given name and ID. It returns
+// ErrNotFound if the group does not exist.
 func (s *Store) DeleteSnapshotGroup(ctx context.Context, name, id string) error {
-	doing := fmt.Sprintf("delete snapshots %.*s", MaxName, name)
+	op := fmt.Sprintf("delete snapshot group %.*s", MaxName, name)
 
-	_, err := change(ctx, s, doing, func(_ context.Context, t *tree) (struct{}, error) {
-		snapshots, err := t.keep(t.volumes.mkdir(snapshotDir, 0o700))
+	_, err := mutate(ctx, s, op, func(_ context.Context, t *tree) (struct{}, error) {
+		snapshots, err := t.track(t.volumes.mkdir(snapshotDir, 0o700))
 		if err != nil {
 			return struct{}{}, err
 		}
 
-		all, err := recordsOf(snapshots)
+		all, err := snapshotRecords(snapshots)
 		if err != nil {
 			return struct{}{}, err
 		}
 
 		members := slices.DeleteFunc(all, func(r snapshotRecord) bool { return r.Group.Name != name || r.Group.ID != id })
 		if len(members) == 0 {
-			return struct{}{}, failf(ErrNotFound, "there is no group of snapshots %s", name)
+			return struct{}{}, failf(ErrNotFound, "snapshot group %s does not exist", name)
 		}
 
 		if err := s.discardAll(t, snapshots, members); err != nil {
 			return struct{}{}, err
 		}
 
-		s.opts.Emit("volume.snapshot-deleted", fmt.Sprintf("snapshots %s of %d volumes were deleted", name, len(members)))
+		s.opts.Emit("volume.snapshot-deleted", fmt.Sprintf("snapshot group %s of %d volumes was deleted", name, len(members)))
 
 		return struct{}{}, nil
 	})

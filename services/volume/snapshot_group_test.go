@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func of(volumes ...Volume) []Source {
+func sourcesOf(volumes ...Volume) []Source {
 	var out []Source
 	for _, v := range volumes {
 		out = append(out, Source{Volume: v.Name, ID: v.ID})
@@ -18,37 +18,37 @@ func of(volumes ...Volume) []Source {
 	return out
 }
 
-func TestAGroupIsTakenAtOneMoment(t *testing.T) {
+func TestSnapshotGroupQuiescesOnce(t *testing.T) {
 	b := newBench(t)
 	log, pages := b.create(t, "log"), b.create(t, "pages")
-	b.fill(t, "log", "f", "1")
-	b.fill(t, "pages", "f", "1")
+	b.writeFile(t, "log", "f", "1")
+	b.writeFile(t, "pages", "f", "1")
 
 	times := 0
-	b.still = func(do func() error) error {
+	b.quiesce = func(do func() error) error {
 		times++
 
 		err := do()
 
-		b.fill(t, "log", "f", "2")
-		b.fill(t, "pages", "f", "2")
+		b.writeFile(t, "log", "f", "2")
+		b.writeFile(t, "pages", "f", "2")
 
 		return err
 	}
 
-	taken, err := b.CreateSnapshotGroup(t.Context(), "nightly", of(pages, log))
+	taken, err := b.CreateSnapshotGroup(t.Context(), "nightly", sourcesOf(pages, log))
 	require.NoError(t, err)
-	require.Equal(t, 1, times, "clients wait once, for all of them")
+	require.Equal(t, 1, times, "clients are quiesced once for the whole group")
 	require.Len(t, taken, 2)
 	require.Equal(t, []string{"log", "pages"}, []string{taken[0].Volume, taken[1].Volume})
 	require.Equal(t, Group{"nightly", taken[0].Group.ID, 2}, taken[1].Group)
-	require.Equal(t, "11", b.content(t, ".snapshots", "nightly.0", "data", "f")+b.content(t, ".snapshots", "nightly.1", "data", "f"))
+	require.Equal(t, "11", b.readFile(t, ".snapshots", "nightly.0", "data", "f")+b.readFile(t, ".snapshots", "nightly.1", "data", "f"))
 
-	again, err := b.another("cluster-1").CreateSnapshotGroup(t.Context(), "nightly", of(log, pages))
+	again, err := b.newStore("cluster-1").CreateSnapshotGroup(t.Context(), "nightly", sourcesOf(log, pages))
 	require.NoError(t, err)
-	require.Equal(t, taken, again, "taking it again is a retry")
+	require.Equal(t, taken, again, "idempotent")
 
-	_, err = b.CreateSnapshotGroup(t.Context(), "nightly", of(log))
+	_, err = b.CreateSnapshotGroup(t.Context(), "nightly", sourcesOf(log))
 	require.ErrorIs(t, err, ErrExists)
 
 	all, err := b.ListSnapshots(t.Context())
@@ -65,39 +65,39 @@ func TestAGroupIsTakenAtOneMoment(t *testing.T) {
 	require.Empty(t, all)
 }
 
-func TestAGroupThatWasNotMadeToItsEndIsMadeAnew(t *testing.T) {
+func TestIncompleteSnapshotGroupIsRecreated(t *testing.T) {
 	b := newBench(t)
 	one, two := b.create(t, "one"), b.create(t, "two")
 
-	first, err := b.CreateSnapshotGroup(t.Context(), "g", of(one, two))
+	first, err := b.CreateSnapshotGroup(t.Context(), "g", sourcesOf(one, two))
 	require.NoError(t, err)
 
-	// As a power cut between the two renames leaves it.
+	// Simulate a power cut between the two renames.
 	rename(t, b.path(".snapshots", "g.1"), b.path(".snapshots", ".creating-g.1"))
 
 	all, err := b.ListSnapshots(t.Context())
 	require.NoError(t, err)
-	require.Empty(t, all, "nobody was told of it")
+	require.Empty(t, all, "an incomplete group is not listed")
 
-	second, err := b.CreateSnapshotGroup(t.Context(), "g", of(one, two))
+	second, err := b.CreateSnapshotGroup(t.Context(), "g", sourcesOf(one, two))
 	require.NoError(t, err)
 	require.Len(t, second, 2)
 	require.NotEqual(t, first[0].Group, second[0].Group)
 }
 
-func TestNothingIsLeftWhereSomebodyMayHaveWrittenOn(t *testing.T) {
+func TestFailedQuiesceLeavesNoSnapshot(t *testing.T) {
 	b := newBench(t)
 	one := b.create(t, "one")
-	b.still = func(do func() error) error { return errors.Join(do(), errors.New("n2 doesn't answer")) }
+	b.quiesce = func(do func() error) error { return errors.Join(do(), errors.New("n2 is unreachable")) }
 
-	_, err := b.CreateSnapshotGroup(t.Context(), "g", of(one))
-	require.ErrorContains(t, err, "n2 doesn't answer")
+	_, err := b.CreateSnapshotGroup(t.Context(), "g", sourcesOf(one))
+	require.ErrorContains(t, err, "n2 is unreachable")
 
 	_, err = b.CreateSnapshot(t.Context(), "s", "one", one.ID, nil)
-	require.ErrorContains(t, err, "n2 doesn't answer")
+	require.ErrorContains(t, err, "n2 is unreachable")
 
-	_, err = b.Create(t.Context(), Spec{Name: "copy", Size: 10 << 20, Source: of(one)[0]})
-	require.ErrorContains(t, err, "n2 doesn't answer")
+	_, err = b.Create(t.Context(), Spec{Name: "copy", Size: 10 << 20, Source: sourcesOf(one)[0]})
+	require.ErrorContains(t, err, "n2 is unreachable")
 
 	all, err := b.ListSnapshots(t.Context())
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func TestNothingIsLeftWhereSomebodyMayHaveWrittenOn(t *testing.T) {
 	require.False(t, b.exists("copy"))
 }
 
-func TestGroupsThatCantBe(t *testing.T) {
+func TestInvalidSnapshotGroupIsRejected(t *testing.T) {
 	b := newBench(t)
 	one := b.create(t, "one")
 
@@ -117,16 +117,16 @@ func TestGroupsThatCantBe(t *testing.T) {
 		volumes []Source
 		want    error
 	}{
-		"no volume":            {"g", nil, ErrInvalid},
-		"a volume twice":       {"g", of(one, one), ErrInvalid},
-		"no name":              {"", of(one), ErrInvalid},
-		"a path":               {"../g", of(one), ErrInvalid},
-		"a name too long":      {strings.Repeat("g", MaxGroupName+1), of(one), ErrInvalid},
-		"no such volume":       {"g", of(Volume{Name: "none", ID: "x"}), ErrNotFound},
-		"another volume's id":  {"g", of(Volume{Name: "one", ID: "x"}), ErrNotFound},
-		"a snapshot's name":    {"taken", of(one), ErrExists},
-		"a path for a volume":  {"g", of(Volume{Name: "../one", ID: "x"}), ErrInvalid},
-		"more than can be had": {"g", make([]Source, maxMembers+1), ErrInvalid},
+		"no volumes":          {"g", nil, ErrInvalid},
+		"duplicate volume":    {"g", sourcesOf(one, one), ErrInvalid},
+		"empty name":          {"", sourcesOf(one), ErrInvalid},
+		"path as group name":  {"../g", sourcesOf(one), ErrInvalid},
+		"name too long":       {strings.Repeat("g", MaxGroupName+1), sourcesOf(one), ErrInvalid},
+		"unknown volume":      {"g", sourcesOf(Volume{Name: "none", ID: "x"}), ErrNotFound},
+		"wrong volume ID":     {"g", sourcesOf(Volume{Name: "one", ID: "x"}), ErrNotFound},
+		"member name taken":   {"taken", sourcesOf(one), ErrExists},
+		"path as volume name": {"g", sourcesOf(Volume{Name: "../one", ID: "x"}), ErrInvalid},
+		"too many volumes":    {"g", make([]Source, maxMembers+1), ErrInvalid},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := b.CreateSnapshotGroup(t.Context(), c.group, c.volumes)

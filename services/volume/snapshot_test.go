@@ -10,13 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fill writes a file into a volume.
-func (b *bench) fill(t *testing.T, volume, file, content string) {
+// writeFile writes a file into a volume.
+func (b *bench) writeFile(t *testing.T, volume, file, content string) {
 	t.Helper()
 	require.NoError(t, os.WriteFile(b.path(volume, "data", file), []byte(content), 0o644))
 }
 
-func (b *bench) content(t *testing.T, parts ...string) string {
+func (b *bench) readFile(t *testing.T, parts ...string) string {
 	t.Helper()
 
 	content, err := os.ReadFile(b.path(parts...))
@@ -25,10 +25,10 @@ func (b *bench) content(t *testing.T, parts ...string) string {
 	return string(content)
 }
 
-func TestSnapshotStaysAsItWas(t *testing.T) {
+func TestSnapshotPreservesContents(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
-	b.fill(t, "web", "f", "before")
+	b.writeFile(t, "web", "f", "before")
 
 	taken, err := b.CreateSnapshot(t.Context(), "monday", "web", v.ID, map[string]string{"a": "b"})
 	require.NoError(t, err)
@@ -37,11 +37,11 @@ func TestSnapshotStaysAsItWas(t *testing.T) {
 	}, taken)
 
 	require.NotEmpty(t, taken.ID)
-	b.fill(t, "web", "f", "after")
+	b.writeFile(t, "web", "f", "after")
 
-	again, err := b.another("cluster-1").CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
+	again, err := b.newStore("cluster-1").CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
 	require.NoError(t, err)
-	require.Equal(t, taken, again, "taking it again is a retry")
+	require.Equal(t, taken, again, "idempotent")
 
 	_, err = b.Delete(t.Context(), "web", time.Hour)
 	require.NoError(t, err)
@@ -49,8 +49,8 @@ func TestSnapshotStaysAsItWas(t *testing.T) {
 	back, err := b.Create(t.Context(), Spec{Name: "copy", Size: 20 << 20, Source: Source{Snapshot: "monday", ID: taken.ID}})
 	require.NoError(t, err)
 	require.Equal(t, Source{Snapshot: "monday", ID: taken.ID}, back.Source)
-	require.Equal(t, "before", b.content(t, "copy", "data", "f"), "it outlives its volume")
-	require.EqualValues(t, 20<<20, b.tools.quota[b.ino(t, "copy")])
+	require.Equal(t, "before", b.readFile(t, "copy", "data", "f"), "a snapshot outlives its volume")
+	require.EqualValues(t, 20<<20, b.tools.quota[b.dataInode(t, "copy")])
 
 	all, err := b.ListSnapshots(t.Context())
 	require.NoError(t, err)
@@ -58,30 +58,30 @@ func TestSnapshotStaysAsItWas(t *testing.T) {
 
 	require.NoError(t, b.DeleteSnapshot(t.Context(), "monday", taken.ID))
 	require.ErrorIs(t, b.DeleteSnapshot(t.Context(), "monday", taken.ID), ErrNotFound)
-	require.Equal(t, "before", b.content(t, "copy", "data", "f"), "a copy outlives its snapshot")
+	require.Equal(t, "before", b.readFile(t, "copy", "data", "f"), "a clone outlives its snapshot")
 }
 
 func TestCloneIsIndependent(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
-	b.fill(t, "web", "f", "one")
+	b.writeFile(t, "web", "f", "one")
 
 	spec := Spec{Name: "copy", Size: 10 << 20, Source: Source{Volume: "web", ID: v.ID}}
 	first, err := b.Create(t.Context(), spec)
 	require.NoError(t, err)
 
-	b.fill(t, "web", "f", "two")
-	require.Equal(t, "one", b.content(t, "copy", "data", "f"))
+	b.writeFile(t, "web", "f", "two")
+	require.Equal(t, "one", b.readFile(t, "copy", "data", "f"))
 
 	again, err := b.Create(t.Context(), spec)
 	require.NoError(t, err)
 	require.Equal(t, first.ID, again.ID)
 
 	_, err = b.Create(t.Context(), Spec{Name: "copy", Size: 10 << 20})
-	require.ErrorIs(t, err, ErrExists, "an empty volume is another one than a copy")
+	require.ErrorIs(t, err, ErrExists, "an empty volume does not match a clone")
 }
 
-func TestCopiesThatCantBe(t *testing.T) {
+func TestInvalidCloneIsRejected(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 
@@ -97,13 +97,13 @@ func TestCopiesThatCantBe(t *testing.T) {
 		spec Spec
 		kind error
 	}{
-		"too small":           {Spec{Size: 5 << 20, Source: Source{Volume: "web", ID: v.ID}}, ErrTooSmall},
-		"snapshot too small":  {Spec{Size: 5 << 20, Source: Source{Snapshot: "monday", ID: taken.ID}}, ErrTooSmall},
-		"another of its name": {Spec{Size: 10 << 20, Source: Source{Volume: "web", ID: "id-0"}}, ErrNotFound},
-		"no such volume":      {Spec{Size: 10 << 20, Source: Source{Volume: "nosuch", ID: v.ID}}, ErrNotFound},
-		"no such snapshot":    {Spec{Size: 10 << 20, Source: Source{Snapshot: "nosuch", ID: v.ID}}, ErrNotFound},
-		"escape":              {Spec{Size: 10 << 20, Source: Source{Snapshot: "../web", ID: v.ID}}, ErrInvalid},
-		"escape of a volume":  {Spec{Size: 10 << 20, Source: Source{Volume: "../etc", ID: v.ID}}, ErrInvalid},
+		"smaller than the volume":   {Spec{Size: 5 << 20, Source: Source{Volume: "web", ID: v.ID}}, ErrTooSmall},
+		"smaller than the snapshot": {Spec{Size: 5 << 20, Source: Source{Snapshot: "monday", ID: taken.ID}}, ErrTooSmall},
+		"wrong volume ID":           {Spec{Size: 10 << 20, Source: Source{Volume: "web", ID: "id-0"}}, ErrNotFound},
+		"no such volume":            {Spec{Size: 10 << 20, Source: Source{Volume: "nosuch", ID: v.ID}}, ErrNotFound},
+		"no such snapshot":          {Spec{Size: 10 << 20, Source: Source{Snapshot: "nosuch", ID: v.ID}}, ErrNotFound},
+		"path as snapshot name":     {Spec{Size: 10 << 20, Source: Source{Snapshot: "../web", ID: v.ID}}, ErrInvalid},
+		"path as volume name":       {Spec{Size: 10 << 20, Source: Source{Volume: "../etc", ID: v.ID}}, ErrInvalid},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.spec.Name = "copy"
@@ -115,12 +115,11 @@ func TestCopiesThatCantBe(t *testing.T) {
 	}
 }
 
-// Whatever fails, there is no snapshot that isn't whole, and taking it again
-// works.
+// A failure never leaves an incomplete snapshot visible, and a retry succeeds.
 func TestSnapshotSurvivesInterruption(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
-	b.fill(t, "web", "f", "x")
+	b.writeFile(t, "web", "f", "x")
 
 	b.tools.fail = func(string) error { return errors.New("power cut") }
 	_, err := b.CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
@@ -144,7 +143,7 @@ func TestSnapshotSurvivesInterruption(t *testing.T) {
 	require.True(t, b.exists(".snapshots", "monday", "data", "f"))
 }
 
-func TestSnapshotNamesDontEscape(t *testing.T) {
+func TestSnapshotNamesCannotEscape(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 
@@ -157,7 +156,7 @@ func TestSnapshotNamesDontEscape(t *testing.T) {
 	require.True(t, b.exists("web", "data"))
 }
 
-func TestLinkInPlaceOfASnapshot(t *testing.T) {
+func TestSymlinkAsSnapshotIsRejected(t *testing.T) {
 	target, untouched := outside(t)
 	b := newBench(t)
 	v := b.create(t, "web")

@@ -8,133 +8,129 @@ import (
 	"time"
 )
 
-// Limits of a specification.
+// Limits on a Spec.
 const (
-	// MinSize and MaxSize of a volume in bytes. A quota is a promise, not an
-	// allocation, so the largest is only what can't be a typing error: 1 EiB.
+	// MinSize and MaxSize bound a volume's size in bytes. A quota allocates no space, so the maximum of 1 EiB only
+	// catches typing errors.
 	MinSize = 1 << 20
 	MaxSize = 1 << 60
-	// MaxInodes is what MooseFS's quota can count to: 32 bits.
+	// MaxInodes is the largest inode quota; MooseFS stores it in 32 bits.
 	MaxInodes = 1<<32 - 1
-	// MaxCopies of a chunk that MooseFS can keep.
+	// MaxCopies is the largest number of chunk copies that MooseFS can keep.
 	MaxCopies = 9
-	// MaxTrashTime is what MooseFS can store, 65535 hours.
+	// MaxTrashTime is the longest trash time that MooseFS can store.
 	MaxTrashTime = 65535 * time.Hour
-	// MaxKeep is how long a deleted volume can be kept, DefaultKeep how long it
-	// is if nothing is said.
+	// MaxKeep and DefaultKeep are the maximum and default retention periods of a deleted volume.
 	MaxKeep     = 10 * 365 * 24 * time.Hour
 	DefaultKeep = 7 * 24 * time.Hour
-	// maxLabels and maxLabel bound what is stored in a volume's mark.
+	// maxLabels and maxLabel bound the size of a volume's record.
 	maxLabels = 64
 	maxLabel  = 1024
 )
 
-// Spec is what is asked for.
+// Spec describes a requested volume.
 type Spec struct {
 	Name string
-	// Size in bytes, MinSize to MaxSize: the sum of the lengths of its files.
+	// Size limits the total file length in bytes, from MinSize to MaxSize.
 	Size uint64
-	// InodeLimit is how many files, directories and links it may hold, at most
-	// MaxInodes. 0 is no limit, or for a copy that of its source.
+	// InodeLimit limits the number of files, directories and links, up to MaxInodes. 0 means unlimited or, for a
+	// clone, the source's limit.
 	InodeLimit uint64
-	// Copies of each chunk on different nodes, 1 to MaxCopies. 0 is the
-	// cluster's default. Not together with StorageClass.
+	// Copies is the number of copies of each chunk, on different nodes, from 1 to MaxCopies. 0 selects the cluster
+	// default. It is mutually exclusive with StorageClass.
 	Copies int
-	// StorageClass of MooseFS that exists. Empty: one for Copies.
+	// StorageClass names an existing MooseFS storage class. If empty, the class is derived from Copies.
 	StorageClass string
-	// TrashTime for which MooseFS keeps deleted files; it is rounded up to the
-	// hour. Nil is the cluster's default.
+	// TrashTime is how long MooseFS keeps deleted files, rounded up to the hour. Nil selects the cluster default.
 	TrashTime *time.Duration
-	// Labels are kept with the volume; they mean nothing here.
+	// Labels are stored with the volume. This package does not interpret them.
 	Labels map[string]string
-	// Source is what it is a copy of; the zero value: of nothing, it is empty.
+	// Source is the volume or snapshot to clone. The zero value creates an empty volume.
 	Source Source
 }
 
-// Source is a volume or a snapshot, by its name and id; one of the two names is
-// set.
+// Source identifies a volume or a snapshot by name and ID. Exactly one of the two names is set.
 type Source struct {
 	Volume   string `json:"volume,omitempty"`
 	Snapshot string `json:"snapshot,omitempty"`
 	ID       string `json:"id"`
 }
 
-// check refuses a source that can't be one: its name becomes part of a path.
+// check validates the source, whose name becomes part of a path.
 func (s Source) check() error {
 	if s == (Source{}) {
 		return nil
 	}
 
 	if (s.Volume == "") == (s.Snapshot == "") || s.ID == "" {
-		return failf(ErrInvalid, "a source is a volume or a snapshot, with its id")
+		return failf(ErrInvalid, "a source must name either a volume or a snapshot, and its ID")
 	}
 
 	return CheckName(s.Volume + s.Snapshot)
 }
 
-// Volume is a volume as it is.
+// Volume is the current state of a volume.
 type Volume struct {
 	Name string
-	// ID is a UUID that it keeps for life, also through the archive.
+	// ID is a UUID that never changes, even if the volume is deleted and undeleted.
 	ID string
-	// Size and Used in bytes.
+	// Size and Used are in bytes.
 	Size, Used uint64
-	// InodeLimit is 0 where there is none. UsedInodes counts against it.
+	// InodeLimit is 0 if unlimited. UsedInodes counts against it.
 	InodeLimit, UsedInodes uint64
-	// Copies is 0 where the storage class was named.
+	// Copies is 0 if the storage class was given explicitly.
 	Copies       int
 	StorageClass string
 	TrashTime    time.Duration
 	Labels       map[string]string
 	Created      time.Time
 	Source       Source
-	// Uses are the nodes that use it.
+	// Attachments maps node names to their attachments.
 	Uses map[string]Use
-	// Path below the root of MooseFS, for mfsmount's mfssubfolder.
+	// Path is the data directory's path from the MooseFS root, for mfsmount's mfssubfolder option.
 	Path string
 }
 
-// Archived is a deleted volume that can come back.
+// Archived is a deleted volume that can still be undeleted.
 type Archived struct {
-	// ID tells apart volumes that had the same name.
+	// ID is the archive ID. It distinguishes deleted volumes that had the same name.
 	ID               string
 	Volume           Volume
 	Deleted, Expires time.Time
 }
 
-// Defaults are what a Spec gets that says nothing.
+// Defaults holds the values for the fields that a Spec leaves unset.
 type Defaults struct {
 	Copies    int
 	TrashTime time.Duration
 }
 
-// record is what stands in a volume's mark. Size changes with Expand, InodeLimit
-// with Modify; Asked and AskedInodes are what it was created with.
+// record is the JSON document in a volume's extended attribute. Expand changes Size and Modify changes InodeLimit;
+// RequestedSize and RequestedInodes keep the values from creation.
 type record struct {
-	Version      int               `json:"version"`
-	ID           string            `json:"id"`
-	Name         string            `json:"name"`
-	Created      time.Time         `json:"created"`
-	Asked        uint64            `json:"asked"`
-	Size         uint64            `json:"size"`
-	AskedInodes  uint64            `json:"askedInodes,omitempty"`
-	InodeLimit   uint64            `json:"inodeLimit,omitempty"`
-	Copies       int               `json:"copies,omitempty"`
-	StorageClass string            `json:"storageClass"`
-	TrashSeconds int64             `json:"trashSeconds"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	Source       Source            `json:"source,omitzero"`
-	// Adopted is the path that its data had before they became this volume.
+	Version         int               `json:"version"`
+	ID              string            `json:"id"`
+	Name            string            `json:"name"`
+	Created         time.Time         `json:"created"`
+	RequestedSize   uint64            `json:"asked"`
+	Size            uint64            `json:"size"`
+	RequestedInodes uint64            `json:"askedInodes,omitempty"`
+	InodeLimit      uint64            `json:"inodeLimit,omitempty"`
+	Copies          int               `json:"copies,omitempty"`
+	StorageClass    string            `json:"storageClass"`
+	TrashSeconds    int64             `json:"trashSeconds"`
+	Labels          map[string]string `json:"labels,omitempty"`
+	Source          Source            `json:"source,omitzero"`
+	// Adopted is the original path of the data directory, if the volume was adopted.
 	Adopted string `json:"adopted,omitempty"`
-	// Uses by the name of the node.
-	Uses map[string]Use `json:"uses,omitempty"`
+	// Attachments is keyed by node name.
+	Attachments map[string]Use `json:"uses,omitempty"`
 }
 
 const recordVersion = 1
 
-// complete checks spec and returns the record of the volume it asks for,
-// without id and time.
-func (spec Spec) complete(defaults Defaults) (record, error) {
+// toRecord validates spec, applies the defaults and returns the volume's record, without ID and creation time.
+func (spec Spec) toRecord(defaults Defaults) (record, error) {
 	if err := CheckName(spec.Name); err != nil {
 		return record{}, err
 	}
@@ -144,7 +140,7 @@ func (spec Spec) complete(defaults Defaults) (record, error) {
 	}
 
 	if spec.InodeLimit > MaxInodes {
-		return record{}, failf(ErrInvalid, "an inode limit of %d is more than %d", spec.InodeLimit, uint64(MaxInodes))
+		return record{}, failf(ErrInvalid, "inode limit %d exceeds the maximum of %d", spec.InodeLimit, uint64(MaxInodes))
 	}
 
 	if err := spec.Source.check(); err != nil {
@@ -152,8 +148,8 @@ func (spec Spec) complete(defaults Defaults) (record, error) {
 	}
 
 	r := record{
-		Version: recordVersion, Name: spec.Name, Asked: spec.Size, Size: spec.Size,
-		AskedInodes: spec.InodeLimit, InodeLimit: spec.InodeLimit, Labels: spec.Labels, Source: spec.Source,
+		Version: recordVersion, Name: spec.Name, RequestedSize: spec.Size, Size: spec.Size,
+		RequestedInodes: spec.InodeLimit, InodeLimit: spec.InodeLimit, Labels: spec.Labels, Source: spec.Source,
 	}
 
 	if err := r.setClass(spec, defaults); err != nil {
@@ -178,7 +174,7 @@ func (spec Spec) complete(defaults Defaults) (record, error) {
 func (r *record) setClass(spec Spec, defaults Defaults) error {
 	if spec.StorageClass != "" {
 		if spec.Copies != 0 {
-			return failf(ErrInvalid, "give either copies or a storage class, not both")
+			return failf(ErrInvalid, "specify either copies or a storage class, not both")
 		}
 
 		r.StorageClass = spec.StorageClass
@@ -192,7 +188,7 @@ func (r *record) setClass(spec Spec, defaults Defaults) error {
 	}
 
 	if r.Copies < 1 || r.Copies > MaxCopies {
-		return failf(ErrInvalid, "%d copies are outside 1..%d", r.Copies, MaxCopies)
+		return failf(ErrInvalid, "number of copies %d is outside 1..%d", r.Copies, MaxCopies)
 	}
 
 	r.StorageClass = ClassOf(r.Copies)
@@ -200,9 +196,8 @@ func (r *record) setClass(spec Spec, defaults Defaults) error {
 	return nil
 }
 
-// ClassOf returns the name of the storage class that keeps so many copies.
-// MooseFS brings along those for two and three (storageclass.c, since 4.57); the
-// others are made when they are needed.
+// ClassOf returns the name of the storage class that keeps the given number of copies. MooseFS has built-in classes
+// for two and three copies (storageclass.c, since 4.57); the others are created on demand.
 func ClassOf(copies int) string {
 	if copies == 2 || copies == 3 {
 		return fmt.Sprintf("%dCP", copies)
@@ -211,16 +206,16 @@ func ClassOf(copies int) string {
 	return fmt.Sprintf("antler-%d", copies)
 }
 
-// CheckClass refuses what can't be an argument of MooseFS's tools: it must not
-// be taken for an option.
+// CheckClass rejects a storage class name that is unsafe as an argument to the MooseFS tools, such as one that would
+// be parsed as an option.
 func CheckClass(class string) error {
 	if len(class) > 100 || strings.HasPrefix(class, "-") {
-		return failf(ErrInvalid, "storage class %.100q can't be one", class)
+		return failf(ErrInvalid, "invalid storage class %.100q: it must be at most 100 bytes long and not begin with '-'", class)
 	}
 
 	for _, c := range []byte(class) {
 		if c <= ' ' || c > '~' || c == '/' {
-			return failf(ErrInvalid, "storage class %q has a character that can't be in one", class)
+			return failf(ErrInvalid, "storage class %q contains an invalid character", class)
 		}
 	}
 
@@ -229,7 +224,7 @@ func CheckClass(class string) error {
 
 func checkLabels(labels map[string]string) error {
 	if len(labels) > maxLabels {
-		return failf(ErrInvalid, "%d labels are more than %d", len(labels), maxLabels)
+		return failf(ErrInvalid, "%d labels exceed the maximum of %d", len(labels), maxLabels)
 	}
 
 	for k, v := range labels {
@@ -241,22 +236,22 @@ func checkLabels(labels map[string]string) error {
 	return nil
 }
 
-// roundUp to the hour, in which MooseFS counts.
+// roundUp rounds d up to whole hours, MooseFS's unit of trash time.
 func roundUp(d time.Duration) time.Duration {
 	return (d + time.Hour - 1).Truncate(time.Hour)
 }
 
-// differs says in what r, which exists, is not what want asks for; empty if it
-// is. A volume that was expanded is still the one that was created.
-func (r record) differs(want record) string {
+// diff describes how the existing record r differs from want, or returns "" if they match. An expanded volume still
+// matches the spec that it was created with.
+func (r record) diff(want record) string {
 	var out []string
 
-	if want.Asked != r.Asked && want.Asked != r.Size {
-		out = append(out, fmt.Sprintf("its size is %d bytes, not %d", r.Size, want.Asked))
+	if want.RequestedSize != r.RequestedSize && want.RequestedSize != r.Size {
+		out = append(out, fmt.Sprintf("its size is %d bytes, not %d", r.Size, want.RequestedSize))
 	}
 
-	if want.AskedInodes != r.AskedInodes && want.AskedInodes != r.InodeLimit {
-		out = append(out, fmt.Sprintf("its inode limit is %d, not %d", r.InodeLimit, want.AskedInodes))
+	if want.RequestedInodes != r.RequestedInodes && want.RequestedInodes != r.InodeLimit {
+		out = append(out, fmt.Sprintf("its inode limit is %d, not %d", r.InodeLimit, want.RequestedInodes))
 	}
 
 	if want.StorageClass != r.StorageClass {
@@ -268,66 +263,65 @@ func (r record) differs(want record) string {
 	}
 
 	if !maps.Equal(want.Labels, r.Labels) {
-		out = append(out, "its labels are others")
+		out = append(out, "its labels differ")
 	}
 
 	if want.Source != r.Source {
-		out = append(out, "it is a copy of something else")
+		out = append(out, "it has a different source")
 	}
 
 	if want.Adopted != r.Adopted {
-		out = append(out, fmt.Sprintf("it was made of %q, not of %q", r.Adopted, want.Adopted))
+		out = append(out, fmt.Sprintf("it was adopted from %q, not from %q", r.Adopted, want.Adopted))
 	}
 
 	return strings.Join(out, ", ")
 }
 
-// volume returns r as the caller sees it, with what is used of q.
+// volume converts r to a Volume with the usage in q.
 func (r record) volume(q Quota) Volume {
 	return Volume{
 		Name: r.Name, ID: r.ID, Size: r.Size, Used: q.Used, InodeLimit: r.InodeLimit, UsedInodes: q.UsedInodes,
 		Copies: r.Copies, StorageClass: r.StorageClass,
 		TrashTime: time.Duration(r.TrashSeconds) * time.Second,
-		Labels:    r.Labels, Created: r.Created, Source: r.Source, Uses: r.Uses,
+		Labels:    r.Labels, Created: r.Created, Source: r.Source, Uses: r.Attachments,
 		Path: PathOf(r.Name),
 	}
 }
 
-// PathOf is where the data of the volume called name is, below the root of
-// MooseFS.
+// PathOf returns the path of the named volume's data directory from the MooseFS root.
 func PathOf(name string) string { return "/" + volumesDir + "/" + name + "/" + dataDir }
 
-// encode returns the mark.
+// encode returns the value of the extended attribute.
 func (r record) encode() ([]byte, error) { return encode(r) }
 
-func encode(mark any) ([]byte, error) { return json.Marshal(mark) }
+func encode(attr any) ([]byte, error) { return json.Marshal(attr) }
 
-func decode(mark []byte, into any) error {
-	if err := json.Unmarshal(mark, into); err != nil {
-		return failf(ErrPrecondition, "its mark can't be read: %w", err)
+func decode(attr []byte, into any) error {
+	if err := json.Unmarshal(attr, into); err != nil {
+		return failf(ErrPrecondition, "cannot parse the record: %w", err)
 	}
 
 	return nil
 }
 
-// parseRecord reads a mark and checks what later steps rely on.
-func parseRecord(mark []byte) (record, error) {
+// parseRecord parses a volume's extended attribute and validates the fields that callers rely on.
+func parseRecord(attr []byte) (record, error) {
 	var r record
 
-	if err := decode(mark, &r); err != nil {
+	if err := decode(attr, &r); err != nil {
 		return record{}, err
 	}
 
 	if r.Version != recordVersion {
-		return record{}, failf(ErrPrecondition, "its mark has version %d and this antlerd knows %d: upgrade antlerd", r.Version, recordVersion)
+		return record{}, failf(ErrPrecondition, "the volume record has version %d, but this antlerd supports version %d: upgrade antlerd", r.Version, recordVersion)
 	}
 
 	if err := CheckName(r.Name); err != nil {
-		return record{}, failf(ErrPrecondition, "its mark is damaged: %w", err)
+		return record{}, failf(ErrPrecondition, "the volume record is corrupt: %w", err)
 	}
 
 	if r.ID == "" || r.Size < MinSize || r.Size > MaxSize {
-		return record{}, failf(ErrPrecondition, "its mark has no id or an impossible size")
+		return record{}, failf(ErrPrecondition, "the volume record has no ID or an invalid size")
 	}
 
 	return r, nil

@@ -9,108 +9,103 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Names in the tree; see the package's description.
+// Directory and extended attribute names. See the package comment for the layout.
 const (
-	volumesDir  = "volumes"
-	dataDir     = "data"
-	archiveDir  = ".archive"
-	purgeDir    = ".purge"
-	snapshotDir = ".snapshots"
-	creating    = ".creating-"
-	volumeMark  = "user.antler.volume"
-	clusterMark = "user.antler.cluster"
-	// snapshotMark is a snapshot's record.
-	snapshotMark = "user.antler.snapshot"
+	volumesDir     = "volumes"
+	dataDir        = "data"
+	archiveDir     = ".archive"
+	purgeDir       = ".purge"
+	snapshotDir    = ".snapshots"
+	creatingPrefix = ".creating-"
+	volumeAttr     = "user.antler.volume"
+	clusterAttr    = "user.antler.cluster"
+	// snapshotAttr holds a snapshot's record.
+	snapshotAttr = "user.antler.snapshot"
 )
 
-// Tools are what MooseFS has no system call for. All of them take an open
-// directory on MooseFS, never a path.
+// Tools performs the MooseFS operations that have no system call. Every method takes an open MooseFS directory, never
+// a path.
 type Tools interface {
-	// EnsureClass makes the storage class that keeps so many copies, each on
-	// another node, if the MooseFS that mount belongs to hasn't got it.
+	// EnsureClass creates a storage class that keeps the given number of copies, each on a different node, unless the
+	// file system behind mount already has the class.
 	EnsureClass(ctx context.Context, mount *os.File, class string, copies int) error
-	// SetClass is for what is created directly in dir from now on, and with below
-	// for all that is in it and will be: a directory in dir hands on its own. A
-	// class that doesn't exist is an error of kind ErrInvalid.
-	SetClass(ctx context.Context, dir *os.File, class string, below bool) error
-	// SetTrashTime is like SetClass, in whole hours.
-	SetTrashTime(ctx context.Context, dir *os.File, d time.Duration, below bool) error
-	// SetQuota limits the sum of the lengths of all files below dir, and how many
-	// inodes there may be. 0 inodes leaves that limit as it is.
+	// SetClass sets the storage class of entries created directly in dir from now on. Subdirectories pass on their own
+	// class, so only a recursive call covers all existing and future contents. An unknown class returns ErrInvalid.
+	SetClass(ctx context.Context, dir *os.File, class string, recursive bool) error
+	// SetTrashTime sets the trash time, in whole hours, with the same scope as SetClass.
+	SetTrashTime(ctx context.Context, dir *os.File, d time.Duration, recursive bool) error
+	// SetQuota limits the total file length and the number of inodes below dir. If inodes is 0, the inode limit is
+	// left unchanged.
 	SetQuota(ctx context.Context, dir *os.File, bytes, inodes uint64) error
-	// Quotas returns what each directory's quota is, and what counts against it.
+	// Quotas returns the limits and usage of each directory.
 	Quotas(ctx context.Context, dirs []*os.File) ([]Quota, error)
-	// Snapshot makes the directory name in to, where nothing has that name, a
-	// copy of the directory name in from. It takes no room until one of the two
-	// changes. Who is writing to a file there may go on in the copy as well for
-	// some seconds: see Options.Still.
+	// Snapshot makes a copy-on-write copy of the directory from/name at to/name, which must not exist. A client that
+	// is writing to a source file may keep writing to the copy as well for a few seconds; see Options.Quiesce.
 	Snapshot(ctx context.Context, from, to *os.File, name string) error
 }
 
-// Quota of a directory. A limit is 0 where there is none.
+// Quota holds a directory's limits and usage. A limit of 0 means unlimited.
 type Quota struct {
-	// Used is the sum of the lengths of all files below it, in bytes.
+	// Used is the total length in bytes of all files below the directory.
 	Used, Limit uint64
-	// UsedInodes are the files, directories and links below it.
+	// UsedInodes counts the files, directories and links below the directory.
 	UsedInodes, InodeLimit uint64
 }
 
-// Options of a Store. All of them must be set, but MayChange, Still, Emit, Timeout
-// and Stuck; the latter are 15 s and 8 if they aren't.
+// Options configures a Store. MayChange, Quiesce, Emit, Timeout, MaxBlocked and LockTimeout are optional; all other
+// fields are required.
 type Options struct {
-	// Mount is where the root of MooseFS is mounted with the right to set
-	// quotas.
+	// Mount is the mount point of the MooseFS root. The mount must be allowed to set quotas.
 	Mount string
-	// Cluster is the id that the volumes are marked with.
+	// Cluster is the cluster ID that is recorded on /volumes.
 	Cluster  string
 	Defaults Defaults
 	Tools    Tools
-	// Verify returns an error of kind ErrUnavailable unless it was given the
-	// root of a live MooseFS: VerifyMooseFS, but in tests.
+	// Verify returns ErrUnavailable unless root is the root of a live MooseFS mount. It is VerifyMooseFS except in
+	// tests.
 	Verify func(root *os.File) error
 	Now    func() time.Time
 	// NewID returns a random UUID.
 	NewID func() string
-	// MayChange returns an error while this node may not change volumes: it is
-	// the epoch's fence, and is asked once more right before a change. Nil: it
-	// always may.
+	// MayChange is the epoch fence: it returns an error while this node must not change volumes. It is checked again
+	// immediately before a change is committed. If nil, changes are always allowed.
 	MayChange func() error
-	// Still runs do while nothing that any client writes is acknowledged, and sees to
-	// it that none goes on writing to what do has made copies of. An error means that
-	// one may. Nil: nobody writes.
+	// Quiesce runs do while no client write is acknowledged, and ensures that no client keeps writing to the chunks
+	// that do has snapshotted. An error means that a client may still be writing. If nil, the store assumes that there
+	// are no writers.
 	Still func(ctx context.Context, do func() error) error
-	// Emit tells the cluster's log of a change that was made; nil: nobody.
+	// Emit records a completed change in the cluster's event log. If nil, events are discarded.
 	Emit func(kind, message string)
-	// Timeout is the longest that a call takes; Stuck is how many may hang in
-	// the kernel at once. Patience is how long a change waits for others before it.
-	Timeout  time.Duration
-	Stuck    int
-	Patience time.Duration
+	// Timeout limits the duration of each call. The default is 15 s.
+	Timeout time.Duration
+	// MaxBlocked limits how many calls may be blocked in the kernel at once. The default is 8.
+	MaxBlocked int
+	// LockTimeout limits how long a change waits for earlier changes. The default is 1 min.
+	LockTimeout time.Duration
 }
 
-// Store keeps the volumes of a cluster. Its methods may be called from many
-// goroutines. Changes wait for each other; on another node no other Store may
-// make changes, so it is used on the serving node only.
+// Store manages the volumes of a cluster. It is safe for concurrent use and serializes changes. Only one Store in the
+// cluster may make changes: the one on the active node.
 type Store struct {
 	opts  Options
 	calls *Calls
-	// changing has one place: whoever filled it makes changes.
-	changing chan struct{}
-	expiry   expiry
+	// changeLock is a semaphore of capacity 1 that serializes changes.
+	changeLock chan struct{}
+	expiry     expiry
 }
 
-// New returns the Store for opts. It touches nothing yet.
+// New returns a Store. It does not access the file system.
 func New(opts Options) *Store {
 	if opts.Timeout == 0 {
 		opts.Timeout = 15 * time.Second
 	}
 
-	if opts.Stuck == 0 {
-		opts.Stuck = 8
+	if opts.MaxBlocked == 0 {
+		opts.MaxBlocked = 8
 	}
 
-	if opts.Patience == 0 {
-		opts.Patience = time.Minute
+	if opts.LockTimeout == 0 {
+		opts.LockTimeout = time.Minute
 	}
 
 	if opts.Still == nil {
@@ -126,32 +121,30 @@ func New(opts Options) *Store {
 	}
 
 	return &Store{
-		opts:     opts,
-		calls:    NewCalls(opts.Stuck, opts.Timeout),
-		changing: make(chan struct{}, 1),
-		expiry:   expiry{},
+		opts:       opts,
+		calls:      NewCalls(opts.MaxBlocked, opts.Timeout),
+		changeLock: make(chan struct{}, 1),
+		expiry:     expiry{},
 	}
 }
 
-// Prepare makes what volumes need in a new MooseFS; in one that has it, it
-// checks. Idempotent.
+// Prepare creates the volume directories in a new file system, or verifies them in an existing one. It is idempotent.
 func (s *Store) Prepare(ctx context.Context) error {
-	_, err := change(ctx, s, "prepare volumes", func(context.Context, *tree) (struct{}, error) {
+	_, err := mutate(ctx, s, "prepare volumes", func(context.Context, *tree) (struct{}, error) {
 		return struct{}{}, nil
 	})
 
 	return err
 }
 
-// tree is the opened root of MooseFS and its directory of volumes, both known
-// to be what they should be.
+// tree holds the open and verified MooseFS root and /volumes directories.
 type tree struct {
 	mount, volumes dir
 	opened         []dir
 }
 
-// keep sees to it that d is closed with the tree.
-func (t *tree) keep(d dir, err error) (dir, error) {
+// track registers d to be closed with the tree, unless err is set. It returns its arguments.
+func (t *tree) track(d dir, err error) (dir, error) {
 	if err == nil {
 		t.opened = append(t.opened, d)
 	}
@@ -165,155 +158,153 @@ func (t *tree) close() {
 	}
 }
 
-// look runs f with the tree opened and verified.
-func look[T any](ctx context.Context, s *Store, doing string, f func(context.Context, *tree) (T, error)) (T, error) {
-	return Run(ctx, s.calls, doing, func(ctx context.Context) (T, error) {
-		var none T
+// withTree opens and verifies the tree, then runs f. It does not take the change lock.
+func withTree[T any](ctx context.Context, s *Store, op string, f func(context.Context, *tree) (T, error)) (T, error) {
+	return Run(ctx, s.calls, op, func(ctx context.Context) (T, error) {
+		var zero T
 
 		t := &tree{}
 		defer t.close()
 
 		if err := s.open(t); err != nil {
-			return none, err
+			return zero, err
 		}
 
-		volumes, err := t.keep(t.mount.sub(volumesDir))
+		volumes, err := t.track(t.mount.sub(volumesDir))
 		if isNotExist(err) {
-			return none, failf(ErrUnavailable, "volumes are not set up yet: wait until a master has served for a moment")
+			return zero, failf(ErrUnavailable, "volumes are not initialized yet: retry shortly after a master becomes active")
 		}
 
 		if err != nil {
-			return none, err
+			return zero, err
 		}
 
 		t.volumes = volumes
-		if err := s.checkMark(t); err != nil {
-			return none, err
+		if err := s.checkCluster(t); err != nil {
+			return zero, err
 		}
 
 		return f(ctx, t)
 	})
 }
 
-// change runs f with the tree opened, verified and prepared, while nobody else
-// makes changes. Waiting for others has a time of its own and holds none of the
-// few calls that may hang: else a storm of changes would fail each other and
-// everybody who only looks.
-func change[T any](ctx context.Context, s *Store, doing string, f func(context.Context, *tree) (T, error)) (T, error) {
-	var none T
+// mutate takes the change lock, opens, verifies and prepares the tree, then runs f. Waiting for the lock has its own
+// timeout and occupies none of the MaxBlocked call slots. Otherwise a burst of changes would make both changes and
+// reads fail.
+func mutate[T any](ctx context.Context, s *Store, op string, f func(context.Context, *tree) (T, error)) (T, error) {
+	var zero T
 
-	if err := s.await(ctx); err != nil {
-		return none, classify(doing, err)
+	if err := s.lock(ctx); err != nil {
+		return zero, classify(op, err)
 	}
 
-	// Whoever is first here decides: the call that begins, and then holds its place
-	// until the kernel lets it go, or the one who gave up before it did.
+	// Exactly one side releases the lock: the call, if it starts, once it returns from the kernel; or the caller, if
+	// it gives up before the call has started.
 	var decided atomic.Bool
 
-	value, err := Run(ctx, s.calls, doing, func(ctx context.Context) (T, error) {
+	value, err := Run(ctx, s.calls, op, func(ctx context.Context) (T, error) {
 		if !decided.CompareAndSwap(false, true) {
-			return none, ctx.Err()
+			return zero, ctx.Err()
 		}
 
-		defer func() { <-s.changing }()
+		defer func() { <-s.changeLock }()
 
-		return changed(ctx, s, f)
+		return mutateLocked(ctx, s, f)
 	})
 
 	if decided.CompareAndSwap(false, true) {
-		<-s.changing
+		<-s.changeLock
 	}
 
 	return value, err
 }
 
-// await waits until nobody else makes changes.
-func (s *Store) await(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Patience)
+// lock acquires the change lock, waiting at most LockTimeout.
+func (s *Store) lock(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.opts.LockTimeout)
 	defer cancel()
 
 	select {
-	case s.changing <- struct{}{}:
+	case s.changeLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return failf(ErrUnavailable, "another change takes its time: try again")
+		return failf(ErrUnavailable, "timed out waiting for another volume change: retry")
 	}
 }
 
-// mayStill is the epoch's fence again, right before what a node that served before must not do any more.
-func (s *Store) mayStill() error {
+// checkFence rechecks the epoch fence. Call it immediately before a step that a formerly active node must not perform.
+func (s *Store) checkFence() error {
 	if err := s.opts.MayChange(); err != nil {
-		return failf(ErrUnavailable, "this node doesn't serve any more: %w", err)
+		return failf(ErrUnavailable, "this node is no longer the active node: %w", err)
 	}
 
 	return nil
 }
 
-// changed is change without waiting.
-func changed[T any](ctx context.Context, s *Store, f func(context.Context, *tree) (T, error)) (T, error) {
-	var none T
+// mutateLocked is the part of mutate that runs with the change lock held.
+func mutateLocked[T any](ctx context.Context, s *Store, f func(context.Context, *tree) (T, error)) (T, error) {
+	var zero T
 
 	t := &tree{}
 	defer t.close()
 
 	if err := s.open(t); err != nil {
-		return none, err
+		return zero, err
 	}
 
 	if err := s.opts.MayChange(); err != nil {
-		return none, failf(ErrUnavailable, "this node doesn't serve now: %w", err)
+		return zero, failf(ErrUnavailable, "this node is not the active node: %w", err)
 	}
 
 	if err := s.prepare(t); err != nil {
-		return none, err
+		return zero, err
 	}
 
-	// The caller may have given up while this waited.
+	// The caller may have given up while the steps above were blocked.
 	if err := ctx.Err(); err != nil {
-		return none, err
+		return zero, err
 	}
 
 	return f(ctx, t)
 }
 
-// open opens the mount point and verifies that it is one.
+// open opens the mount point and verifies that it is a MooseFS root.
 func (s *Store) open(t *tree) error {
 	fd, err := unix.Open(s.opts.Mount, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return failf(ErrUnavailable, "MooseFS is not mounted at %s: %w", s.opts.Mount, err)
 	}
 
-	t.mount, _ = t.keep(dir{os.NewFile(uintptr(fd), s.opts.Mount)}, nil)
+	t.mount, _ = t.track(dir{os.NewFile(uintptr(fd), s.opts.Mount)}, nil)
 
 	return s.opts.Verify(t.mount.File)
 }
 
-// prepare opens the directory of volumes, makes it if it is missing, and marks
-// it as this cluster's if it is empty.
+// prepare opens /volumes, creating it if necessary, and claims it for this cluster if it is empty.
 func (s *Store) prepare(t *tree) error {
-	volumes, err := t.keep(t.mount.mkdir(volumesDir, 0o700))
+	volumes, err := t.track(t.mount.mkdir(volumesDir, 0o700))
 	if err != nil {
 		return err
 	}
 
 	t.volumes = volumes
 
-	mark, err := volumes.mark(clusterMark)
+	attr, err := volumes.getXattr(clusterAttr)
 	if err != nil {
 		return err
 	}
 
-	if mark == nil {
+	if attr == nil {
 		if err := s.claim(t); err != nil {
 			return err
 		}
 	}
 
-	return s.checkMark(t)
+	return s.checkCluster(t)
 }
 
-// claim marks an empty directory of volumes. The mark comes last, so that all
-// of it is done again if it is interrupted.
+// claim initializes an empty /volumes directory. It writes the cluster ID last, so an interrupted claim is repeated in
+// full.
 func (s *Store) claim(t *tree) error {
 	names, err := t.volumes.names(0)
 	if err != nil {
@@ -322,29 +313,29 @@ func (s *Store) claim(t *tree) error {
 
 	for _, name := range names {
 		if name != archiveDir && name != purgeDir {
-			return failf(ErrPrecondition, "/%s has %q in it but no cluster's mark: if these are this cluster's volumes, set its attribute %s to %s",
-				volumesDir, name, clusterMark, s.opts.Cluster)
+			return failf(ErrPrecondition, "/%s contains %q but has no cluster ID: if these volumes belong to this cluster, set the extended attribute %s to %s",
+				volumesDir, name, clusterAttr, s.opts.Cluster)
 		}
 	}
 
 	for _, name := range []string{archiveDir, purgeDir} {
-		if _, err := t.keep(t.volumes.mkdir(name, 0o700)); err != nil {
+		if _, err := t.track(t.volumes.mkdir(name, 0o700)); err != nil {
 			return err
 		}
 	}
 
-	return t.volumes.setMark(clusterMark, []byte(s.opts.Cluster))
+	return t.volumes.setXattr(clusterAttr, []byte(s.opts.Cluster))
 }
 
-// checkMark refuses volumes of another cluster.
-func (s *Store) checkMark(t *tree) error {
-	mark, err := t.volumes.mark(clusterMark)
+// checkCluster returns an error if /volumes belongs to another cluster.
+func (s *Store) checkCluster(t *tree) error {
+	attr, err := t.volumes.getXattr(clusterAttr)
 	if err != nil {
 		return err
 	}
 
-	if string(mark) != s.opts.Cluster {
-		return failf(ErrUnavailable, "what is mounted at %s belongs to cluster %.50q, not %q: check the mount", s.opts.Mount, mark, s.opts.Cluster)
+	if string(attr) != s.opts.Cluster {
+		return failf(ErrUnavailable, "the file system mounted at %s belongs to cluster %.50q, not %q: check the mount", s.opts.Mount, attr, s.opts.Cluster)
 	}
 
 	return nil

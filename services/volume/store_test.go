@@ -17,8 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeTools remembers what was set, by inode: a directory keeps its settings
-// when it is renamed.
+// fakeTools records settings by inode, because a directory keeps its settings when it is renamed.
 type fakeTools struct {
 	mu      sync.Mutex
 	classes map[string]int
@@ -26,9 +25,9 @@ type fakeTools struct {
 	trash   map[uint64]time.Duration
 	quota   map[uint64]uint64
 	used    map[uint64]uint64
-	// inodes are limits. What counts against them is counted.
+	// inodes holds the inode limits. Usage is counted from the directory tree.
 	inodes map[uint64]uint64
-	// fail returns the error of a tool, by its name.
+	// fail returns the error to inject for the named tool.
 	fail func(tool string) error
 	runs []string
 }
@@ -65,13 +64,13 @@ func (t *fakeTools) EnsureClass(_ context.Context, _ *os.File, class string, cop
 	return t.do("EnsureClass", func() error { t.classes[class] = copies; return nil })
 }
 
-func (t *fakeTools) SetClass(_ context.Context, dir *os.File, class string, below bool) error {
+func (t *fakeTools) SetClass(_ context.Context, dir *os.File, class string, recursive bool) error {
 	return t.do("SetClass", func() error {
 		if _, ok := t.classes[class]; !ok {
 			return failf(ErrInvalid, "storage class %s does not exist", class)
 		}
 
-		for _, ino := range reached(dir, below) {
+		for _, ino := range inodesOf(dir, recursive) {
 			t.class[ino] = class
 		}
 
@@ -79,9 +78,9 @@ func (t *fakeTools) SetClass(_ context.Context, dir *os.File, class string, belo
 	})
 }
 
-func (t *fakeTools) SetTrashTime(_ context.Context, dir *os.File, d time.Duration, below bool) error {
+func (t *fakeTools) SetTrashTime(_ context.Context, dir *os.File, d time.Duration, recursive bool) error {
 	return t.do("SetTrashTime", func() error {
-		for _, ino := range reached(dir, below) {
+		for _, ino := range inodesOf(dir, recursive) {
 			t.trash[ino] = d
 		}
 
@@ -105,7 +104,7 @@ func (t *fakeTools) Quotas(_ context.Context, dirs []*os.File) (quotas []Quota, 
 	err = t.do("Quotas", func() error {
 		for _, d := range dirs {
 			quotas = append(quotas, Quota{
-				Used: t.used[inode(d)], Limit: t.quota[inode(d)], UsedInodes: uint64(len(reached(d, true))) - 1, InodeLimit: t.inodes[inode(d)],
+				Used: t.used[inode(d)], Limit: t.quota[inode(d)], UsedInodes: uint64(len(inodesOf(d, true))) - 1, InodeLimit: t.inodes[inode(d)],
 			})
 		}
 
@@ -115,10 +114,10 @@ func (t *fakeTools) Quotas(_ context.Context, dirs []*os.File) (quotas []Quota, 
 	return quotas, err
 }
 
-// reached are the inodes of an open directory and, if they are asked for, of all that is
-// below it, wherever it has been moved.
-func reached(d *os.File, below bool) (inodes []uint64) {
-	if !below {
+// inodesOf returns the inode of an open directory and, if recursive, the inodes of its contents. It works even if the
+// directory has been moved.
+func inodesOf(d *os.File, recursive bool) (inodes []uint64) {
+	if !recursive {
 		return []uint64{inode(d)}
 	}
 
@@ -142,19 +141,19 @@ func (t *fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) 
 	})
 }
 
-// bench is a Store on a directory that stands for a MooseFS.
+// fixture is a Store on a temporary directory that stands in for MooseFS.
 type bench struct {
 	*Store
 	tools *fakeTools
 	root  string
 	now   time.Time
-	// events are the kinds that were emitted.
+	// events lists the emitted event kinds.
 	events []string
-	// verify is what the check of the mount says.
+	// verify is the result of Options.Verify.
 	verify error
-	// still runs what all clients must wait for; nil: just so.
-	still func(do func() error) error
-	ids   int
+	// quiesce replaces Options.Quiesce. If nil, do is called directly.
+	quiesce func(do func() error) error
+	ids     int
 }
 
 func newBench(t *testing.T) *bench {
@@ -163,17 +162,16 @@ func newBench(t *testing.T) *bench {
 	b := &bench{tools: newFakeTools(), root: t.TempDir(), now: time.Date(2025, 11, 20, 12, 0, 0, 0, time.UTC)}
 
 	if err := unix.Setxattr(b.root, "user.antler.test", []byte("x"), 0); errors.Is(err, unix.ENOTSUP) {
-		t.Skip("the file system of the temporary directory has no user attributes")
+		t.Skip("the temporary directory's file system does not support user extended attributes")
 	}
 
-	b.Store = b.another("cluster-1")
+	b.Store = b.newStore("cluster-1")
 
 	return b
 }
 
-// another returns a Store on the same directory: antlerd after a restart, or on
-// another node.
-func (b *bench) another(cluster string) *Store {
+// newStore returns another Store on the same directory, like antlerd after a restart or on another node.
+func (b *bench) newStore(cluster string) *Store {
 	return New(Options{
 		Mount: b.root, Cluster: cluster, Tools: b.tools,
 		Defaults: Defaults{Copies: 2, TrashTime: 24 * time.Hour},
@@ -182,8 +180,8 @@ func (b *bench) another(cluster string) *Store {
 		NewID:    func() string { b.ids++; return fmt.Sprintf("id-%d", b.ids) },
 		Emit:     func(kind, _ string) { b.events = append(b.events, kind) },
 		Still: func(_ context.Context, do func() error) error {
-			if b.still != nil {
-				return b.still(do)
+			if b.quiesce != nil {
+				return b.quiesce(do)
 			}
 
 			return do()
@@ -201,8 +199,8 @@ func (b *bench) exists(parts ...string) bool {
 	return err == nil
 }
 
-// ino returns the inode of a volume's data.
-func (b *bench) ino(t *testing.T, name string) uint64 {
+// dataInode returns the inode of a volume's data directory.
+func (b *bench) dataInode(t *testing.T, name string) uint64 {
 	t.Helper()
 
 	f, err := os.Open(b.path(name, "data"))
@@ -222,7 +220,7 @@ func (b *bench) create(t *testing.T, name string) Volume {
 	return v
 }
 
-func TestCreateMakesAVolume(t *testing.T) {
+func TestCreate(t *testing.T) {
 	b := newBench(t)
 	trash := 90 * time.Minute
 
@@ -237,7 +235,7 @@ func TestCreateMakesAVolume(t *testing.T) {
 	}
 	require.Equal(t, want, v)
 
-	ino := b.ino(t, "web")
+	ino := b.dataInode(t, "web")
 	require.EqualValues(t, 5<<30, b.tools.quota[ino])
 	require.Equal(t, "3CP", b.tools.class[ino])
 	require.Equal(t, 2*time.Hour, b.tools.trash[ino])
@@ -261,7 +259,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 	spec := Spec{Name: "web", Size: 10 << 20}
 	first := b.create(t, "web")
 
-	again, err := b.another("cluster-1").Create(t.Context(), spec)
+	again, err := b.newStore("cluster-1").Create(t.Context(), spec)
 	require.NoError(t, err)
 	require.Equal(t, first, again)
 
@@ -274,24 +272,24 @@ func TestCreateIsIdempotent(t *testing.T) {
 
 	hour := time.Hour
 	for _, c := range []struct {
-		change func(*Spec)
-		says   string
+		change  func(*Spec)
+		message string
 	}{
 		{func(s *Spec) { s.Size = 30 << 20 }, "its size is 20971520 bytes, not 31457280"},
 		{func(s *Spec) { s.Copies = 3 }, "its storage class is 2CP, not 3CP"},
 		{func(s *Spec) { s.StorageClass = "EC4+1" }, "its storage class is 2CP, not EC4+1"},
 		{func(s *Spec) { s.TrashTime = &hour }, "its trash time is 86400 s, not 3600 s"},
-		{func(s *Spec) { s.Labels = map[string]string{"a": "b"} }, "its labels are others"},
+		{func(s *Spec) { s.Labels = map[string]string{"a": "b"} }, "its labels differ"},
 	} {
 		other := spec
 		c.change(&other)
 		_, err := b.Create(t.Context(), other)
 		require.ErrorIs(t, err, ErrExists)
-		require.ErrorContains(t, err, c.says)
+		require.ErrorContains(t, err, c.message)
 	}
 }
 
-func TestCreateRefusesBadRequests(t *testing.T) {
+func TestCreateRejectsInvalidSpec(t *testing.T) {
 	b := newBench(t)
 	negative, long := -time.Second, MaxTrashTime+time.Second
 
@@ -319,8 +317,7 @@ func TestCreateRefusesBadRequests(t *testing.T) {
 	require.False(t, b.exists("web"))
 }
 
-// Whatever step of Create is the last one before a crash, the name is free or
-// holds a whole volume, and creating it again works.
+// Whichever step of Create fails, the name is either free or refers to a complete volume, and a retry succeeds.
 func TestCreateSurvivesInterruption(t *testing.T) {
 	for _, tool := range []string{"EnsureClass", "SetClass", "SetTrashTime", "SetQuota"} {
 		t.Run(tool, func(t *testing.T) {
@@ -341,18 +338,18 @@ func TestCreateSurvivesInterruption(t *testing.T) {
 
 			b.tools.fail = func(string) error { return nil }
 			b.create(t, "web")
-			require.EqualValues(t, 10<<20, b.tools.quota[b.ino(t, "web")])
+			require.EqualValues(t, 10<<20, b.tools.quota[b.dataInode(t, "web")])
 		})
 	}
 
-	t.Run("leftover of a crash", func(t *testing.T) {
+	t.Run("leftovers of a crash", func(t *testing.T) {
 		b := newBench(t)
 		require.NoError(t, b.Prepare(t.Context()))
 		require.NoError(t, os.MkdirAll(b.path(".creating-web", "data", "half"), 0o755))
 		require.NoError(t, os.MkdirAll(b.path(".creating-other", "data"), 0o755))
 
 		b.create(t, "web")
-		require.False(t, b.exists("web", "data", "half"), "what a crash left must not become part of a volume")
+		require.False(t, b.exists("web", "data", "half"), "leftovers of a crash must not become part of a volume")
 
 		list, err := b.List(t.Context())
 		require.NoError(t, err)
@@ -368,46 +365,46 @@ func TestCreateSurvivesInterruption(t *testing.T) {
 	})
 }
 
-func TestListIsSortedAndMeasuredInBatches(t *testing.T) {
+func TestListSortsAndBatchesQuotaQueries(t *testing.T) {
 	b := newBench(t)
 
-	for i := range measured + 3 {
+	for i := range quotaBatchSize + 3 {
 		b.create(t, fmt.Sprintf("v%03d", i))
 	}
 
-	b.tools.used[b.ino(t, "v065")] = 99
+	b.tools.used[b.dataInode(t, "v065")] = 99
 	b.tools.runs = nil
 
 	list, err := b.List(t.Context())
 	require.NoError(t, err)
-	require.Len(t, list, measured+3)
+	require.Len(t, list, quotaBatchSize+3)
 
 	for i, v := range list {
 		require.Equal(t, fmt.Sprintf("v%03d", i), v.Name)
 	}
 
 	require.EqualValues(t, 99, list[65].Used)
-	require.Len(t, b.tools.runs, 2, "one run of the tool for each %d volumes", measured)
+	require.Len(t, b.tools.runs, 2, "one tool run per %d volumes", quotaBatchSize)
 }
 
-// Each batch of them is measured within the deadline of a call, and both together are not.
-func TestHowManyVolumesThereAreDoesNotDecideWhetherTheyAreListed(t *testing.T) {
+// Each batch finishes within the call timeout, but both together would not.
+func TestListTimeoutAppliesPerBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 
-		for i := range measured + 1 {
+		for i := range quotaBatchSize + 1 {
 			b.create(t, fmt.Sprintf("v%03d", i))
 		}
 
 		b.tools.fail = func(string) error {
-			time.Sleep(10 * time.Second) // of 15
+			time.Sleep(10 * time.Second) // the timeout is 15 s
 
 			return nil
 		}
 
 		list, err := b.List(t.Context())
 		require.NoError(t, err)
-		require.Len(t, list, measured+1)
+		require.Len(t, list, quotaBatchSize+1)
 	})
 }
 
@@ -418,16 +415,16 @@ func TestExpandOnlyGrows(t *testing.T) {
 	v, err := b.Expand(t.Context(), "web", 20<<20)
 	require.NoError(t, err)
 	require.EqualValues(t, 20<<20, v.Size)
-	require.EqualValues(t, 20<<20, b.tools.quota[b.ino(t, "web")])
+	require.EqualValues(t, 20<<20, b.tools.quota[b.dataInode(t, "web")])
 
 	_, err = b.Expand(t.Context(), "web", 20<<20)
 	require.NoError(t, err, "idempotent")
 
 	_, err = b.Expand(t.Context(), "web", 20<<20-1)
 	require.ErrorIs(t, err, ErrPrecondition)
-	require.EqualValues(t, 20<<20, b.tools.quota[b.ino(t, "web")])
+	require.EqualValues(t, 20<<20, b.tools.quota[b.dataInode(t, "web")])
 
-	require.Equal(t, []string{"volume.created", "volume.expanded"}, b.events, "only what was done is told")
+	require.Equal(t, []string{"volume.created", "volume.expanded"}, b.events, "only effective changes emit events")
 
 	_, err = b.Expand(t.Context(), "nosuch", 20<<20)
 	require.ErrorIs(t, err, ErrNotFound)
@@ -436,7 +433,7 @@ func TestExpandOnlyGrows(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalid)
 }
 
-func TestExpandInterruptedIsRepeated(t *testing.T) {
+func TestInterruptedExpandKeepsOldSize(t *testing.T) {
 	b := newBench(t)
 	b.create(t, "web")
 	b.tools.fail = func(tool string) error {
@@ -452,5 +449,5 @@ func TestExpandInterruptedIsRepeated(t *testing.T) {
 
 	v, err := b.Get(t.Context(), "web")
 	require.NoError(t, err)
-	require.EqualValues(t, 10<<20, v.Size, "it doesn't say more than it has")
+	require.EqualValues(t, 10<<20, v.Size, "the recorded size must not exceed the quota")
 }

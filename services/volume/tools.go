@@ -14,23 +14,22 @@ import (
 	"time"
 )
 
-// MooseFSTools are MooseFS's own programs, version 4.57 or newer. Each is given
-// its directories as open files and finds them below /proc/self/fd, so that it
-// works on what was opened, wherever that has been moved meanwhile.
+// MooseFSTools implements Tools with the MooseFS command-line tools, version 4.57 or newer. It passes directories as
+// open files under /proc/self/fd, so a tool operates on the directory that was opened even if it has since been moved.
 type MooseFSTools struct {
-	// Dir has the programs in it, /usr/bin for example.
+	// Dir is the directory that contains the tools, such as /usr/bin.
 	Dir string
 }
 
-// firstFile is the number that exec.Cmd gives to the first of ExtraFiles.
-const firstFile = 3
+// firstExtraFD is the descriptor that exec.Cmd assigns to ExtraFiles[0].
+const firstExtraFD = 3
 
-func passed(i int) string { return "/proc/self/fd/" + strconv.Itoa(firstFile+i) }
+func fdPath(i int) string { return "/proc/self/fd/" + strconv.Itoa(firstExtraFD+i) }
 
-// EnsureClass implements Tools. Copies go to chunkservers with different IP
-// addresses: a node may run one chunkserver for each of its disks.
+// EnsureClass implements Tools. The class places copies on chunkservers with different IP addresses, because a node
+// may run one chunkserver per disk.
 func (m MooseFSTools) EnsureClass(ctx context.Context, mount *os.File, class string, copies int) error {
-	have, err := m.run(ctx, []*os.File{mount}, "mfslistsclass", "-M", passed(0))
+	have, err := m.run(ctx, []*os.File{mount}, "mfslistsclass", "-M", fdPath(0))
 	if err != nil {
 		return err
 	}
@@ -39,36 +38,36 @@ func (m MooseFSTools) EnsureClass(ctx context.Context, mount *os.File, class str
 		return nil
 	}
 
-	_, err = m.run(ctx, []*os.File{mount}, "mfscreatesclass", "-M", passed(0),
+	_, err = m.run(ctx, []*os.File{mount}, "mfscreatesclass", "-M", fdPath(0),
 		"-K", strconv.Itoa(copies)+"*/[IP]", "-c", strconv.Itoa(copies)+" copies on different nodes", class)
-	if err != nil && !said(err, "already in use") {
-		return fmt.Errorf("make storage class %s: %w", class, err)
+	if err != nil && !failedWith(err, "already in use") {
+		return fmt.Errorf("create storage class %s: %w", class, err)
 	}
 
 	return nil
 }
 
-// SetClass implements Tools. With below the master goes through the whole tree before it
-// does anything else: 0.1 s for a million files on a PC, less than making a copy of them takes.
-func (m MooseFSTools) SetClass(ctx context.Context, dir *os.File, class string, below bool) error {
-	_, err := m.run(ctx, []*os.File{dir}, "mfssetsclass", recursively(below, class, passed(0))...)
-	if said(err, "No such class") {
-		return failf(ErrInvalid, "storage class %s does not exist: mfslistsclass shows those that do", class)
+// SetClass implements Tools. A recursive call blocks the master while it walks the tree: 0.1 s for a million files on
+// a PC, which is less than a snapshot of them takes.
+func (m MooseFSTools) SetClass(ctx context.Context, dir *os.File, class string, recursive bool) error {
+	_, err := m.run(ctx, []*os.File{dir}, "mfssetsclass", recursively(recursive, class, fdPath(0))...)
+	if failedWith(err, "No such class") {
+		return failf(ErrInvalid, "storage class %s does not exist: mfslistsclass lists the available classes", class)
 	}
 
 	return err
 }
 
 // SetTrashTime implements Tools.
-func (m MooseFSTools) SetTrashTime(ctx context.Context, dir *os.File, d time.Duration, below bool) error {
+func (m MooseFSTools) SetTrashTime(ctx context.Context, dir *os.File, d time.Duration, recursive bool) error {
 	hours := fmt.Sprintf("%dh", int64(roundUp(d)/time.Hour))
-	_, err := m.run(ctx, []*os.File{dir}, "mfssettrashretention", recursively(below, hours, passed(0))...)
+	_, err := m.run(ctx, []*os.File{dir}, "mfssettrashretention", recursively(recursive, hours, fdPath(0))...)
 
 	return err
 }
 
-func recursively(below bool, args ...string) []string {
-	if !below {
+func recursively(recursive bool, args ...string) []string {
+	if !recursive {
 		return args
 	}
 
@@ -82,16 +81,16 @@ func (m MooseFSTools) SetQuota(ctx context.Context, dir *os.File, size, inodes u
 		args = append(args, "-I", strconv.FormatUint(inodes, 10))
 	}
 
-	_, err := m.run(ctx, []*os.File{dir}, "mfssetquota", append(args, passed(0))...)
+	_, err := m.run(ctx, []*os.File{dir}, "mfssetquota", append(args, fdPath(0))...)
 
 	return err
 }
 
-// Quotas implements Tools. mfsgetquota tells without walking the tree.
+// Quotas implements Tools. mfsgetquota reports usage without walking the tree.
 func (m MooseFSTools) Quotas(ctx context.Context, dirs []*os.File) ([]Quota, error) {
 	args := []string{"-n"}
 	for i := range dirs {
-		args = append(args, passed(i))
+		args = append(args, fdPath(i))
 	}
 
 	out, err := m.run(ctx, dirs, "mfsgetquota", args...)
@@ -103,9 +102,9 @@ func (m MooseFSTools) Quotas(ctx context.Context, dirs []*os.File) ([]Quota, err
 	quotas := make([]Quota, len(dirs))
 
 	for i, d := range dirs {
-		quota, ok := found[passed(i)]
+		quota, ok := found[fdPath(i)]
 		if !ok {
-			return nil, fmt.Errorf("mfsgetquota says nothing about %s", d.Name())
+			return nil, fmt.Errorf("mfsgetquota reported no quota for %s", d.Name())
 		}
 
 		quotas[i] = quota
@@ -114,18 +113,18 @@ func (m MooseFSTools) Quotas(ctx context.Context, dirs []*os.File) ([]Quota, err
 	return quotas, nil
 }
 
-// Snapshot implements Tools. The names end in a component of their own: the tool
-// asks lstat about its source, which must not be a link of /proc.
+// Snapshot implements Tools. The paths have a component after the descriptor because the tool calls lstat on its
+// source, which must not be a /proc link.
 func (m MooseFSTools) Snapshot(ctx context.Context, from, to *os.File, name string) error {
-	_, err := m.run(ctx, []*os.File{from, to}, "mfsmakesnapshot", passed(0)+"/"+name, passed(1)+"/"+name)
+	_, err := m.run(ctx, []*os.File{from, to}, "mfsmakesnapshot", fdPath(0)+"/"+name, fdPath(1)+"/"+name)
 
 	return err
 }
 
-// hardQuota is the column of the limit.
-const hardQuota = 4
+// hardQuotaColumn is the index of the hard quota in a row of mfsgetquota's output.
+const hardQuotaColumn = 4
 
-// parseQuota returns the quotas of inodes and lengths that mfsgetquota -n prints, by path:
+// parseQuota parses the inode and length quotas in the output of mfsgetquota -n, keyed by path:
 //
 //	/proc/self/fd/3:
 //	soft quota grace period: 1w (default)
@@ -155,9 +154,9 @@ func parseQuota(out []byte) map[string]Quota {
 		}
 
 		var limit uint64
-		if len(fields) > hardQuota {
-			// "-" is none.
-			limit, _ = strconv.ParseUint(strings.TrimSpace(fields[hardQuota]), 10, 64)
+		if len(fields) > hardQuotaColumn {
+			// "-" means no limit.
+			limit, _ = strconv.ParseUint(strings.TrimSpace(fields[hardQuotaColumn]), 10, 64)
 		}
 
 		quota := quotas[path]
@@ -177,7 +176,7 @@ func parseQuota(out []byte) map[string]Quota {
 	return quotas
 }
 
-// toolError is a program that failed, with what it said.
+// toolError is the failure of a tool, with the first line of its output.
 type toolError struct {
 	tool, text string
 	cause      error
@@ -193,15 +192,15 @@ func (e *toolError) Error() string {
 
 func (e *toolError) Unwrap() error { return e.cause }
 
-// said reports whether a program failed with these words. The programs have
-// only one exit code for all failures.
-func said(err error, words string) bool {
+// failedWith reports whether err is a tool failure whose message contains text. The tools use a single exit code for
+// all failures.
+func failedWith(err error, text string) bool {
 	var tool *toolError
 
-	return errors.As(err, &tool) && strings.Contains(tool.text, words)
+	return errors.As(err, &tool) && strings.Contains(tool.text, text)
 }
 
-// run executes one of the programs until it ends or ctx does.
+// run executes a tool and kills it when ctx is done.
 func (m MooseFSTools) run(ctx context.Context, files []*os.File, tool string, args ...string) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
 
@@ -209,7 +208,8 @@ func (m MooseFSTools) run(ctx context.Context, files []*os.File, tool string, ar
 	cmd.Env = []string{"LC_ALL=C", "PATH=" + m.Dir}
 	cmd.ExtraFiles = files
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	// Its pipes are not waited for. A program that waits for a mount is, though it is killed: see Run.
+	// Do not wait for the pipes to close. A killed tool that is blocked on the mount still blocks cmd.Run; the Store's
+	// call timeout covers that case.
 	cmd.WaitDelay = time.Second
 
 	if err := cmd.Run(); err != nil {
@@ -217,7 +217,7 @@ func (m MooseFSTools) run(ctx context.Context, files []*os.File, tool string, ar
 			err = ctx.Err()
 		}
 
-		// Some of the programs complain on standard output.
+		// Some tools print their errors to standard output.
 		text := firstLine(stderr.String())
 		if text == "" {
 			text = firstLine(stdout.String())

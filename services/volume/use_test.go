@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestUseByOneNodeAlone(t *testing.T) {
+func TestExclusiveAttachment(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 	alone := Use{Alone: true}
@@ -29,17 +29,17 @@ func TestUseByOneNodeAlone(t *testing.T) {
 	require.NoError(t, use("n1", alone), "idempotent")
 	require.ErrorIs(t, use("n2", alone), ErrInUse)
 	require.ErrorIs(t, use("n2", Use{}), ErrInUse)
-	require.ErrorContains(t, use("n2", alone), "n1 uses it since 2025-11-20T12:00:00Z")
-	require.ErrorIs(t, use("n1", Use{}), ErrExists, "in another way")
+	require.ErrorContains(t, use("n2", alone), "attached to n1 since 2025-11-20T12:00:00Z")
+	require.ErrorIs(t, use("n1", Use{}), ErrExists, "different mode")
 
-	got, err := b.another("cluster-1").Get(t.Context(), "web")
+	got, err := b.newStore("cluster-1").Get(t.Context(), "web")
 	require.NoError(t, err)
-	require.Equal(t, map[string]Use{"n1": {Alone: true, Since: b.now}}, got.Uses, "the next serving node knows")
+	require.Equal(t, map[string]Use{"n1": {Alone: true, Since: b.now}}, got.Uses, "the next active node sees the attachment")
 
 	_, err = b.DeleteUnused(t.Context(), "web", v.ID, time.Hour)
 	require.ErrorIs(t, err, ErrInUse)
 	_, err = b.Delete(t.Context(), "web", time.Hour)
-	require.ErrorIs(t, err, ErrInUse, "what is written there would go with it")
+	require.ErrorIs(t, err, ErrInUse, "data written through the mount would be purged")
 
 	_, err = b.EndUse(t.Context(), "web", v.ID, "n1")
 	require.NoError(t, err)
@@ -51,12 +51,12 @@ func TestUseByOneNodeAlone(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = b.DeleteUnused(t.Context(), "web", "id-0", time.Hour)
-	require.ErrorIs(t, err, ErrNotFound, "another volume of that name")
+	require.ErrorIs(t, err, ErrNotFound, "another volume with the same name")
 	_, err = b.DeleteUnused(t.Context(), "web", v.ID, time.Hour)
 	require.NoError(t, err)
 }
 
-func TestUseByManyNodes(t *testing.T) {
+func TestSharedAttachments(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 
@@ -76,8 +76,8 @@ func TestUseByManyNodes(t *testing.T) {
 	require.ErrorIs(t, err, ErrNotFound)
 }
 
-// Of many nodes that want a volume for themselves at once, one gets it.
-func TestOneOfManyWins(t *testing.T) {
+// When several nodes request an exclusive attachment concurrently, exactly one succeeds.
+func TestConcurrentExclusiveAttachHasOneWinner(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 
@@ -110,7 +110,7 @@ func TestOneOfManyWins(t *testing.T) {
 	require.Len(t, won, 1)
 }
 
-func TestModifyKeepsWhatIsNotAskedFor(t *testing.T) {
+func TestModifyKeepsUnsetFields(t *testing.T) {
 	b := newBench(t)
 
 	v, err := b.Create(t.Context(), Spec{Name: "web", Size: 10 << 20, Labels: map[string]string{"a": "1"}})
@@ -134,7 +134,7 @@ func TestModifyKeepsWhatIsNotAskedFor(t *testing.T) {
 	want.Uses = map[string]Use{"n1": {Alone: true, Since: b.now}}
 	require.Equal(t, want, got)
 
-	ino := b.ino(t, "web")
+	ino := b.dataInode(t, "web")
 	require.Equal(t, "3CP", b.tools.class[ino])
 	require.Equal(t, trash, b.tools.trash[ino])
 
@@ -142,13 +142,13 @@ func TestModifyKeepsWhatIsNotAskedFor(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalid)
 }
 
-// In MooseFS a directory hands its settings on to what is made in it, so those of the top one
-// alone would be good for little.
-func TestSettingsAreForWhatIsThere(t *testing.T) {
+// A MooseFS directory passes its own settings on to new entries, so changing only the top directory would have little
+// effect.
+func TestSettingsApplyRecursively(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 	require.NoError(t, os.MkdirAll(b.path("web", "data", "deep", "er"), 0o755))
-	b.fill(t, "web", "deep/er/f", "x")
+	b.writeFile(t, "web", "deep/er/f", "x")
 
 	set := func(name, at string) (string, time.Duration) {
 		info, err := os.Stat(filepath.Join(b.root, PathOf(name), at))
@@ -168,7 +168,7 @@ func TestSettingsAreForWhatIsThere(t *testing.T) {
 	modify(Modification{Labels: map[string]string{"a": "1"}})
 
 	class, trash := set("web", "deep")
-	require.Empty(t, class, "nobody has asked for another one")
+	require.Empty(t, class, "the class was not modified")
 	require.Zero(t, trash)
 
 	modify(Modification{Copies: 3})
@@ -193,10 +193,10 @@ func TestSettingsAreForWhatIsThere(t *testing.T) {
 	require.Equal(t, 7*time.Hour, trash)
 }
 
-func TestOpenDataOnlyOfTheVolumeItself(t *testing.T) {
+func TestOpenDataVerifiesVolume(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
-	b.fill(t, "web", "f", "x")
+	b.writeFile(t, "web", "f", "x")
 
 	data, err := b.OpenData(t.Context(), "web", v.ID)
 	require.NoError(t, err)
@@ -216,12 +216,12 @@ func TestOpenDataOnlyOfTheVolumeItself(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnavailable)
 }
 
-func TestQuotaIsTheMasters(t *testing.T) {
+func TestQuotaComesFromMaster(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
-	ino := b.ino(t, "web")
+	ino := b.dataInode(t, "web")
 
-	// As a mount sees it that still has the mark from before an expansion.
+	// Simulate a mount that still caches the record from before an expansion.
 	b.tools.quota[ino], b.tools.used[ino] = 20<<20, 12<<20
 
 	got, err := b.Quota(t.Context(), "web", v.ID)
@@ -234,15 +234,15 @@ func TestQuotaIsTheMasters(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalid)
 }
 
-// A node whose lease has ended changes nothing, whatever was under way.
+// A node whose lease has expired changes nothing, even if the operation had already started.
 func TestFencedNodeChangesNothing(t *testing.T) {
 	b := newBench(t)
 	v := b.create(t, "web")
 
-	asked := 0
+	checks := 0
 	b.opts.MayChange = func() error {
-		asked++
-		if asked > 1 {
+		checks++
+		if checks > 1 {
 			return io.ErrClosedPipe
 		}
 
@@ -250,23 +250,23 @@ func TestFencedNodeChangesNothing(t *testing.T) {
 	}
 
 	_, err := b.Use(t.Context(), "web", v.ID, "n1", Use{Alone: true})
-	require.ErrorIs(t, err, ErrUnavailable, "the lease ended in between")
+	require.ErrorIs(t, err, ErrUnavailable, "the lease expired during the operation")
 
-	for op, err := range everything(t, b, "web") {
+	for op, err := range callAll(t, b, "web") {
 		if op != "Get" && op != "OpenData" && op != "Quota" {
 			require.ErrorIs(t, err, ErrUnavailable, op)
 		}
 	}
 
 	require.ErrorIs(t, b.DeleteSnapshot(t.Context(), "monday", v.ID), ErrUnavailable)
-	require.False(t, b.exists(".snapshots"), "not even a directory is made")
+	require.False(t, b.exists(".snapshots"), "not even a directory is created")
 
 	for op, change := range map[string]func() error{
 		"Expand":         func() error { _, err := b.Expand(t.Context(), "web", 2*v.Size); return err },
 		"Create":         func() error { _, err := b.Create(t.Context(), Spec{Name: "late", Size: MinSize}); return err },
 		"CreateSnapshot": func() error { _, err := b.CreateSnapshot(t.Context(), "monday", "web", v.ID, nil); return err },
 	} {
-		asked = 0
+		checks = 0
 
 		require.ErrorIs(t, change(), ErrUnavailable, op)
 	}
