@@ -14,27 +14,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Backups are the copies that a node makes of what it serves, each in a directory
-// of its own below Dir, called TIME-NODE. Others may keep theirs beside them.
+// Backups manages the metadata backups that the active node makes of its replica. Each backup is a directory below Dir
+// named TIME-NODE. Other nodes may share Dir.
 type Backups struct {
 	Dir string
-	// Spare is how many bytes stay free there.
+	// Reserve is the number of bytes that must stay free in Dir.
 	Spare int64
-	// Places of the node that makes them.
+	// Paths belongs to the node that makes the backups.
 	Places Places
 }
 
-// backupTime is the part of a backup's name that says when it was made, in UTC.
+// backupTime is the layout of the UTC timestamp in a backup's name.
 const backupTime = "20060102T150405Z"
 
-// unfinished is where a backup is gathered, and from where one is removed. It
-// begins with a dot: it is no source.
-func (b Backups) unfinished() string { return filepath.Join(b.Dir, unfinishedPrefix+b.Places.Node) }
+// tempDir returns the directory that holds a backup while it is being written or removed. Its name begins with a dot,
+// so it is never listed as a source.
+func (b Backups) tempDir() string { return filepath.Join(b.Dir, unfinishedPrefix+b.Places.Node) }
 
 const unfinishedPrefix = ".unfinished-"
 
-// made returns this node's backups, the newest first.
-func (b Backups) made() ([]string, error) {
+// list returns the names of this node's backups, newest first.
+func (b Backups) list() ([]string, error) {
 	entries, err := os.ReadDir(b.Dir)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,8 @@ func (b Backups) made() ([]string, error) {
 	return names, nil
 }
 
-// timeOf a backup of this node. Anything else is not touched.
+// timeOf returns the time in a backup's name. It returns false unless the name is that of a backup by this node; such
+// entries are never touched.
 func (b Backups) timeOf(name string) (time.Time, bool) {
 	text, ours := strings.CutSuffix(name, "-"+b.Places.Node)
 	if !ours {
@@ -66,11 +67,11 @@ func (b Backups) timeOf(name string) (time.Time, bool) {
 	return at, err == nil
 }
 
-// Newest says when the last backup was made; zero if there is none.
+// Newest returns the time of this node's latest backup, or the zero time if there is none.
 func (b Backups) Newest() (time.Time, error) {
-	names, err := b.made()
+	names, err := b.list()
 	if err != nil {
-		return time.Time{}, fmt.Errorf("look for backups of the metadata: %w", err)
+		return time.Time{}, fmt.Errorf("list metadata backups: %w", err)
 	}
 
 	if len(names) == 0 {
@@ -82,10 +83,10 @@ func (b Backups) Newest() (time.Time, error) {
 	return at, nil
 }
 
-// Make a backup of what the replica on this node holds. It must reach the version.
+// Make backs up this node's replica. It fails unless the backup reaches at least the given version.
 //
-// While it writes to Dir, which may hang, nothing of the replica is open (readFile),
-// so that this can be unmounted.
+// Writing to Dir may hang. No file of the replica is open during a write (see readFile), so the replica can still be
+// unmounted.
 func (b Backups) Make(ctx context.Context, now time.Time, version uint64) (Source, error) {
 	source, err := b.make(ctx, now, version)
 	if err != nil {
@@ -96,7 +97,7 @@ func (b Backups) Make(ctx context.Context, now time.Time, version uint64) (Sourc
 }
 
 func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Source, error) {
-	// It is not made here: it may be the mount point of what isn't mounted.
+	// Do not create Dir: it may belong to a file system that is not mounted.
 	_, err := os.ReadDir(b.Dir)
 	if err != nil {
 		return Source{}, err
@@ -106,29 +107,29 @@ func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Sourc
 
 	_, err = os.Lstat(path)
 	if !errors.Is(err, os.ErrNotExist) {
-		return Source{}, fmt.Errorf("%s is there already", path)
+		return Source{}, fmt.Errorf("%s already exists", path)
 	}
 
-	err = b.makeRoom(now)
+	err = b.ensureSpace(now)
 	if err != nil {
 		return Source{}, err
 	}
 
-	source, err := b.Places.CopyReplica(ctx, b.unfinished())
+	source, err := b.Places.CopyReplica(ctx, b.tempDir())
 
 	switch {
 	case err != nil:
 	case source.Problem != "":
 		err = errors.New(source.Problem)
 	case source.Version < version:
-		err = fmt.Errorf("it reaches version %d, and version %d was served before it began", source.Version, version)
+		err = fmt.Errorf("the backup reaches version %d, but the master had reached version %d before it started", source.Version, version)
 	default:
-		err = os.Rename(b.unfinished(), path)
+		err = os.Rename(b.tempDir(), path)
 	}
 
 	if err != nil {
-		// What stays is removed by the next attempt.
-		_ = os.RemoveAll(b.unfinished())
+		// The next attempt removes any leftovers.
+		_ = os.RemoveAll(b.tempDir())
 
 		return Source{}, err
 	}
@@ -138,44 +139,44 @@ func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Sourc
 	return source, syncPath(b.Dir)
 }
 
-// makeRoom for the next backup in the place of the oldest ones, if that is enough. The last one stays until there is
-// another.
-func (b Backups) makeRoom(now time.Time) error {
-	err := os.RemoveAll(b.unfinished())
+// ensureSpace removes the oldest backups to free space for the next one. It removes none unless that frees enough
+// space, and it never removes the newest.
+func (b Backups) ensureSpace(now time.Time) error {
+	err := os.RemoveAll(b.tempDir())
 	if err != nil {
 		return err
 	}
 
-	room, err := RoomAt(b.Dir)
+	free, err := RoomAt(b.Dir)
 	if err != nil {
 		return err
 	}
 
-	// The master has just saved all, so little follows.
-	missing := sizeOf(b.Places.Data, "metadata.mfs.back", "changelog.0.mfs", "changelog.1.mfs") + b.Spare - room
+	// The master has just written a dump, so the changelogs after it are short.
+	shortfall := sizeOf(b.Places.Data, "metadata.mfs.back", "changelog.0.mfs", "changelog.1.mfs") + b.Spare - free
 
 	names, err := b.byAge(now)
 	if err != nil {
 		return err
 	}
 
-	var spare []string
+	var removable []string
 
 	for _, name := range slices.Backward(names[min(1, len(names)):]) {
-		if missing <= 0 {
+		if shortfall <= 0 {
 			break
 		}
 
-		spare = append(spare, name)
-		missing -= sizeOf(filepath.Join(b.Dir, name))
+		removable = append(removable, name)
+		shortfall -= sizeOf(filepath.Join(b.Dir, name))
 	}
 
-	if missing > 0 {
-		return fmt.Errorf("%d MiB are missing there, with %d MiB to stay free: make room, or keep backups elsewhere (metadata.backup.directory)",
-			1+missing>>20, b.Spare>>20)
+	if shortfall > 0 {
+		return fmt.Errorf("%d MiB more free space is needed, including a reserve of %d MiB: free some space, or store backups elsewhere (metadata.backup.directory)",
+			1+shortfall>>20, b.Spare>>20)
 	}
 
-	for _, name := range spare {
+	for _, name := range removable {
 		err = b.remove(name)
 		if err != nil {
 			return err
@@ -185,7 +186,7 @@ func (b Backups) makeRoom(now time.Time) error {
 	return nil
 }
 
-// sizeOf the named files in dir in bytes, or of all that are there.
+// sizeOf returns the total size in bytes of the named files in dir, or of all its entries if names is empty.
 func sizeOf(dir string, names ...string) int64 {
 	var size int64
 
@@ -200,23 +201,23 @@ func sizeOf(dir string, names ...string) int64 {
 	return size
 }
 
-// RoomAt is how many bytes are free where the path is.
+// FreeSpace returns the available bytes on the file system that contains path.
 func RoomAt(path string) (int64, error) {
 	var stat unix.Statfs_t
 
 	err := unix.Statfs(path, &stat)
 	if err != nil {
-		return 0, fmt.Errorf("look how much room there is at %s: %w", path, err)
+		return 0, fmt.Errorf("get free space of %s: %w", path, err)
 	}
 
 	return int64(stat.Bavail) * stat.Bsize, nil
 }
 
-// Prune removes all but the newest of this node's backups, as many as keep.
+// Prune removes this node's backups except the newest keep. It always keeps at least one.
 func (b Backups) Prune(keep int, now time.Time) error {
 	names, err := b.byAge(now)
 	if err != nil {
-		return fmt.Errorf("remove old backups of the metadata: %w", err)
+		return fmt.Errorf("remove old metadata backups: %w", err)
 	}
 
 	for _, name := range names[min(max(keep, 1), len(names)):] {
@@ -229,10 +230,10 @@ func (b Backups) Prune(keep int, now time.Time) error {
 	return nil
 }
 
-// byAge are this node's backups, the newest first. Those that are dated later than now were made by a clock that was
-// wrong, and count as the oldest.
+// byAge returns the names of this node's backups, newest first. Backups dated after now were made with a wrong clock
+// and count as the oldest.
 func (b Backups) byAge(now time.Time) ([]string, error) {
-	names, err := b.made()
+	names, err := b.list()
 
 	ahead := func(name string) bool {
 		at, _ := b.timeOf(name)
@@ -247,31 +248,32 @@ func (b Backups) byAge(now time.Time) ([]string, error) {
 }
 
 func (b Backups) remove(name string) error {
-	// What is half removed must not pass for a backup.
-	err := os.RemoveAll(b.unfinished())
+	// Rename first, so that a partly removed directory is never mistaken for a backup.
+	err := os.RemoveAll(b.tempDir())
 	if err == nil {
-		err = os.Rename(filepath.Join(b.Dir, name), b.unfinished())
+		err = os.Rename(filepath.Join(b.Dir, name), b.tempDir())
 	}
 
 	if err == nil {
-		err = os.RemoveAll(b.unfinished())
+		err = os.RemoveAll(b.tempDir())
 	}
 
 	if err != nil {
-		return fmt.Errorf("remove the old backup %s of the metadata: %w", name, err)
+		return fmt.Errorf("remove old metadata backup %s: %w", name, err)
 	}
 
 	return nil
 }
 
-// KeepReplica copies what a replica of the node holds into a directory of its own below dir: what a start needs, or all
-// of it where something is missing in between. The same content is kept once.
+// PreserveReplica copies this node's replica to a new directory below dir. It copies only the files that mfsmaster
+// needs to start or, if the changelogs have a gap, all files. The directory is named after the metadata ID and
+// version, so the same content is stored only once.
 func (p Places) KeepReplica(ctx context.Context, dir string) (Source, error) {
 	unfinished := filepath.Join(dir, ".replica")
 
-	source, err := p.copyForKeeps(ctx, unfinished)
+	source, err := p.copyForPreservation(ctx, unfinished)
 	if err != nil {
-		// What stays is removed by the next attempt.
+		// The next attempt removes any leftovers.
 		_ = os.RemoveAll(unfinished)
 
 		return Source{}, err
@@ -288,7 +290,7 @@ func (p Places) KeepReplica(ctx context.Context, dir string) (Source, error) {
 	return source, errors.Join(err, syncPath(dir))
 }
 
-func (p Places) copyForKeeps(ctx context.Context, dir string) (Source, error) {
+func (p Places) copyForPreservation(ctx context.Context, dir string) (Source, error) {
 	original, err := ReadSource(p.Data)
 	if err != nil || original.Problem == "" || original.Version == 0 {
 		return p.CopyReplica(ctx, dir)
@@ -296,7 +298,7 @@ func (p Places) copyForKeeps(ctx context.Context, dir string) (Source, error) {
 
 	err = copyDirectory(p.Data, dir)
 	if err == nil {
-		err = date(dir, original.Time)
+		err = setModTimes(dir, original.Time)
 	}
 
 	return original, err

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// servingNode is n1 with metadata up to version 21 on its replica.
-func servingNode(t *testing.T) Backups {
+// activeNode returns the Backups of a node n1 whose replica reaches version 21.
+func activeNode(t *testing.T) Backups {
 	t.Helper()
 
 	dir := t.TempDir()
@@ -27,8 +27,8 @@ func servingNode(t *testing.T) Backups {
 
 func at(hour int) time.Time { return time.Date(2026, time.March, 1, hour, 0, 0, 0, time.UTC) }
 
-func TestABackupIsASource(t *testing.T) {
-	b := servingNode(t)
+func TestBackupIsListedAsSource(t *testing.T) {
+	b := activeNode(t)
 
 	source, err := b.Make(t.Context(), at(12), 21)
 	require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestABackupIsASource(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, at(12), newest)
 
-	// It is what a restore stages.
+	// A restore can stage the backup.
 	stage, err := NewStage(filepath.Join(t.TempDir(), "restore"))
 	require.NoError(t, err)
 	require.NoError(t, b.Places.Fetch(source.Name, stage.Add))
@@ -54,24 +54,24 @@ func TestABackupIsASource(t *testing.T) {
 	require.EqualValues(t, 21, staged.Version)
 
 	_, err = b.Make(t.Context(), at(12), 21)
-	require.ErrorContains(t, err, "is there already", "never over another one")
+	require.ErrorContains(t, err, "already exists", "a backup never overwrites another")
 }
 
-func TestABackupThatFailsLeavesNothing(t *testing.T) {
+func TestFailedBackupLeavesNothing(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		breaks func(t *testing.T, b *Backups)
 		want   string
 	}{
-		{"lacks what was served", func(*testing.T, *Backups) {}, "it reaches version 21, and version 22 was served"},
+		{"stale replica", func(*testing.T, *Backups) {}, "reaches version 21, but the master had reached version 22"},
 		{"no directory", func(_ *testing.T, b *Backups) { b.Dir = filepath.Join(b.Dir, "not-mounted") }, "no such file or directory"},
-		{"nothing to be read", func(t *testing.T, b *Backups) { b.Places.Data = t.TempDir() }, "no such source that could be loaded"},
-		{"a gap", func(t *testing.T, b *Backups) {
+		{"empty replica", func(t *testing.T, b *Backups) { b.Places.Data = t.TempDir() }, "no such source that could be loaded"},
+		{"changelog gap", func(t *testing.T, b *Backups) {
 			require.NoError(t, os.WriteFile(filepath.Join(b.Places.Data, "changelog.0.mfs"), []byte(changes(10, 12)+changes(15, 30)), 0o600))
 		}, "the changes 13 to 14 are missing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := servingNode(t)
+			b := activeNode(t)
 			dir := b.Dir
 
 			tc.breaks(t, &b)
@@ -89,22 +89,21 @@ func TestABackupThatFailsLeavesNothing(t *testing.T) {
 	}
 }
 
-// A give-up unmounts the replica: nothing of it may stay open.
-func TestABackupEndsWithItsContext(t *testing.T) {
-	b := servingNode(t)
+// Stepping down unmounts the replica, so a canceled backup must stop reading it.
+func TestBackupStopsOnCancel(t *testing.T) {
+	b := activeNode(t)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
 	_, err := b.Make(ctx, at(12), 21)
 	require.ErrorIs(t, err, context.Canceled)
-	require.Empty(t, below(b.Dir, ""))
+	require.Empty(t, subdirs(b.Dir, ""))
 }
 
-// Nothing is open while what was read is being handed on, and another file under
-// the same name is noticed.
-func TestFetchHoldsNothingOpen(t *testing.T) {
-	b := servingNode(t)
+// Fetch keeps no file open while the callback runs, and detects a file that is replaced meanwhile.
+func TestFetchClosesFileDuringCallback(t *testing.T) {
+	b := activeNode(t)
 	path := filepath.Join(b.Places.Data, "metadata.mfs")
 	require.NoError(t, os.WriteFile(path, []byte(metadataFile(10, 7)[:24]+strings.Repeat("x", 3*chunkSize)+eofMark), 0o600))
 
@@ -132,8 +131,8 @@ func TestFetchHoldsNothingOpen(t *testing.T) {
 	require.Equal(t, 2, seen)
 }
 
-func TestPruneRemovesTheOldestOfThisNodeOnly(t *testing.T) {
-	b := servingNode(t)
+func TestPruneRemovesOnlyOwnOldestBackups(t *testing.T) {
+	b := activeNode(t)
 
 	other := b
 	other.Places.Node = "n2"
@@ -151,7 +150,7 @@ func TestPruneRemovesTheOldestOfThisNodeOnly(t *testing.T) {
 	require.NoError(t, b.Prune(2, at(4)))
 
 	var names []string
-	for _, dir := range below(b.Dir, "") {
+	for _, dir := range subdirs(b.Dir, "") {
 		names = append(names, filepath.Base(dir))
 	}
 
@@ -159,16 +158,16 @@ func TestPruneRemovesTheOldestOfThisNodeOnly(t *testing.T) {
 	slices.Sort(want)
 	require.Equal(t, want, names)
 
-	require.NoError(t, b.Prune(0, at(4)), "the newest stays in any case")
+	require.NoError(t, b.Prune(0, at(4)), "the newest backup is always kept")
 
 	newest, err := b.Newest()
 	require.NoError(t, err)
 	require.Equal(t, at(4), newest)
 }
 
-// The clock was ahead when they were made.
-func TestPruneKeepsWhatWasJustMade(t *testing.T) {
-	b := servingNode(t)
+// Backups dated in the future, because the clock was ahead, are pruned first.
+func TestPruneRemovesFutureDatedBackupsFirst(t *testing.T) {
+	b := activeNode(t)
 
 	for _, hour := range []int{8, 9, 2} {
 		_, err := b.Make(t.Context(), at(hour), 21)
@@ -182,8 +181,8 @@ func TestPruneKeepsWhatWasJustMade(t *testing.T) {
 	require.Equal(t, at(2), newest)
 }
 
-func TestOldBackupsMakeRoomForTheNext(t *testing.T) {
-	b := servingNode(t)
+func TestBackupRemovesOldBackupsForSpace(t *testing.T) {
+	b := activeNode(t)
 
 	for hour := range 3 {
 		_, err := b.Make(t.Context(), at(hour), 21)
@@ -193,21 +192,21 @@ func TestOldBackupsMakeRoomForTheNext(t *testing.T) {
 	b.Spare = math.MaxInt64 / 2
 
 	_, err := b.Make(t.Context(), at(3), 21)
-	require.ErrorContains(t, err, "make room")
-	require.Len(t, below(b.Dir, ""), 3, "nothing goes for what isn't enough")
+	require.ErrorContains(t, err, "more free space is needed")
+	require.Len(t, subdirs(b.Dir, ""), 3, "nothing is removed unless that frees enough space")
 
-	// What is free changes meanwhile: there is one file system for all.
-	big := filepath.Join(below(b.Dir, "")[0], "big")
+	// Use a huge sparse file, because free space fluctuates on the shared file system.
+	big := filepath.Join(subdirs(b.Dir, "")[0], "big")
 	require.NoError(t, os.WriteFile(big, nil, 0o600))
 	require.NoError(t, os.Truncate(big, 1<<43))
 
-	room, err := RoomAt(b.Dir)
+	free, err := RoomAt(b.Dir)
 	require.NoError(t, err)
 
-	b.Spare = room + 1<<40
+	b.Spare = free + 1<<40
 
 	_, err = b.Make(t.Context(), at(3), 21)
 	require.NoError(t, err)
-	require.Len(t, below(b.Dir, ""), 3, "the oldest has gone")
+	require.Len(t, subdirs(b.Dir, ""), 3, "the oldest backup was removed")
 	require.NoFileExists(t, big)
 }

@@ -1,5 +1,7 @@
-// Package files knows mfsmaster's metadata as it lies on a disk: how far a
-// directory of metadata files and changelogs goes, what of it is torn or missing,
-// and how to take a copy of it that mfsmaster can start from. It runs nothing and
-// knows nothing of clusters, so antlerctl uses it too.
+// Package files reads, repairs and copies MooseFS metadata on disk: mfsmaster's metadata files (dumps) and changelogs,
+// and a metalogger's copies of them. It reports which metadata version a directory reaches and what is torn or
+// missing, and it makes backups and staged copies that mfsmaster can start from.
+//
+// The package is a library for the on-disk formats. It starts no processes and has no knowledge of the cluster, so
+// both antlerd and antlerctl use it. Its sibling, package protocol, talks to a running master.
 package files

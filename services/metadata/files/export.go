@@ -12,9 +12,10 @@ import (
 	"time"
 )
 
-// Export copies the backup in the directory from, called TIME-NODE, to one of that name below to, which is there when it is
-// whole and on disks. Then it removes the oldest backups there, of whichever node, so that keep are left. Others write
-// there too: no link leads out of it, and what isn't called like a backup stays.
+// Export copies the backup directory from, named TIME-NODE, to a directory of the same name below to. The copy gets
+// its name only when it is complete and synced. Export then removes the oldest backups in to, from any node, until
+// keep remain. Other writers may use to as well, so Export follows no link out of it and leaves entries that are not
+// named like backups.
 func Export(from string, to *os.Root, keep int) error {
 	name := filepath.Base(from)
 
@@ -27,22 +28,22 @@ func Export(from string, to *os.Root, keep int) error {
 	}
 
 	if err != nil {
-		// What stays is removed by the next attempt.
+		// The next attempt removes any leftovers.
 		_ = to.RemoveAll(unfinished)
 
 		return fmt.Errorf("copy %s: %w", name, err)
 	}
 
-	others, err := exportedBeside(to, name)
+	others, err := otherBackups(to, name)
 	if err != nil {
-		return fmt.Errorf("look for old backups: %w", err)
+		return fmt.Errorf("list old backups: %w", err)
 	}
 
 	for _, old := range others[min(max(keep-1, 0), len(others)):] {
-		// What is half removed must not pass for a backup.
+		// Rename first, so that a partly removed directory is never mistaken for a backup.
 		err = errors.Join(to.Rename(old, unfinished), to.RemoveAll(unfinished))
 		if err != nil {
-			return fmt.Errorf("remove the old backup %s: %w", old, err)
+			return fmt.Errorf("remove old backup %s: %w", old, err)
 		}
 	}
 
@@ -70,7 +71,7 @@ func exportFiles(from string, to *os.Root, dir string) error {
 	return nil
 }
 
-// exportFile leaves the copy as old as the original: see date.
+// exportFile copies a file and preserves its modification time; see setModTimes.
 func exportFile(from string, to *os.Root, name string) error {
 	original, err := os.Open(from)
 	if err != nil {
@@ -93,8 +94,8 @@ func exportFile(from string, to *os.Root, name string) error {
 	return errors.Join(err, file.Sync(), file.Close(), to.Chtimes(name, info.ModTime(), info.ModTime()))
 }
 
-// exportedBeside returns the backups beside the one that was just made, in the order of Backups.byAge.
-func exportedBeside(dir *os.Root, newest string) ([]string, error) {
+// otherBackups returns the backups in dir other than newest, in the order of Backups.byAge.
+func otherBackups(dir *os.Root, newest string) ([]string, error) {
 	entries, err := fs.ReadDir(dir.FS(), ".")
 
 	var before, ahead []string
@@ -102,10 +103,10 @@ func exportedBeside(dir *os.Root, newest string) ([]string, error) {
 	for _, entry := range slices.Backward(entries) {
 		name := entry.Name()
 		text, node, _ := strings.Cut(name, "-")
-		_, notTime := time.Parse(backupTime, text)
+		_, parseErr := time.Parse(backupTime, text)
 
 		switch {
-		case notTime != nil || node == "" || !entry.IsDir():
+		case parseErr != nil || node == "" || !entry.IsDir():
 		case name < newest:
 			before = append(before, name)
 		case name > newest:

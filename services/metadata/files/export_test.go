@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// exporting returns a backup that n1 has made at noon, and an empty volume.
-func exporting(t *testing.T) (Source, *os.Root) {
+// exportFixture returns a backup that n1 made at noon, and an empty volume.
+func exportFixture(t *testing.T) (Source, *os.Root) {
 	t.Helper()
 
-	source, err := servingNode(t).Make(t.Context(), at(12), 21)
+	source, err := activeNode(t).Make(t.Context(), at(12), 21)
 	require.NoError(t, err)
 
 	volume, err := os.OpenRoot(t.TempDir())
@@ -35,9 +35,9 @@ func namesIn(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-func TestAnExportedBackupIsTheSameSource(t *testing.T) {
-	source, volume := exporting(t)
-	require.NoError(t, date(source.Path, at(11)))
+func TestExportPreservesVersionAndTime(t *testing.T) {
+	source, volume := exportFixture(t)
+	require.NoError(t, setModTimes(source.Path, at(11)))
 	require.NoError(t, Export(source.Path, volume, 1))
 
 	copied, err := ReadSource(filepath.Join(volume.Name(), "20260301T120000Z-n1"))
@@ -46,8 +46,8 @@ func TestAnExportedBackupIsTheSameSource(t *testing.T) {
 	require.Equal(t, at(11), copied.Time.UTC())
 }
 
-func TestExportKeepsTheNewestOfAllNodes(t *testing.T) {
-	source, volume := exporting(t)
+func TestExportKeepsNewestAcrossNodes(t *testing.T) {
+	source, volume := exportFixture(t)
 
 	for _, name := range []string{"20260301T090000Z-n2", "20260301T100000Z-n1", "20260301T110000Z-n2", "20990301T110000Z-n2", "2025-photos"} {
 		require.NoError(t, volume.Mkdir(name, 0o700))
@@ -57,9 +57,9 @@ func TestExportKeepsTheNewestOfAllNodes(t *testing.T) {
 	require.Equal(t, []string{"2025-photos", "20260301T110000Z-n2", "20260301T120000Z-n1"}, namesIn(t, volume.Name()))
 }
 
-func TestExportFollowsNoLinkOfAPod(t *testing.T) {
-	source, volume := exporting(t)
-	outside := directory(t, map[string]string{"precious": "the node's own"})
+func TestExportDoesNotFollowSymlinks(t *testing.T) {
+	source, volume := exportFixture(t)
+	outside := directory(t, map[string]string{"precious": "a file of the node"})
 
 	require.NoError(t, volume.Symlink(outside, ".unfinished-n1"))
 	require.NoError(t, volume.Symlink(outside, "20260301T100000Z-n1"))
@@ -67,8 +67,8 @@ func TestExportFollowsNoLinkOfAPod(t *testing.T) {
 	require.Equal(t, []string{"precious"}, namesIn(t, outside))
 }
 
-func TestAnExportThatFailsCostsNoBackup(t *testing.T) {
-	source, volume := exporting(t)
+func TestFailedExportKeepsOldBackups(t *testing.T) {
+	source, volume := exportFixture(t)
 
 	require.NoError(t, volume.Mkdir("20260301T110000Z-n2", 0o700))
 	require.NoError(t, os.Symlink("nowhere", filepath.Join(source.Path, "unreadable")))

@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// Journal of the last changelog is the name of its file.
+// Journal is the file name of the current changelog's journal.
 const Journal = "changelog.journal"
 
-// notes is read by mfsmaster alone: docs/design/interrupted-writes.md.
+// notes is the file name of a retired journal. Only mfsmaster reads it; see docs/design/interrupted-writes.md.
 const notes = "changelog.notes"
 
-// The journal is as image/preload/src/groupcommit/changelog.c writes it: blocks, each with
-// a sum of what follows, the changelog's first bytes, where in it the data belongs, and how much it is.
+// Layout of the journal, as written by image/preload/src/groupcommit/changelog.c. Each block holds a checksum of what
+// follows, the first bytes of the changelog, the data's offset in the changelog, the data's length, and the data.
 const (
 	journalBlocks = 64
 	journalBlock  = 4096
@@ -29,8 +29,9 @@ const (
 	journalHead   = 8 + journalFirst + 8 + 8
 )
 
-// MakeJournal makes an empty one in dir, whose blocks needn't be found any more when they are written. One that
-// is there stays: clients wait for the next mfsmaster, and all that it holds is in the changelog too.
+// MakeJournal creates an empty, fully allocated journal in dir, so that later writes need no block allocation. It
+// keeps an existing journal, because clients are waiting for the next mfsmaster and everything in that journal is also
+// in the changelog.
 func MakeJournal(dir string) error {
 	path := filepath.Join(dir, Journal)
 
@@ -41,13 +42,13 @@ func MakeJournal(dir string) error {
 
 	err = WriteSynced(path, make([]byte, journalBlocks*journalBlock))
 	if err != nil {
-		return fmt.Errorf("make the changelog's journal: %w", err)
+		return fmt.Errorf("create the changelog journal: %w", err)
 	}
 
 	return nil
 }
 
-// WriteSynced writes a file that is on the disk when it returns.
+// WriteSynced writes a file and syncs it to disk.
 func WriteSynced(path string, content []byte) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
 	if err != nil {
@@ -59,9 +60,9 @@ func WriteSynced(path string, content []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// ReplayJournal copies to the last changelog in dir what a power cut has kept from it. The next mfsmaster appends
-// to the same changelog, so the journal stays true as long as nobody changes what is in that: see RetireJournal.
-// After FlushChangelog it is the disk that is looked at.
+// ReplayJournal copies the journaled changes that a power cut lost to the current changelog in dir. The next mfsmaster
+// appends to the same changelog, so the journal stays valid as long as the changelog's existing content is not
+// modified; see RetireJournal. Call FlushChangelog first to compare against the disk rather than the page cache.
 func ReplayJournal(dir string) error {
 	path := filepath.Join(dir, Journal)
 
@@ -75,24 +76,24 @@ func ReplayJournal(dir string) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("replay the changelog's journal: %w", err)
+		return fmt.Errorf("replay the changelog journal: %w", err)
 	}
 
 	return nil
 }
 
-// RetireJournal comes before a change of what is in the last changelog, which the journal would undo. Its notes
-// of the writes under way stay for the next mfsmaster, under another name.
+// RetireJournal must be called before the content of the current changelog is modified, because a replay would undo
+// the modification. It renames the journal, so that the next mfsmaster can still read its notes on in-flight writes.
 func RetireJournal(dir string) error {
 	err := os.Rename(filepath.Join(dir, Journal), filepath.Join(dir, notes))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("retire the changelog's journal: %w", err)
+		return fmt.Errorf("retire the changelog journal: %w", err)
 	}
 
 	return nil
 }
 
-// replay leaves the changelog as old as the last change in it.
+// replay applies the journal and sets the changelog's modification time to the time of its last change.
 func replay(journal, changelog string, written time.Time) error {
 	blocks, err := os.ReadFile(journal)
 	if err != nil {
@@ -114,7 +115,7 @@ func replay(journal, changelog string, written time.Time) error {
 		return err
 	}
 
-	// After a power cut the journal's time may be older than its last blocks.
+	// After a power cut, the journal's modification time may predate its last blocks.
 	if info.ModTime().After(written) {
 		written = info.ModTime()
 	}
@@ -130,7 +131,7 @@ func replay(journal, changelog string, written time.Time) error {
 		return err
 	}
 
-	wrote, err := write(file, journaled(blocks, first))
+	wrote, err := applyEntries(file, parseJournal(blocks, first))
 	if err != nil || !wrote {
 		return err
 	}
@@ -138,26 +139,26 @@ func replay(journal, changelog string, written time.Time) error {
 	return errors.Join(file.Sync(), os.Chtimes(changelog, written, written))
 }
 
-// write what the changelog lacks, and report whether that was anything.
-func write(changelog *os.File, lines []appended) (wrote bool, err error) {
+// applyEntries writes the entries that the changelog lacks, and reports whether it wrote any.
+func applyEntries(changelog *os.File, entries []journalEntry) (wrote bool, err error) {
 	info, err := changelog.Stat()
 	if err != nil {
 		return false, err
 	}
 
-	end, has := info.Size(), make([]byte, journalBlock)
+	end, current := info.Size(), make([]byte, journalBlock)
 
-	for _, l := range lines {
+	for _, l := range entries {
 		if l.at > end {
-			return wrote, fmt.Errorf("%s ends at %d, and what is in its journal begins at %d: changes are missing, so see `antlerctl metadata sources`", changelog.Name(), end, l.at)
+			return wrote, fmt.Errorf("%s ends at offset %d, but its journal continues at offset %d: changes are missing, see `antlerctl metadata sources`", changelog.Name(), end, l.at)
 		}
 
-		n, err := changelog.ReadAt(has[:len(l.data)], l.at)
+		n, err := changelog.ReadAt(current[:len(l.data)], l.at)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return wrote, err
 		}
 
-		if bytes.Equal(has[:n], l.data) {
+		if bytes.Equal(current[:n], l.data) {
 			continue
 		}
 
@@ -172,16 +173,16 @@ func write(changelog *os.File, lines []appended) (wrote bool, err error) {
 	return wrote, nil
 }
 
-// appended is what was appended to a changelog at one time, and where.
-type appended struct {
+// journalEntry is one append to a changelog, with its offset.
+type journalEntry struct {
 	at   int64
 	data []byte
 }
 
-// journaled returns what is whole in the journal and belongs to the changelog that begins so, in the order
-// in which it was appended. A block that a power cut has torn was told to nobody.
-func journaled(journal, first []byte) []appended {
-	var found []appended
+// parseJournal returns the intact entries that belong to the changelog beginning with first, in append order. A block
+// torn by a power cut is skipped; its changes were never acknowledged.
+func parseJournal(journal, first []byte) []journalEntry {
+	var found []journalEntry
 
 	for block := range slices.Chunk(journal, journalBlock) {
 		if len(block) < journalBlock {
@@ -197,11 +198,11 @@ func journaled(journal, first []byte) []appended {
 		sum.Write(block[8 : journalHead+size])
 
 		if sum.Sum64() == binary.LittleEndian.Uint64(block) {
-			found = append(found, appended{int64(at), block[journalHead : journalHead+size]})
+			found = append(found, journalEntry{int64(at), block[journalHead : journalHead+size]})
 		}
 	}
 
-	slices.SortFunc(found, func(a, b appended) int { return int(a.at - b.at) })
+	slices.SortFunc(found, func(a, b journalEntry) int { return int(a.at - b.at) })
 
 	return found
 }

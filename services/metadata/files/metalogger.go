@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// A person may decide to go on with less than was served (authority's Forced). From then on versions are counted anew,
-// and a metalogger that went on in its directory would keep copies that go further, with a history that is no more:
-// they would be taken for the best, or for the beginning of what was served next. So each such epoch has a
-// directory of its own, beside that of before the first one, with a dash and its number.
+// The operator may force the cluster to continue from an older metadata version (Forced in package authority). Version
+// numbers are reused from then on. A metalogger that kept its directory would retain copies with higher versions from
+// the abandoned history, and they would be mistaken for the best source, or for the start of the new history. Each
+// forced epoch therefore has its own directory, named after the original one plus a dash and the epoch.
 
-// LoggedPath is the metalogger's directory for what is served since a person granted that epoch, or a later one of
-// which there is a directory; 0 for none.
+// MetaloggerPath returns the metalogger's directory for the history since epoch forced, or since a later forced epoch
+// that already has a directory. forced is 0 if no epoch was forced.
 func LoggedPath(path string, forced uint64) string {
-	epochs := loggedEpochs(path)
+	epochs := metaloggerEpochs(path)
 
-	return loggedIn(path, max(forced, epochs[len(epochs)-1]))
+	return metaloggerDir(path, max(forced, epochs[len(epochs)-1]))
 }
 
-func loggedIn(path string, epoch uint64) string {
+func metaloggerDir(path string, epoch uint64) string {
 	if epoch == 0 {
 		return path
 	}
@@ -29,11 +29,11 @@ func loggedIn(path string, epoch uint64) string {
 	return fmt.Sprintf("%s-%d", path, epoch)
 }
 
-// loggedEpochs are those with a directory, in order, and 0 before them.
-func loggedEpochs(path string) []uint64 {
+// metaloggerEpochs returns 0, followed by the epochs that have a directory in ascending order.
+func metaloggerEpochs(path string) []uint64 {
 	epochs := []uint64{0}
 
-	for _, dir := range below(filepath.Dir(path), filepath.Base(path)+"-") {
+	for _, dir := range subdirs(filepath.Dir(path), filepath.Base(path)+"-") {
 		epoch, err := strconv.ParseUint(strings.TrimPrefix(dir, path+"-"), 10, 64)
 		if err == nil {
 			epochs = append(epochs, epoch)
@@ -45,15 +45,15 @@ func loggedEpochs(path string) []uint64 {
 	return epochs
 }
 
-// metaloggers are all of these directories with the names of the sources that they are: "metalogger" for the one that
-// is written to, "metalogger-until-N" for what was served before a person granted epoch N.
+// metaloggers returns the source name and path of each metalogger directory: "metalogger" for the current one, and
+// "metalogger-until-N" for the history before forced epoch N.
 func (p Places) metaloggers() [][2]string {
-	epochs := loggedEpochs(p.Metalogger)
+	epochs := metaloggerEpochs(p.Metalogger)
 	last := len(epochs) - 1
-	dirs := [][2]string{{kindMetalogger, loggedIn(p.Metalogger, epochs[last])}}
+	dirs := [][2]string{{kindMetalogger, metaloggerDir(p.Metalogger, epochs[last])}}
 
 	for i, epoch := range epochs[:last] {
-		dirs = append(dirs, [2]string{fmt.Sprintf("%s-until-%d", kindMetalogger, epochs[i+1]), loggedIn(p.Metalogger, epoch)})
+		dirs = append(dirs, [2]string{fmt.Sprintf("%s-until-%d", kindMetalogger, epochs[i+1]), metaloggerDir(p.Metalogger, epoch)})
 	}
 
 	return dirs

@@ -12,15 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBackupAndChunksOfAnotherCluster needs mfsmaster and mfschunkserver, built for
-// a user "root", and a network of its own, as a chunkserver connects to no loopback
-// address:
+// TestBackupAndChunksOfAnotherCluster needs mfsmaster and mfschunkserver, built for the user "root". It also needs its
+// own network namespace, because a chunkserver refuses to connect to a loopback address:
 //
 //	unshare -n sh -c 'ip link set lo up; ip addr add 192.0.2.1/32 dev lo
 //		ANTLER_TEST_MOOSEFS_BIN=/usr/sbin go test -run AnotherCluster -v ./services/metadata/files'
 //
-// It shows what docs/design says of the ids: chunks of one file system are left
-// alone by the master of another, and found by one that was restored.
+// It verifies the role of the metadata ID: the master of another file system leaves existing chunks untouched, and a
+// master restored from a backup accepts them.
 func TestBackupAndChunksOfAnotherCluster(t *testing.T) {
 	bin := os.Getenv("ANTLER_TEST_MOOSEFS_BIN")
 	if bin == "" {
@@ -32,11 +31,11 @@ func TestBackupAndChunksOfAnotherCluster(t *testing.T) {
 
 	old := l.dir(map[string]string{"metadata.mfs": Empty})
 	stop, _ := l.master(old)
-	store, ended := l.chunkserver(t.TempDir())
+	store, exited := l.chunkserver(t.TempDir())
 	id := l.awaitID(l.chunks, ".metaid", 0)
 
 	store()
-	<-ended
+	<-exited
 	stop()
 
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -44,21 +43,21 @@ func TestBackupAndChunksOfAnotherCluster(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, id, fmt.Sprintf("%016x", source.ID))
 
-	// A new cluster with a file system of its own.
+	// A new cluster with a different file system.
 	stop, _ = l.master(l.dir(map[string]string{"metadata.mfs": Empty}))
-	_, ended = l.chunkserver(t.TempDir())
-	l.awaitEnd(ended, "the chunkserver serves another file system's master")
-	require.Equal(t, id, l.awaitID(l.chunks, ".metaid", 0), "the disk is left alone")
+	_, exited = l.chunkserver(t.TempDir())
+	l.awaitExit(exited, "the chunkserver did not reject another file system's master")
+	require.Equal(t, id, l.awaitID(l.chunks, ".metaid", 0), "the disk is untouched")
 	stop()
 
-	// One that goes on from the backup.
+	// A cluster restored from the backup.
 	restored := filepath.Join(t.TempDir(), "mfs")
 	require.NoError(t, Install(backup, restored, Stored{Version: source.Version, ID: source.ID}, 2))
 
 	l.master(restored)
 	own := t.TempDir()
 	l.chunkserver(own)
-	require.Equal(t, id, l.awaitID(own, "chunkserverid.mfs", 2), "it has heard the id from the master")
+	require.Equal(t, id, l.awaitID(own, "chunkserverid.mfs", 2), "the chunkserver received the ID from the master")
 }
 
 // lab runs MooseFS's programs.
@@ -78,7 +77,7 @@ func (l lab) dir(files map[string]string) string {
 	return dir
 }
 
-func (l lab) master(data string) (kill func(), ended <-chan struct{}) {
+func (l lab) master(data string) (kill func(), exited <-chan struct{}) {
 	etc := l.dir(map[string]string{"mfsexports.cfg": "* / rw\n", "mfstopology.cfg": ""})
 
 	return l.run("mfsmaster", map[string]string{
@@ -86,7 +85,7 @@ func (l lab) master(data string) (kill func(), ended <-chan struct{}) {
 	}, "-a")
 }
 
-func (l lab) chunkserver(data string) (kill func(), ended <-chan struct{}) {
+func (l lab) chunkserver(data string) (kill func(), exited <-chan struct{}) {
 	etc := l.dir(map[string]string{"mfshdd.cfg": l.chunks + "\n"})
 
 	return l.run("mfschunkserver", map[string]string{
@@ -95,8 +94,8 @@ func (l lab) chunkserver(data string) (kill func(), ended <-chan struct{}) {
 	})
 }
 
-// run a program until kill is called or the test is over.
-func (l lab) run(program string, settings map[string]string, args ...string) (kill func(), ended <-chan struct{}) {
+// run runs a program until kill is called or the test ends.
+func (l lab) run(program string, settings map[string]string, args ...string) (kill func(), exited <-chan struct{}) {
 	text := "WORKING_USER = root\nWORKING_GROUP = root\nLOCK_MEMORY = 0\n"
 	for name, value := range settings {
 		text += name + " = " + value + "\n"
@@ -125,7 +124,7 @@ func (l lab) run(program string, settings map[string]string, args ...string) (ki
 	return kill, done
 }
 
-// awaitID waits for the file, and returns the metadata's id in it.
+// awaitID waits for the named file and returns the metadata ID in it.
 func (l lab) awaitID(dir, name string, at int) string {
 	var content []byte
 
@@ -138,10 +137,10 @@ func (l lab) awaitID(dir, name string, at int) string {
 	return fmt.Sprintf("%016x", content[at:])
 }
 
-func (l lab) awaitEnd(ended <-chan struct{}, otherwise string) {
+func (l lab) awaitExit(exited <-chan struct{}, message string) {
 	select {
-	case <-ended:
+	case <-exited:
 	case <-time.After(time.Minute):
-		require.Fail(l, otherwise)
+		require.Fail(l, message)
 	}
 }

@@ -11,41 +11,40 @@ import (
 	"strings"
 )
 
-// Places are where this node keeps metadata.
+// Paths lists the directories in which a node keeps metadata.
 type Places struct {
 	// Node is this node's name.
 	Node string
-	// Data is mfsmaster's directory; nothing is there unless the replica is
-	// mounted. SavedIn is where restores put aside what was there before, in
-	// directories beginning with "saved-".
+	// Data is mfsmaster's data directory; it is available only while the replica is mounted. SavedIn is where a
+	// restore moves the previous data directory, under a name that begins with "saved-".
 	Data, SavedIn string
-	// Metalogger is the metalogger's directory; see LoggedPath.
+	// Metalogger is the metalogger's base directory; see MetaloggerPath.
 	Metalogger string
-	// Backups are where a person puts directories that "antlerctl metadata backup"
-	// made, and where antlerd puts its own (Backups).
+	// Backups lists the directories that hold backups: those that the operator made with "antlerctl metadata backup",
+	// and antlerd's own (see the Backups type).
 	Backups []string
 }
 
-// savedPrefix of the directories that a restore puts aside.
+// savedPrefix begins the name of a data directory that a restore has moved aside.
 const savedPrefix = "saved-"
 
-// backupPrefix of a source that is a backup, kindReplica the one that serves.
+// The KIND part of a source's name: a backup, the replica that mfsmaster serves from, or the metalogger's copy.
 const (
 	backupPrefix   = "backup-"
 	kindReplica    = "replica"
 	kindMetalogger = "metalogger"
 )
 
-// Sources are all places of this node that exist, with what is in them.
+// Sources reads and returns all metadata sources that exist on this node.
 func (p Places) Sources() []Source {
 	dirs := append([][2]string{{kindReplica, p.Data}}, p.metaloggers()...)
 
-	for _, dir := range below(p.SavedIn, savedPrefix) {
+	for _, dir := range subdirs(p.SavedIn, savedPrefix) {
 		dirs = append(dirs, [2]string{filepath.Base(dir), dir})
 	}
 
 	for _, backups := range p.Backups {
-		for _, dir := range below(backups, "") {
+		for _, dir := range subdirs(backups, "") {
 			dirs = append(dirs, [2]string{backupPrefix + filepath.Base(dir), dir})
 		}
 	}
@@ -69,9 +68,9 @@ func (p Places) Sources() []Source {
 	return sources
 }
 
-// below are the directories in dir whose names begin with prefix, in order, but
-// for those that are being made or removed.
-func below(dir, prefix string) []string {
+// subdirs returns the sorted paths of dir's subdirectories whose names begin with prefix. It skips hidden ones, which
+// are being created or removed.
+func subdirs(dir, prefix string) []string {
 	var found []string
 
 	entries, _ := os.ReadDir(dir)
@@ -84,16 +83,14 @@ func below(dir, prefix string) []string {
 	return found
 }
 
-// ErrNoSource says that this node has no such source, or nothing could be loaded
-// from it.
+// ErrNoSource means that this node has no such source, or that nothing can be loaded from it.
 var ErrNoSource = errors.New("no such source")
 
-// chunkSize is how much of a file is handed on at a time.
+// chunkSize is the number of bytes that Fetch passes to its callback at a time.
 const chunkSize = 256 << 10
 
-// Fetch hands each the files that a restore from the source needs, under the
-// names that a master gives them. They may be read while somebody writes to them:
-// whoever keeps them looks at what came.
+// Fetch streams the files that a restore from the named source needs to each, under the names that a master uses. The
+// files may be written concurrently, so the receiver must validate the result.
 func (p Places) Fetch(name string, each func(file string, chunk []byte) error) error {
 	sources := p.Sources()
 
@@ -113,7 +110,7 @@ func (p Places) Fetch(name string, each func(file string, chunk []byte) error) e
 	}
 
 	for n, file := range source.changes {
-		// Number 0 is what the master will write to.
+		// Leave number 0 free for the master's next changelog.
 		err = readFile(file, fmt.Sprintf("changelog.%d.mfs", len(source.changes)-n), each)
 		if err != nil {
 			return fmt.Errorf("fetch metadata from %s: %w", name, err)
@@ -123,33 +120,33 @@ func (p Places) Fetch(name string, each func(file string, chunk []byte) error) e
 	return nil
 }
 
-// fetchBase hands on the metadata file, or that of a new master, to which all
-// changes are applied.
+// fetchBase streams the metadata file. If there is none yet, it streams a new master's empty one, to which all changes
+// apply.
 func (s *Source) fetchBase(each func(file string, chunk []byte) error) error {
 	const name = "metadata.mfs.back"
 
-	if s.young {
+	if s.changelogOnly {
 		return each(name, []byte(Empty))
 	}
 
 	return readFile(s.base, name, each)
 }
 
-// readFile hands on a file. It is not open while each works, however long that
-// takes: a file system on which one is open can't be unmounted.
+// readFile streams a file to each in chunks. The file is closed while each runs, however long that takes, because an
+// open file prevents its file system from being unmounted.
 func readFile(path, name string, each func(file string, chunk []byte) error) error {
 	var first os.FileInfo
 
 	buffer := make([]byte, chunkSize)
 
 	for at := int64(0); ; {
-		n, info, err := readPiece(path, buffer, at)
+		n, info, err := readChunk(path, buffer, at)
 		if err != nil {
 			return err
 		}
 
 		if first != nil && !os.SameFile(first, info) {
-			return fmt.Errorf("%s was replaced while it was being read: try again", path)
+			return fmt.Errorf("%s was replaced while it was being read: retry", path)
 		}
 
 		if n == 0 {
@@ -165,7 +162,7 @@ func readFile(path, name string, each func(file string, chunk []byte) error) err
 	}
 }
 
-func readPiece(path string, buffer []byte, at int64) (int, os.FileInfo, error) {
+func readChunk(path string, buffer []byte, at int64) (int, os.FileInfo, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return 0, nil, err
@@ -185,7 +182,7 @@ func readPiece(path string, buffer []byte, at int64) (int, os.FileInfo, error) {
 	return n, info, err
 }
 
-// NodeOf is the node on which the source is: the part before the slash.
+// NodeOf returns the node in a source's name: the part before the slash.
 func NodeOf(source string) string {
 	node, _, _ := strings.Cut(source, "/")
 

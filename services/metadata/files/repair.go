@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CutTornChange removes what a power cut left after the last whole line of the
-// changelogs in dir, and returns how many bytes that were. mfsmaster would append
-// to it: the torn line and the next one would become one that nobody can read.
-// What is removed was told to no client, in the safe mode: see the package's page.
-// The changelog's journal goes with it: it may hold the torn line as well, and would put it where the next one
-// stands by then.
+// CutTornChange truncates each changelog in dir after its last complete line, and returns the number of bytes removed.
+// A power cut can leave a torn line. mfsmaster would append to it, merging it with the next line into one that cannot
+// be parsed. In safe mode, the removed change was never acknowledged to a client; see docs/design/durability.md.
+//
+// If anything was removed, the journal is retired too. It may also hold the torn line, and replaying it would
+// overwrite the line that has been written there since.
 func CutTornChange(dir string) (int64, error) {
 	logs, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
 	if err != nil {
-		return 0, fmt.Errorf("look for changelogs in %s: %w", dir, err)
+		return 0, fmt.Errorf("list changelogs in %s: %w", dir, err)
 	}
 
 	var total int64
@@ -29,7 +29,7 @@ func CutTornChange(dir string) (int64, error) {
 	for _, log := range logs {
 		cut, err := cutTornEnd(log)
 		if err != nil {
-			return total, fmt.Errorf("cut the torn end off changelog %s: %w", log, err)
+			return total, fmt.Errorf("truncate the torn line of changelog %s: %w", log, err)
 		}
 
 		total += cut
@@ -42,10 +42,9 @@ func CutTornChange(dir string) (int64, error) {
 	return total, RetireJournal(dir)
 }
 
-// FlushChangelog has the last changelog in dir on the disk, and nothing of it in memory that isn't there.
-// It is for an mfsmaster that was killed, or that has ended because it couldn't do so: what the next one reads
-// and tells of must be there after a power cut as well. The kernel keeps in memory what it failed to write, and
-// calls it written.
+// FlushChangelog syncs the current changelog in dir and drops it from the page cache. Call it after mfsmaster was
+// killed, or exited because it could not sync: every change that the next mfsmaster reads and serves must survive a
+// power cut. Dropping the cache matters because the kernel keeps pages whose writeback failed and marks them clean.
 func FlushChangelog(dir string) error {
 	file, err := os.Open(filepath.Join(dir, "changelog.0.mfs"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,13 +52,13 @@ func FlushChangelog(dir string) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("flush the last changelog: %w", err)
+		return fmt.Errorf("flush the current changelog: %w", err)
 	}
 	defer file.Close()
 
 	err = errors.Join(file.Sync(), unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED))
 	if err != nil {
-		return fmt.Errorf("flush the last changelog: %w", err)
+		return fmt.Errorf("flush the current changelog: %w", err)
 	}
 
 	return nil
@@ -77,7 +76,8 @@ func cutTornEnd(path string) (int64, error) {
 		return 0, err
 	}
 
-	// There may be a week of changelogs, none of them in memory, and clients wait: a byte tells of one that is whole.
+	// Fast path: the last byte shows whether a changelog is complete. There may be a week of uncached changelogs, and
+	// clients are waiting.
 	var last [1]byte
 
 	if _, err = file.ReadAt(last[:], max(0, info.Size()-1)); err == nil && last[0] == '\n' {
@@ -96,9 +96,9 @@ func cutTornEnd(path string) (int64, error) {
 		return 0, nil
 	}
 
-	// So much without the end of a line is no changelog.
+	// No valid changelog has a line this long.
 	if torn == tailSize {
-		return 0, errors.New("it has no lines: it is damaged, and needs a person")
+		return 0, errors.New("no complete line at the end of the file: the changelog is corrupt and needs manual repair")
 	}
 
 	err = file.Truncate(info.Size() - torn)

@@ -11,66 +11,68 @@ import (
 	"strings"
 )
 
-// What mfsmaster leaves in its directory and does not need to start: copies of the dumps before the last
-// two (BACK_META_KEEP_PREVIOUS), which it doesn't miss while it runs either, and dumps that were not
-// finished.
+// Files that mfsmaster does not need in order to start. oldDumps are the copies of dumps older than the last two
+// (BACK_META_KEEP_PREVIOUS), which a running mfsmaster does not need either. partialFiles are left by interrupted
+// writes.
 var (
-	older      = []string{"metadata.mfs.back.3", "metadata.mfs.back.2"}
-	unfinished = []string{"metadata.mfs.back.tmp", "metadata.mfs.tmp", mending}
+	oldDumps     = []string{"metadata.mfs.back.3", "metadata.mfs.back.2"}
+	partialFiles = []string{"metadata.mfs.back.tmp", "metadata.mfs.tmp", rewriteTemp}
 )
 
-// emergency is what mfsmaster writes where it could not write a dump. One that is newer than the last dump
-// may have what the changelog lacks.
+// emergency is the file that mfsmaster writes when a regular dump fails. If it is newer than the last dump, it may
+// hold changes that the changelog lacks.
 const emergency = "metadata.mfs.emergency"
 
-// MakeRoom removes what of that is in dir, with the changelogs that no start needs, and returns what that was; "" if
-// there is nothing. It touches nothing unless the dump that mfsmaster would load is whole, and on the disk: mfsmaster itself doesn't wait
-// for that. running says that one may be at work there.
+// Prune frees space in dir by removing the dumps, partial files and changelogs that mfsmaster does not need in order
+// to start. It returns a description of the removed files, or "" if there were none.
+//
+// Prune removes nothing unless the dump that mfsmaster would load is complete and synced to disk; mfsmaster itself
+// does not sync it. running means that mfsmaster may be using dir, so partial files and the emergency dump are kept.
 func MakeRoom(dir string, running bool) (string, error) {
-	kept, err := keepDump(dir)
+	kept, err := syncLastDump(dir)
 	if err != nil || kept == 0 {
 		return "", err
 	}
 
-	spent, err := spentChangelogs(dir, kept)
+	obsolete, err := obsoleteChangelogs(dir, kept)
 	if err != nil {
 		return "", err
 	}
 
-	spare := older
+	removable := oldDumps
 	if !running {
-		spare = slices.Concat(unfinished, older, outdated(dir, kept))
+		removable = slices.Concat(partialFiles, oldDumps, obsoleteEmergencyDump(dir, kept))
 	}
 
 	var removed []string
 
-	for _, name := range spare {
+	for _, name := range removable {
 		err := os.Remove(filepath.Join(dir, name))
 		if err == nil {
 			removed = append(removed, name)
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("make room: %w", err)
+			return "", fmt.Errorf("prune metadata files: %w", err)
 		}
 	}
 
-	for _, path := range spent {
+	for _, path := range obsolete {
 		err := os.Remove(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("make room: %w", err)
+			return "", fmt.Errorf("prune metadata files: %w", err)
 		}
 	}
 
-	if len(spent) > 0 {
-		removed = append(removed, fmt.Sprintf("%d old changelogs", len(spent)))
+	if len(obsolete) > 0 {
+		removed = append(removed, fmt.Sprintf("%d old changelogs", len(obsolete)))
 	}
 
 	return strings.Join(removed, ", "), nil
 }
 
-// spentChangelogs are those that end before the version that is kept, and before that of the dump before it. Two stay
-// in any case, for metaloggers to fetch. So does the newest of those that could go: a master that runs may be renaming
-// them, each to the next number.
-func spentChangelogs(dir string, kept uint64) ([]string, error) {
+// obsoleteChangelogs returns the changelogs that end before both version kept and the version of the previous dump.
+// The two newest changelogs always stay, for metaloggers to fetch. So does the newest obsolete one, because a running
+// master may be rotating the changelogs, renaming each to the next number.
+func obsoleteChangelogs(dir string, kept uint64) ([]string, error) {
 	before, err := readMetadata(filepath.Join(dir, "metadata.mfs.back.1"))
 	if err == nil && before.Version > 0 {
 		kept = min(kept, before.Version)
@@ -78,12 +80,12 @@ func spentChangelogs(dir string, kept uint64) ([]string, error) {
 
 	logs, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
 	if err != nil {
-		return nil, fmt.Errorf("make room: %w", err)
+		return nil, fmt.Errorf("prune metadata files: %w", err)
 	}
 
 	slices.SortFunc(logs, func(a, b string) int { return cmp.Compare(age(a), age(b)) })
 
-	// Those with higher numbers are older still.
+	// Changelogs with higher numbers are older.
 	newest := slices.IndexFunc(logs, func(log string) bool {
 		last, err := lastLine(log)
 
@@ -96,8 +98,8 @@ func spentChangelogs(dir string, kept uint64) ([]string, error) {
 	return logs[newest+1:], nil
 }
 
-// outdated is the emergency dump where the one that is kept goes as far. A torn one goes nowhere.
-func outdated(dir string, kept uint64) []string {
+// obsoleteEmergencyDump returns the emergency dump's name if the dump is torn or no newer than version kept.
+func obsoleteEmergencyDump(dir string, kept uint64) []string {
 	found, err := readMetadata(filepath.Join(dir, emergency))
 	if err != nil || found.Version > kept {
 		return nil
@@ -106,8 +108,8 @@ func outdated(dir string, kept uint64) []string {
 	return []string{emergency}
 }
 
-// keepDump returns the version of the last dump, 0 unless it is whole, and sees to it that it stays so.
-func keepDump(dir string) (version uint64, err error) {
+// syncLastDump syncs the last dump to disk and returns its version, or 0 if it is incomplete.
+func syncLastDump(dir string) (version uint64, err error) {
 	for _, name := range []string{"metadata.mfs.back", "metadata.mfs"} {
 		path := filepath.Join(dir, name)
 
@@ -126,8 +128,8 @@ func keepDump(dir string) (version uint64, err error) {
 	return 0, nil
 }
 
-// NextDump is how many bytes mfsmaster's next dump takes beside what is in dir, or what is still to come
-// of one that it writes: about as many as the last one. It reads no file.
+// NextDump estimates how many more bytes mfsmaster's next or current dump needs in dir: the size of the last dump,
+// less the part that is already written. It reads no file contents.
 func NextDump(dir string) uint64 {
 	size := func(name string) int64 {
 		info, err := os.Stat(filepath.Join(dir, name))

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMakeRoom(t *testing.T) {
+func TestPruneRemovesUnneededDumps(t *testing.T) {
 	whole, torn := image(42, 7), image(42, 7)[:30]
 	const gone = "metadata.mfs.back.tmp, metadata.mfs.back.2"
 
@@ -16,11 +16,11 @@ func TestMakeRoom(t *testing.T) {
 		base map[string]string
 		want string
 	}{
-		"a dump that changelogs go on from": {map[string]string{"metadata.mfs.back": whole}, gone},
-		"after a clean stop":                {map[string]string{"metadata.mfs": whole}, gone},
-		"its last dump is torn":             {map[string]string{"metadata.mfs.back": torn}, ""},
-		"killed between two renames":        {map[string]string{}, ""},
-		"a master that never saved":         {map[string]string{"metadata.mfs.back": Empty}, ""},
+		"a dump followed by changelogs": {map[string]string{"metadata.mfs.back": whole}, gone},
+		"after a clean stop":            {map[string]string{"metadata.mfs": whole}, gone},
+		"the last dump is torn":         {map[string]string{"metadata.mfs.back": torn}, ""},
+		"killed between two renames":    {map[string]string{}, ""},
+		"a master that never saved":     {map[string]string{"metadata.mfs.back": Empty}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -55,8 +55,8 @@ func TestMakeRoom(t *testing.T) {
 	}
 }
 
-// It keeps a week of them, and a start needs those since the last dump.
-func TestMakeRoomOfOldChangelogs(t *testing.T) {
+// mfsmaster keeps a week of changelogs, but needs only those since the last dump in order to start.
+func TestPruneRemovesObsoleteChangelogs(t *testing.T) {
 	for name, tc := range map[string]struct {
 		dumps map[string]string
 		left  []string
@@ -65,11 +65,11 @@ func TestMakeRoomOfOldChangelogs(t *testing.T) {
 			map[string]string{"metadata.mfs.back": image(50, 7), "metadata.mfs.back.1": image(30, 7)},
 			[]string{"changelog.0.mfs", "changelog.1.mfs", "changelog.2.mfs", "changelog.3.mfs"},
 		},
-		"the one before is torn": {
+		"the previous dump is torn": {
 			map[string]string{"metadata.mfs.back": image(50, 7), "metadata.mfs.back.1": image(30, 7)[:30]},
 			[]string{"changelog.0.mfs", "changelog.1.mfs", "changelog.2.mfs"},
 		},
-		"the last is torn": {
+		"the last dump is torn": {
 			map[string]string{"metadata.mfs.back": image(50, 7)[:30], "metadata.mfs.back.1": image(30, 7)},
 			[]string{"changelog.0.mfs", "changelog.1.mfs", "changelog.10.mfs", "changelog.2.mfs", "changelog.3.mfs", "changelog.4.mfs"},
 		},
@@ -98,8 +98,8 @@ func TestMakeRoomOfOldChangelogs(t *testing.T) {
 	}
 }
 
-// What mfsmaster wrote where it could not write a dump may be the newest there is.
-func TestMakeRoomOfAnEmergencyDump(t *testing.T) {
+// An emergency dump may be the newest metadata, and is then kept.
+func TestPruneKeepsNewerEmergencyDump(t *testing.T) {
 	for content, want := range map[string]string{
 		image(42, 7)[:30]: emergency, image(41, 7): emergency, image(42, 7): emergency, image(43, 7): "",
 	} {
@@ -113,7 +113,7 @@ func TestMakeRoomOfAnEmergencyDump(t *testing.T) {
 	}
 }
 
-func TestMakeRoomBesideAMasterThatRuns(t *testing.T) {
+func TestPruneWhileMasterRuns(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"metadata.mfs.back", "metadata.mfs.back.1", "metadata.mfs.back.2", "metadata.mfs.back.tmp", emergency} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(image(42, 7)), 0o600))
@@ -129,13 +129,13 @@ func TestNextDump(t *testing.T) {
 	require.Zero(t, NextDump(dir), "a master that never saved")
 
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs"), make([]byte, 90), 0o600))
-	require.EqualValues(t, 90, NextDump(dir), "after an orderly end")
+	require.EqualValues(t, 90, NextDump(dir), "after a clean stop")
 
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), make([]byte, 100), 0o600))
 	require.EqualValues(t, 100, NextDump(dir))
 
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back.tmp"), make([]byte, 30), 0o600))
-	require.EqualValues(t, 70, NextDump(dir), "some of it is written")
+	require.EqualValues(t, 70, NextDump(dir), "part of the dump is written")
 
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back.tmp"), make([]byte, 130), 0o600))
 	require.Zero(t, NextDump(dir))

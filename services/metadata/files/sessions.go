@@ -17,22 +17,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// idle is the change that changes nothing but the version: do_idle in mfsmaster's
-// restore.c.
+// idle is the no-op change, which only increments the version (do_idle in mfsmaster's restore.c).
 const idle = "IDLE()"
 
-// IdleUnknownSessions makes the changes in dir of sessions that there are not into
-// changes of nothing, and returns how many that were.
+// IdleUnknownSessions replaces the changes in dir that refer to unknown sessions with IDLE(), and returns how many it
+// replaced.
 //
-// mfsmaster leaves a session whose client has said goodbye out of the metadata that it
-// saves (closed in sessions_store of its sessions.c), and notes only later, in the first
-// minutes after its start much later, that the session is gone (SESDEL in
-// sessions_check). A start from what was saved in between ends at that note: "Bad session
-// id". The sessions that are left out hold nothing: what their clients had open was
-// closed.
+// mfsmaster omits a session that its client has closed from the metadata dump (closed in sessions_store, sessions.c).
+// It logs the session's removal only later (SESDEL in sessions_check), and much later during the first minutes after
+// it starts. Starting from a dump written in between fails at that change with "Bad session id". The omitted sessions
+// hold no state, because their clients' files were closed.
 //
-// The versions stay what they are, and all other changes, too. Where any of it is of a
-// form that is not known here, nothing is changed.
+// Version numbers and all other changes are preserved. If the sessions or their changes have an unknown format,
+// nothing is modified.
 func IdleUnknownSessions(dir string) (int, error) {
 	source := Source{Path: dir}
 
@@ -61,26 +58,25 @@ func IdleUnknownSessions(dir string) (int, error) {
 	for _, log := range logs {
 		err = idleChanges(log, unknown)
 		if err != nil {
-			return 0, fmt.Errorf("change %s: %w", log, err)
+			return 0, fmt.Errorf("rewrite %s: %w", log, err)
 		}
 	}
 
 	return len(unknown), nil
 }
 
-// The sections of a metadata file: name and version, and the length of what follows.
-// This version of the sessions' is the one that is known here; see sessions_store.
+// Layout of a metadata file's sections. A section header holds a name, a version and the length of the body. Only this
+// version of the sessions section is supported; see sessions_store.
 const (
 	sectionHeader   = 16
 	sessionsSection = "SESS 1.6"
 	sessionsHead    = 6
 	sessionSize     = 61
-	// infoLength is where a session says how much text follows it.
+	// infoLength is the offset, in a session record, of the length of the text that follows the record.
 	infoLength = 12
 )
 
-// readSessions returns the ids of the sessions in a metadata file, and reports whether
-// they could be read.
+// readSessions returns the session IDs in a metadata file, and reports whether it could parse them.
 func readSessions(path string) (map[uint32]bool, bool, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -148,16 +144,16 @@ func parseSessions(section []byte) (map[uint32]bool, bool) {
 	return nil, false
 }
 
-// sessionChange is a change that a session has to be there for, or that makes one.
+// sessionChange is a change that creates a session or requires one to exist.
 type sessionChange struct {
-	version    uint64
-	made, gone bool
-	// id of the session; 0 if it can't be read.
+	version        uint64
+	added, deleted bool
+	// id is the session ID, or 0 if it cannot be parsed.
 	id uint32
 }
 
-// unknownSessions returns the versions of those for which there is none, of the changes
-// from the version on.
+// unknownSessions returns the versions of the changes, starting at version from, that refer to a session that does not
+// exist.
 func unknownSessions(logs []string, from uint64, sessions map[uint32]bool) (map[uint64]bool, error) {
 	var changes []sessionChange
 
@@ -182,13 +178,13 @@ func unknownSessions(logs []string, from uint64, sessions map[uint32]bool) (map[
 		switch {
 		case c.id == 0:
 			return map[uint64]bool{}, nil
-		// The same change in two files.
+		// The same change appears in two files.
 		case i > 0 && changes[i-1].version == c.version:
-		case c.made:
+		case c.added:
 			sessions[c.id] = true
 		case !sessions[c.id]:
 			unknown[c.version] = true
-		case c.gone:
+		case c.deleted:
 			delete(sessions, c.id)
 		}
 	}
@@ -196,9 +192,9 @@ func unknownSessions(logs []string, from uint64, sessions map[uint32]bool) (map[
 	return unknown, nil
 }
 
-// parseSessionChange reads "VERSION: TIME|SESDEL(ID)" and its like.
+// parseSessionChange parses "VERSION: TIME|SESDEL(ID)" and the other session changes.
 func parseSessionChange(line []byte) (sessionChange, bool) {
-	// Most lines are none.
+	// Fast path: most lines are not session changes.
 	if !bytes.Contains(line, []byte("|SES")) {
 		return sessionChange{}, false
 	}
@@ -212,13 +208,13 @@ func parseSessionChange(line []byte) (sessionChange, bool) {
 	}
 
 	name, arguments, _ := strings.Cut(change, "(")
-	out := sessionChange{version: version, made: name == "SESADD", gone: name == "SESDEL"}
+	out := sessionChange{version: version, added: name == "SESADD", deleted: name == "SESDEL"}
 
 	var text string
 
 	switch name {
 	case "SESADD":
-		// SESADD(...):ID, and what is in the parentheses is escaped.
+		// The format is SESADD(...):ID. The arguments are escaped.
 		_, text, _ = strings.Cut(arguments, "):")
 	case "SESDEL", "SESCONNECTED", "SESDISCONNECTED":
 		text = strings.TrimSuffix(arguments, ")")
@@ -234,7 +230,8 @@ func parseSessionChange(line []byte) (sessionChange, bool) {
 	return out, true
 }
 
-// idleChanges replaces the file if any of the versions is in it.
+// idleChanges rewrites the changelog at path, replacing the changes with the given versions by IDLE(). It does not
+// touch a file that has none of them.
 func idleChanges(path string, versions map[uint64]bool) error {
 	var (
 		out     bytes.Buffer
@@ -244,7 +241,7 @@ func idleChanges(path string, versions map[uint64]bool) error {
 	err := eachLine(path, func(line []byte) error {
 		if c, ok := parseSessionChange(line); ok && versions[c.version] {
 			head, _, _ := bytes.Cut(line, []byte("|"))
-			// As long as it was: notes are of a changelog of one length.
+			// Pad to the original length: the journal's notes are valid only for a changelog of a specific length.
 			line = fmt.Appendf(nil, "%s|%-*s\n", head, len(line)-len(head)-len("|\n"), idle)
 			changed = true
 		}
@@ -260,7 +257,7 @@ func idleChanges(path string, versions map[uint64]bool) error {
 	return replaceFile(path, out.Bytes())
 }
 
-// eachLine is called with each line and its end; the last one may have none.
+// eachLine calls each for every line of a file, including the newline, which the last line may lack.
 func eachLine(path string, each func(line []byte) error) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -288,30 +285,29 @@ func eachLine(path string, each func(line []byte) error) error {
 	}
 }
 
-// mending is what a changelog is rewritten to.
-const mending = ".mending"
+// rewriteTemp is the temporary file for rewriting a changelog.
+const rewriteTemp = ".mending"
 
-// replaceFile durably puts content in the place of a file, which keeps its owner and
-// mode.
+// replaceFile atomically and durably replaces a file's content, preserving its owner and mode.
 func replaceFile(path string, content []byte) error {
-	var was unix.Stat_t
+	var stat unix.Stat_t
 
-	err := unix.Stat(path, &was)
+	err := unix.Stat(path, &stat)
 	if err != nil {
 		return err
 	}
 
-	// No name that mfsmaster would read. What a power cut left of it is written over.
-	temporary := filepath.Join(filepath.Dir(path), mending)
+	// mfsmaster never reads this name. Leftovers from a power cut are overwritten.
+	temporary := filepath.Join(filepath.Dir(path), rewriteTemp)
 
-	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, os.FileMode(was.Mode&0o777))
+	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, os.FileMode(stat.Mode&0o777))
 	if err != nil {
 		return err
 	}
 
 	_, err = file.Write(content)
 
-	err = errors.Join(err, file.Chown(int(was.Uid), int(was.Gid)), file.Sync(), file.Close())
+	err = errors.Join(err, file.Chown(int(stat.Uid), int(stat.Gid)), file.Sync(), file.Close())
 	if err == nil {
 		err = os.Rename(temporary, path)
 	}

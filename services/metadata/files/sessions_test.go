@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// saved is a metadata file with sessions, as sessions_store writes them.
-func saved(version uint64, section string, ids ...uint32) []byte {
+// dumpWithSessions returns a metadata file with sessions in the format of sessions_store.
+func dumpWithSessions(version uint64, section string, ids ...uint32) []byte {
 	body := make([]byte, sessionsHead)
 
 	for _, id := range ids {
@@ -38,14 +38,14 @@ func saved(version uint64, section string, ids ...uint32) []byte {
 }
 
 func TestIdleUnknownSessions(t *testing.T) {
-	// 9 said goodbye before the metadata was saved.
+	// Session 9 was closed before the dump was written.
 	const (
 		older = "98: 1|SESDEL(9)\n99: 1|SESADD(#1,1,0,0000,/mnt):8\n"
 		newer = "100: 2|SESDISCONNECTED(9)\n101: 2|SESADD(#1,1,0,0000,/a b):10\n102: 3|CREATE(1,SESDEL(7),1):5\n" +
 			"103: 3|SESDEL(9)\n104: 3|SESDEL(7)\n105: 3|SESDEL(10)\n106: 3|SESCONNECTED(10)\n107: 4|UNLOCK(3)\ntorn"
 		want = "100: 2|IDLE()            \n101: 2|SESADD(#1,1,0,0000,/a b):10\n102: 3|CREATE(1,SESDEL(7),1):5\n" +
 			"103: 3|IDLE()   \n104: 3|SESDEL(7)\n105: 3|SESDEL(10)\n106: 3|IDLE()          \n107: 4|UNLOCK(3)\ntorn"
-		strange = "\n108: 5|SESADD(#1,1,0,0000,/mnt)\n"
+		unknownFormat = "\n108: 5|SESADD(#1,1,0,0000,/mnt)\n"
 	)
 
 	for name, test := range map[string]struct {
@@ -53,9 +53,9 @@ func TestIdleUnknownSessions(t *testing.T) {
 		n             int
 		want          string
 	}{
-		"the sessions that there are not": {"SESS 1.6", "", 3, want},
-		"sessions of a form not known":    {"SESS 1.7", "", 0, newer},
-		"changes of a form not known":     {"SESS 1.6", strange, 0, newer + strange},
+		"unknown sessions":        {"SESS 1.6", "", 3, want},
+		"unknown section version": {"SESS 1.7", "", 0, newer},
+		"unknown change format":   {"SESS 1.6", unknownFormat, 0, newer + unknownFormat},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -63,8 +63,8 @@ func TestIdleUnknownSessions(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o640))
 			}
 
-			write("metadata.mfs.back", string(saved(100, test.section, 7, 8)))
-			write("metadata.mfs.back.1", string(saved(50, test.section, 9)))
+			write("metadata.mfs.back", string(dumpWithSessions(100, test.section, 7, 8)))
+			write("metadata.mfs.back.1", string(dumpWithSessions(50, test.section, 9)))
 			write("changelog.1.mfs", older)
 			write("changelog.0.mfs", newer+test.more)
 
@@ -81,7 +81,7 @@ func TestIdleUnknownSessions(t *testing.T) {
 
 			got, err = os.ReadFile(filepath.Join(dir, "changelog.1.mfs"))
 			require.NoError(t, err)
-			require.Equal(t, older, string(got), "what the metadata has already stays as it is")
+			require.Equal(t, older, string(got), "changes older than the dump are not modified")
 
 			after, err := ReadSource(dir)
 			require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestIdleUnknownSessions(t *testing.T) {
 
 			n, err = IdleUnknownSessions(dir)
 			require.NoError(t, err)
-			require.Zero(t, n, "nothing is left")
+			require.Zero(t, n, "idempotent")
 
 			left, err := filepath.Glob(filepath.Join(dir, ".*"))
 			require.NoError(t, err)
@@ -103,9 +103,9 @@ func TestIdleUnknownSessionsWithoutMetadata(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, n)
 
-	// Cut short in the middle of the sessions, with the mark at its end all the same.
+	// A file that is truncated within the sessions section but still has the EOF marker.
 	dir := t.TempDir()
-	whole := saved(100, "SESS 1.6", 7, 8)
+	whole := dumpWithSessions(100, "SESS 1.6", 7, 8)
 	cut := string(whole[:100]) + strings.Repeat("x", 7) + eofMark
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs"), []byte(cut), 0o640))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "changelog.0.mfs"), []byte("100: 1|SESDEL(9)\n"), 0o640))

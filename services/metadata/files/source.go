@@ -14,37 +14,35 @@ import (
 	"time"
 )
 
-// Source is a place that holds metadata, and how far it goes.
+// Source describes a directory that holds metadata, and the version that can be recovered from it.
 type Source struct {
-	// Name of the place, NODE/KIND, and where it is on that node.
+	// Name identifies the source as NODE/KIND. Path is its directory on that node.
 	Name, Path string
-	// Version that it reaches, and the metadata's id; 0 where there is nothing that
-	// could be loaded.
+	// Version is the metadata version that the source reaches, and ID is the metadata ID. Both are 0 if nothing can be
+	// loaded.
 	Version, ID uint64
-	// Time of the last change in it.
+	// Time is the time of the last change.
 	Time time.Time
-	// Problem says why it holds nothing, or less than it seems.
+	// Problem explains why nothing can be loaded, or why some changes are unusable.
 	Problem string
 
-	// base is the best complete metadata file, changes the changelogs after it.
-	// young: nobody has made a metadata file yet, and the changes are all there is,
-	// from the first on.
-	base    string
-	changes []string
-	young   bool
+	// base is the newest complete metadata file, and changes lists the changelogs that follow it. changelogOnly is
+	// true if no metadata file has been written yet and the changelogs start at the very first change.
+	base          string
+	changes       []string
+	changelogOnly bool
 }
 
-// span is an unbroken run of changes in a changelog: first to last, both included.
+// span is a gapless run of changes in one changelog, from first to last inclusive.
 type span struct {
 	first, last uint64
 	file        string
-	// id of the metadata, where the first change of all is in it.
+	// id is the metadata ID, if the span starts with the very first change.
 	id uint64
 }
 
-// ReadSource looks at what could be loaded from dir: a master's data directory,
-// a metalogger's, or a copy of one. Other than ReadStored it reads every line, to
-// find what is missing in between. Nothing is changed.
+// ReadSource reports what can be loaded from dir, which is the data directory of a master or a metalogger, or a copy
+// of one. Unlike ReadStored by default, it reads every line to find gaps. It modifies nothing.
 func ReadSource(dir string) (Source, error) {
 	source := Source{Path: dir}
 
@@ -58,7 +56,7 @@ func ReadSource(dir string) (Source, error) {
 		return source, err
 	}
 
-	if source.base == "" && !source.fromTheFirst(spans) {
+	if source.base == "" && !source.startFromFirstChange(spans) {
 		source.Problem = "there is no complete metadata file"
 
 		return source, nil
@@ -66,10 +64,10 @@ func ReadSource(dir string) (Source, error) {
 
 	source.extend(spans)
 
-	return source, source.date()
+	return source, source.readTime()
 }
 
-// readBase finds the best complete metadata file.
+// readBase finds the complete metadata file with the highest version.
 func (s *Source) readBase(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "metadata*"))
 	if err != nil {
@@ -79,7 +77,7 @@ func (s *Source) readBase(dir string) error {
 	for _, file := range files {
 		found, err := readMetadata(file)
 		if err != nil {
-			return fmt.Errorf("look at %s: %w", file, err)
+			return fmt.Errorf("read %s: %w", file, err)
 		}
 
 		if found.Version > s.Version {
@@ -90,12 +88,12 @@ func (s *Source) readBase(dir string) error {
 	return nil
 }
 
-// fromTheFirst is for a file system so young that no metadata file of it has been
-// made: mfsmaster makes one each hour. The first change of all names its id.
-func (s *Source) fromTheFirst(spans []span) bool {
+// startFromFirstChange handles a file system that is too new to have a metadata file; mfsmaster writes one every hour.
+// The very first change holds the metadata ID. It reports whether spans includes that change.
+func (s *Source) startFromFirstChange(spans []span) bool {
 	for _, run := range spans {
 		if run.id != 0 {
-			s.Version, s.ID, s.young = 1, run.id, true
+			s.Version, s.ID, s.changelogOnly = 1, run.id, true
 
 			return true
 		}
@@ -104,7 +102,7 @@ func (s *Source) fromTheFirst(spans []span) bool {
 	return false
 }
 
-// extend adds the changes that follow on what is there without a gap.
+// extend advances s through the changes that follow its version without a gap.
 func (s *Source) extend(spans []span) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
 
@@ -114,7 +112,7 @@ func (s *Source) extend(spans []span) {
 		}
 
 		if run.first > s.Version {
-			s.Problem = fmt.Sprintf("the changes %d to %d are missing, so those after them are of no use", s.Version, run.first-1)
+			s.Problem = fmt.Sprintf("the changes %d to %d are missing, so later changes cannot be applied", s.Version, run.first-1)
 
 			return
 		}
@@ -127,8 +125,8 @@ func (s *Source) extend(spans []span) {
 	}
 }
 
-// date finds when the last change was written.
-func (s *Source) date() error {
+// readTime sets s.Time to the latest modification time of the source's files.
+func (s *Source) readTime() error {
 	for _, file := range append([]string{s.base}, s.changes...) {
 		if file == "" {
 			continue
@@ -147,8 +145,8 @@ func (s *Source) date() error {
 	return nil
 }
 
-// readChanges reads the changelogs, but for those that end before the version: a master's are
-// called changelog.N.mfs, a metalogger's changelog_ml.N.mfs and changelog_ml_back.N.mfs.
+// readChanges reads all changelogs in dir, except those that end before version from. A master's changelogs are named
+// changelog.N.mfs; a metalogger's are changelog_ml.N.mfs and changelog_ml_back.N.mfs.
 func readChanges(dir string, from uint64) ([]span, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "changelog*.mfs"))
 	if err != nil {
@@ -173,8 +171,8 @@ func readChanges(dir string, from uint64) ([]span, error) {
 	return all, nil
 }
 
-// readEnds reads the first and the last change of a master's changelogs, from the newest back
-// to the one in which the version is. What is missing in the middle of one it doesn't see.
+// readEnds reads only the first and last change of each of a master's changelogs, from the newest back to the one that
+// contains version from. It does not detect gaps within a changelog.
 func readEnds(dir string, from uint64) ([]span, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
 	if err != nil {
@@ -188,12 +186,12 @@ func readEnds(dir string, from uint64) ([]span, error) {
 	for _, file := range files {
 		first, err := firstLine(file)
 		if err != nil {
-			return nil, fmt.Errorf("look at changelog %s: %w", file, err)
+			return nil, fmt.Errorf("read changelog %s: %w", file, err)
 		}
 
 		last, err := lastLine(file)
 		if err != nil {
-			return nil, fmt.Errorf("look at changelog %s: %w", file, err)
+			return nil, fmt.Errorf("read changelog %s: %w", file, err)
 		}
 
 		if first == 0 || last.version == 0 {
@@ -210,7 +208,7 @@ func readEnds(dir string, from uint64) ([]span, error) {
 	return all, nil
 }
 
-// age is the number in a changelog's name: 0 is written to.
+// age returns the number in a changelog's name. Number 0 is the current changelog.
 func age(file string) int {
 	number, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(file), "changelog."), ".")
 	n, _ := strconv.Atoi(number)
@@ -232,7 +230,7 @@ func firstLine(path string) (uint64, error) {
 	}
 
 	number, _, _ := strings.Cut(line, ": ")
-	version, _ := strconv.ParseUint(number, 10, 64) // 0 if it is none
+	version, _ := strconv.ParseUint(number, 10, 64) // 0 if it is not a number
 
 	return version, err
 }
@@ -251,7 +249,7 @@ func readSpans(path string) ([]span, error) {
 	for {
 		line, err := lines.ReadString('\n')
 		if errors.Is(err, io.EOF) {
-			// Without its end a line is torn.
+			// A line without a newline is torn.
 			return spans, nil
 		}
 
@@ -276,7 +274,7 @@ func readSpans(path string) ([]span, error) {
 	}
 }
 
-// firstID is the metadata's id as the first change of all says: TIME|SETMETAID(ID).
+// firstID returns the metadata ID from the very first change, TIME|SETMETAID(ID), and 0 for any other change.
 func firstID(version uint64, change string) uint64 {
 	_, text, found := strings.Cut(strings.TrimSuffix(change, ")\n"), "|SETMETAID(")
 	if version != 1 || !found {

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// metadataFile is one as mfsmaster writes it, as far as its ends go.
+// metadataFile returns a file with the header and trailer that mfsmaster writes.
 func metadataFile(version, id uint64) string {
 	header := binary.BigEndian.AppendUint64([]byte("MFSM 2.0"), version)
 
@@ -45,14 +45,14 @@ func TestReadSource(t *testing.T) {
 		version uint64
 		problem string
 	}{
-		{"nothing", nil, 0, "no complete metadata file"},
-		{"metadata alone", map[string]string{"metadata.mfs": metadataFile(10, 7)}, 10, ""},
-		{"the better of two", map[string]string{"metadata.mfs.back": metadataFile(10, 7), "metadata.mfs.back.1": metadataFile(5, 7)}, 10, ""},
+		{"empty directory", nil, 0, "no complete metadata file"},
+		{"metadata only", map[string]string{"metadata.mfs": metadataFile(10, 7)}, 10, ""},
+		{"the newer of two dumps", map[string]string{"metadata.mfs.back": metadataFile(10, 7), "metadata.mfs.back.1": metadataFile(5, 7)}, 10, ""},
 		{"torn metadata", map[string]string{"metadata.mfs.back": metadataFile(10, 7)[:30], "metadata.mfs.back.1": metadataFile(5, 7)}, 5, ""},
-		{"a metalogger's", map[string]string{
+		{"a metalogger's directory", map[string]string{
 			"metadata_ml.mfs.back": metadataFile(10, 7), "changelog_ml.1.mfs": changes(8, 12), "changelog_ml.0.mfs": changes(13, 20),
 		}, 21, ""},
-		{"what a metalogger fetched at its start overlaps", map[string]string{
+		{"a metalogger's downloaded changelog overlaps", map[string]string{
 			"metadata_ml.mfs.back": metadataFile(10, 7), "changelog_ml_back.0.mfs": changes(8, 15), "changelog_ml.0.mfs": changes(12, 20),
 		}, 21, ""},
 		{"a torn last line", map[string]string{"metadata.mfs.back": metadataFile(10, 7), "changelog.0.mfs": changes(10, 12) + "13: 17000"}, 13, ""},
@@ -61,10 +61,10 @@ func TestReadSource(t *testing.T) {
 		}, 13, "the changes 13 to 14 are missing"},
 		{"a gap within a file", map[string]string{"metadata.mfs.back": metadataFile(10, 7), "changelog.0.mfs": changes(10, 12) + changes(14, 15)}, 13, "13 to 13 are missing"},
 		{"changes that begin too late", map[string]string{"metadata.mfs.back": metadataFile(10, 7), "changelog.0.mfs": changes(11, 15)}, 10, "10 to 10 are missing"},
-		{"a young file system's: no metadata file was made yet", map[string]string{
+		{"a new file system without a metadata file", map[string]string{
 			"metadata_ml.tmp": Empty, "changelog_ml_back.0.mfs": "1: 1700000000|SETMETAID(7)\n" + changes(2, 15), "changelog_ml.0.mfs": changes(10, 20),
 		}, 21, ""},
-		{"a young one's, but for the first changes", map[string]string{"changelog_ml.0.mfs": changes(2, 15)}, 0, "no complete metadata file"},
+		{"a new file system without its first change", map[string]string{"changelog_ml.0.mfs": changes(2, 15)}, 0, "no complete metadata file"},
 		{"changes without metadata", map[string]string{"changelog_ml.0.mfs": changes(1, 15)}, 0, "no complete metadata file"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestFetchStageInstall(t *testing.T) {
 	backups := t.TempDir()
 	places := Places{Node: "n3", Data: filepath.Join(root, "mfs"), SavedIn: root, Backups: []string{backups}, Metalogger: directory(t, map[string]string{
 		"metadata_ml.mfs.back": metadataFile(10, 7), "changelog_ml.1.mfs": changes(8, 12), "changelog_ml.0.mfs": changes(13, 20) + "21: 1",
-		"changelog_ml.9.mfs": changes(1, 3), "sessions_ml.mfs": "no part of it",
+		"changelog_ml.9.mfs": changes(1, 3), "sessions_ml.mfs": "not part of the source",
 	})}
 
 	stagePath := filepath.Join(t.TempDir(), "restore")
@@ -101,9 +101,9 @@ func TestFetchStageInstall(t *testing.T) {
 
 	names, err := filepath.Glob(filepath.Join(stagePath, "*"))
 	require.NoError(t, err)
-	require.Len(t, names, 3, "only what is needed, under a master's names: %v", names)
+	require.Len(t, names, 3, "only the needed files, under a master's names: %v", names)
 
-	// What was there is put aside, and stays a source.
+	// The previous data directory is moved aside and remains a source.
 	require.NoError(t, os.Mkdir(places.Data, 0o750))
 	require.NoError(t, os.WriteFile(filepath.Join(places.Data, "metadata.mfs"), []byte(metadataFile(15, 7)), 0o600))
 
@@ -117,7 +117,7 @@ func TestFetchStageInstall(t *testing.T) {
 		require.EqualValues(t, 15, sources[2].Version)
 	}
 
-	// Once more, by another word of a person's: what is there reaches that version too, and can't be started.
+	// A restore in a later epoch replaces metadata that has the same version but cannot be loaded.
 	require.NoError(t, os.WriteFile(filepath.Join(places.Data, "metadata.mfs"), []byte(metadataFile(3, 8)), 0o600))
 	require.NoError(t, Install(stagePath, places.Data, Stored{Version: 21, ID: 7}, 11))
 
@@ -125,10 +125,10 @@ func TestFetchStageInstall(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Stored{Version: 21, ID: 7}, stored)
 	require.ErrorContains(t, Install(stagePath, places.Data, Stored{Version: 22, ID: 7}, 12), "reaches version 21")
-	require.FileExists(t, filepath.Join(places.Data, "metadata.mfs.back"), "nothing is put aside for what isn't there")
+	require.FileExists(t, filepath.Join(places.Data, "metadata.mfs.back"), "a failed restore moves nothing aside")
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "saved-2")))
 
-	// A copy that was kept elsewhere is a source again.
+	// A copy in the backup directory is a source.
 	kept, err := NewStage(filepath.Join(backups, "2026-11-21"))
 	require.NoError(t, err)
 	require.NoError(t, places.Fetch("n3/replica", kept.Add))
@@ -140,14 +140,14 @@ func TestFetchStageInstall(t *testing.T) {
 	require.Equal(t, "n3/backup-2026-11-21", last.Name)
 	require.EqualValues(t, 21, last.Version)
 
-	// Nothing but what the quorum agreed to.
+	// Only the version and ID that the quorum agreed to are installed.
 	require.ErrorContains(t, Install(stagePath, places.Data, Stored{Version: 30, ID: 7}, 13), "the quorum agreed to version 30")
 	require.ErrorContains(t, Install(stagePath, places.Data, Stored{Version: 22, ID: 8}, 13), "the quorum agreed")
 
 	require.ErrorIs(t, places.Fetch("n3/saved-7", stage.Add), ErrNoSource)
 }
 
-func TestFetchOfAYoungFileSystem(t *testing.T) {
+func TestFetchWithoutMetadataFile(t *testing.T) {
 	places := Places{Node: "n3", Metalogger: directory(t, map[string]string{
 		"changelog_ml_back.0.mfs": "1: 1700000000|SETMETAID(7)\n" + changes(2, 15), "changelog_ml.0.mfs": changes(10, 20),
 	})}
@@ -162,7 +162,7 @@ func TestFetchOfAYoungFileSystem(t *testing.T) {
 	require.EqualValues(t, 7, staged.ID)
 }
 
-func TestStageTakesNoOtherNames(t *testing.T) {
+func TestStageRejectsUnexpectedNames(t *testing.T) {
 	stage, err := NewStage(filepath.Join(t.TempDir(), "restore"))
 	require.NoError(t, err)
 
@@ -171,8 +171,8 @@ func TestStageTakesNoOtherNames(t *testing.T) {
 	}
 }
 
-// What a metalogger had goes further than what a person went on with.
-func TestMetaloggersBeginAnewWithEachWordOfAPerson(t *testing.T) {
+// A metalogger's old copy can reach a higher version than the one that the operator forced.
+func TestMetaloggerUsesNewDirectoryPerForcedEpoch(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "metalogger")
 	places := Places{Node: "n3", Data: filepath.Join(t.TempDir(), "mfs"), Metalogger: path}
 
@@ -183,7 +183,7 @@ func TestMetaloggersBeginAnewWithEachWordOfAPerson(t *testing.T) {
 		require.Equal(t, dir, LoggedPath(path, at.forced))
 	}
 
-	require.Equal(t, path+"-12", LoggedPath(path, 0), "the record forgets such words after a while")
+	require.Equal(t, path+"-12", LoggedPath(path, 0), "the replicated state eventually drops forced epochs")
 
 	var found []string
 	for _, source := range places.Sources() {

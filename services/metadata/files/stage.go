@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Stage gathers the files of a source in a directory of its own.
+// Stage collects the files of a source in a staging directory.
 type Stage struct {
 	dir  string
 	file *os.File
 	name string
 }
 
-// NewStage empties the directory and begins.
+// NewStage returns a Stage in dir, which it creates or empties.
 func NewStage(dir string) (*Stage, error) {
 	err := os.RemoveAll(dir)
 	if err == nil {
@@ -36,13 +36,13 @@ func NewStage(dir string) (*Stage, error) {
 	return &Stage{dir: dir}, nil
 }
 
-// stagedName is what Fetch hands out: nothing else gets into the directory.
+// stagedName matches the file names that Fetch produces. Add rejects all others.
 var stagedName = regexp.MustCompile(`^(metadata\.mfs\.back|changelog\.[0-9]+\.mfs)$`)
 
-// Add appends a chunk to a file; a file is finished when the next one begins.
+// Add appends a chunk to the named file. A new name finishes the previous file.
 func (s *Stage) Add(name string, chunk []byte) error {
 	if !stagedName.MatchString(name) {
-		return fmt.Errorf("stage metadata: %q is no file of a source", name)
+		return fmt.Errorf("stage metadata: unexpected file name %q", name)
 	}
 
 	if name != s.name {
@@ -82,7 +82,7 @@ func (s *Stage) finish() error {
 	return nil
 }
 
-// Close finishes, and says what could be started from it.
+// Close syncs the staged files, truncates torn changelog lines and reports what can be loaded from the result.
 func (s *Stage) Close() (Source, error) {
 	err := s.finish()
 	if err != nil {
@@ -107,12 +107,12 @@ func (s *Stage) Close() (Source, error) {
 	return source, err
 }
 
-// Rebuilt returns what mfsmaster has made of a copy in dir with its action "restore", if that
-// went well. What that was made from is removed then, but for the changelogs, which say when the
-// last change was: where the copy goes there may be no room for both.
+// FinishRebuild returns the metadata that mfsmaster's "restore" action built from the copy in dir, or the zero Stored
+// if the action failed. On success it removes the action's input, because the copy's destination may not have space
+// for both. It keeps the changelogs, which record the time of the last change.
 func Rebuilt(dir string) (Stored, error) {
-	made, err := readMetadata(filepath.Join(dir, "metadata.mfs"))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && made.Version == 0 {
+	rebuilt, err := readMetadata(filepath.Join(dir, "metadata.mfs"))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && rebuilt.Version == 0 {
 		return Stored{}, nil
 	}
 
@@ -124,15 +124,14 @@ func Rebuilt(dir string) (Stored, error) {
 	}
 
 	if err != nil {
-		return made, fmt.Errorf("look at what mfsmaster made: %w", err)
+		return rebuilt, fmt.Errorf("check the rebuilt metadata: %w", err)
 	}
 
-	return made, syncPath(dir)
+	return rebuilt, syncPath(dir)
 }
 
-// date makes the files of a copy as old as what they were copied from: how old the
-// last change is must be seen in the copy.
-func date(dir string, when time.Time) error {
+// setModTimes sets the modification time of all files in dir, so that a copy shows the age of its last change.
+func setModTimes(dir string, when time.Time) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -148,7 +147,7 @@ func date(dir string, when time.Time) error {
 	return nil
 }
 
-// CopyReplica stages what a replica of the node holds, as old as it is.
+// CopyReplica stages this node's replica in dir, preserving the time of its last change.
 func (p Places) CopyReplica(ctx context.Context, dir string) (Source, error) {
 	stage, err := NewStage(dir)
 	if err != nil {
@@ -170,7 +169,7 @@ func (p Places) CopyReplica(ctx context.Context, dir string) (Source, error) {
 	}
 
 	if err == nil {
-		err = date(dir, original.Time)
+		err = setModTimes(dir, original.Time)
 	}
 
 	source.Time = original.Time
@@ -178,17 +177,19 @@ func (p Places) CopyReplica(ctx context.Context, dir string) (Source, error) {
 	return source, err
 }
 
-// restoredName is a file beside installed metadata that says in which epoch a person had it restored.
+// restoredName is a file next to installed metadata. It holds the epoch in which the operator restored the metadata.
 const restoredName = ".restored"
 
-// Install puts staged metadata into the data directory, by a person's word of that epoch. What was there stays
-// beside it, under another name. It may be repeated, also where another node has done it: what is in place is left
-// alone. Metadata of the same version that was there before isn't: something was wrong with it.
+// Install moves staged metadata into the data directory for a restore that the operator requested in the given epoch.
+// The previous directory is kept next to it under another name.
+//
+// Install is idempotent per epoch, even if another node performed it. Metadata from before the restore is replaced
+// even if it has the same version, because the restore implies that it was faulty.
 func Install(stage, data string, want Stored, epoch uint64) error {
 	restored := []byte(strconv.FormatUint(epoch, 10))
 
-	there, err := os.ReadFile(filepath.Join(data, restoredName))
-	if err == nil && bytes.Equal(there, restored) {
+	installed, err := os.ReadFile(filepath.Join(data, restoredName))
+	if err == nil && bytes.Equal(installed, restored) {
 		return nil
 	}
 
@@ -199,14 +200,14 @@ func Install(stage, data string, want Stored, epoch uint64) error {
 		return fmt.Errorf("restore metadata: %w", err)
 	}
 
-	// What is looked at is the copy: the stage is emptied by whoever looks at another source.
+	// Verify the copy rather than the stage, which is emptied whenever another source is examined.
 	copied, err := ReadSource(next)
 	if err != nil {
 		return fmt.Errorf("restore metadata: %w", err)
 	}
 
 	if copied.Version != want.Version || copied.ID != want.ID {
-		return fmt.Errorf("restore metadata: %s reaches version %d of %016X, the quorum agreed to version %d of %016X: give the command \"antlerctl metadata restore\" again",
+		return fmt.Errorf("restore metadata: %s reaches version %d of %016X, but the quorum agreed to version %d of %016X: run \"antlerctl metadata restore\" again",
 			stage, copied.Version, copied.ID, want.Version, want.ID)
 	}
 
@@ -219,9 +220,9 @@ func Install(stage, data string, want Stored, epoch uint64) error {
 		return fmt.Errorf("restore metadata: %w", err)
 	}
 
-	err = putAside(data)
+	err = moveAside(data)
 	if err != nil {
-		return fmt.Errorf("restore metadata: put aside what is there: %w", err)
+		return fmt.Errorf("restore metadata: move the existing directory aside: %w", err)
 	}
 
 	err = os.Rename(next, data)
@@ -232,12 +233,12 @@ func Install(stage, data string, want Stored, epoch uint64) error {
 	return syncPath(filepath.Dir(data))
 }
 
-// putAside renames a data directory, so that nothing in it is lost.
-func putAside(data string) error {
+// moveAside renames a data directory to the first free saved-N name, so that nothing in it is lost.
+func moveAside(data string) error {
 	for n := 1; ; n++ {
 		saved := filepath.Join(filepath.Dir(data), fmt.Sprintf("%s%d", savedPrefix, n))
 
-		// The new name must be free: renaming onto an empty directory would work.
+		// RENAME_NOREPLACE is needed because a plain rename would replace an empty directory.
 		err := unix.Renameat2(unix.AT_FDCWD, data, unix.AT_FDCWD, saved, unix.RENAME_NOREPLACE)
 
 		switch {
@@ -251,7 +252,7 @@ func putAside(data string) error {
 	}
 }
 
-// copyDirectory copies the files of a directory with their owners, and has them on disk.
+// copyDirectory copies the files of a directory, preserving their owners, and syncs them to disk.
 func copyDirectory(from, to string) error {
 	err := os.RemoveAll(to)
 	if err == nil {
@@ -276,19 +277,19 @@ func copyDirectory(from, to string) error {
 		}
 	}
 
-	return errors.Join(own(from, to), syncPath(to))
+	return errors.Join(copyOwner(from, to), syncPath(to))
 }
 
-// own gives what is at a path to the owner of another one.
-func own(owned, path string) error {
-	var was unix.Stat_t
+// copyOwner gives path the owner and group of from.
+func copyOwner(from, path string) error {
+	var stat unix.Stat_t
 
-	err := unix.Stat(owned, &was)
+	err := unix.Stat(from, &stat)
 	if err != nil {
 		return err
 	}
 
-	return os.Chown(path, int(was.Uid), int(was.Gid))
+	return os.Chown(path, int(stat.Uid), int(stat.Gid))
 }
 
 func copyFile(from, to string) error {
@@ -303,10 +304,10 @@ func copyFile(from, to string) error {
 		return err
 	})
 
-	return errors.Join(err, own(from, to), file.Sync(), file.Close())
+	return errors.Join(err, copyOwner(from, to), file.Sync(), file.Close())
 }
 
-// syncPath of a file, or of the names in a directory.
+// syncPath syncs a file, or the entries of a directory.
 func syncPath(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

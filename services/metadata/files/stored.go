@@ -15,27 +15,27 @@ import (
 	"time"
 )
 
-// Empty is the metadata file of a new master, from mfsmaster(8).
+// Empty is the content of a new master's metadata file; see mfsmaster(8).
 const Empty = "MFSM NEW"
 
-// eofMark ends every complete metadata file, from mfsmaster's metadata.c.
+// eofMark ends every complete metadata file; see mfsmaster's metadata.c.
 const eofMark = "[MFS EOF MARKER]"
 
-// Stored is what a start of mfsmaster from a data directory would come to.
+// Stored describes the metadata that mfsmaster would load from a data directory.
 type Stored struct {
-	// New: the empty metadata of a master that never ran.
+	// New is true for the empty metadata of a master that has never run.
 	New bool
-	// Version that all metadata files and changelogs together reach, and the
-	// metadata's id (0 where no complete file names one yet).
+	// Version is the version that the metadata files and changelogs reach together. ID is the metadata ID, or 0 if no
+	// complete file has one yet.
 	Version, ID uint64
-	// Problem says why mfsmaster would refuse to start from it.
+	// Problem explains why mfsmaster would refuse to start from the directory.
 	Problem string
 }
 
-// ReadStored looks at what `mfsmaster -a` would load from dir: the best complete
-// metadata file, and the changelogs after it. Nothing is changed. Of a changelog it reads
-// the first and the last change only, unless every one is asked for: clients may wait.
-func ReadStored(dir string, every bool) (Stored, error) {
+// ReadStored reports what `mfsmaster -a` would load from dir: the newest complete metadata file and the changelogs
+// after it. It modifies nothing. Because clients may be waiting, it reads only the first and last change of each
+// changelog unless fullScan is set.
+func ReadStored(dir string, fullScan bool) (Stored, error) {
 	var stored Stored
 
 	files, err := filepath.Glob(filepath.Join(dir, "metadata*"))
@@ -48,13 +48,13 @@ func ReadStored(dir string, every bool) (Stored, error) {
 	for _, file := range files {
 		found, err := readMetadata(file)
 		if err != nil {
-			return stored, fmt.Errorf("look at %s: %w", file, err)
+			return stored, fmt.Errorf("read %s: %w", file, err)
 		}
 
 		stored.New = stored.New || found.New
 
 		if stored.ID != 0 && found.ID != 0 && stored.ID != found.ID {
-			stored.Problem = fmt.Sprintf("%s and %s are of two file systems", filepath.Base(best), filepath.Base(file))
+			stored.Problem = fmt.Sprintf("%s and %s belong to different file systems", filepath.Base(best), filepath.Base(file))
 		}
 
 		if found.Version > stored.Version {
@@ -66,13 +66,13 @@ func ReadStored(dir string, every bool) (Stored, error) {
 		return stored, nil
 	}
 
-	return stored, stored.follow(dir, every)
+	return stored, stored.follow(dir, fullScan)
 }
 
-// follow the changes after the metadata file, as far as they go without a gap.
-func (s *Stored) follow(dir string, every bool) error {
+// follow advances s through the changes after the metadata file, up to the first gap.
+func (s *Stored) follow(dir string, fullScan bool) error {
 	read := readEnds
-	if every {
+	if fullScan {
 		read = readChanges
 	}
 
@@ -81,7 +81,7 @@ func (s *Stored) follow(dir string, every bool) error {
 		return err
 	}
 
-	// The first change of all has the version 1.
+	// The very first change has version 1.
 	reached := Source{Version: max(s.Version, 1)}
 	reached.extend(spans)
 	s.Version, s.Problem = reached.Version, reached.Problem
@@ -89,23 +89,23 @@ func (s *Stored) follow(dir string, every bool) error {
 	return nil
 }
 
-// LastTime returns the latest time in the last of dir's changes, by the clocks of those who
-// served then; zero if there are none.
+// LastTime returns the latest timestamp among the most recent changes in dir, or the zero time if there are none.
+// Timestamps come from the clock of the node that was active at the time.
 func LastTime(dir string) (time.Time, error) {
 	_, at, err := lastChange(dir, "changelog.0.mfs", "changelog.1.mfs", "changelog.2.mfs")
 
 	return at, err
 }
 
-// Logged returns the version that the newest changes reach in a metalogger's directory, and the
-// time of the last one; zeros if there are none.
+// MetaloggerProgress returns the version that the newest changes in a metalogger's directory reach, and the time of
+// the last change. Both are zero if there are no changes.
 func Logged(dir string) (uint64, time.Time, error) {
-	// What it fetched when it began anew has a name of its own.
+	// The changelogs that a metalogger downloads when it starts have their own names.
 	return lastChange(dir, "changelog_ml.0.mfs", "changelog_ml.1.mfs", "changelog_ml_back.0.mfs", "changelog_ml_back.1.mfs")
 }
 
-// readMetadata reads the header of a metadata file; one that is torn counts for
-// nothing, since mfsmaster won't load it.
+// readMetadata reads the header of a metadata file. It returns the zero Stored for a torn file, which mfsmaster would
+// not load.
 func readMetadata(path string) (Stored, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -137,14 +137,14 @@ func readMetadata(path string) (Stored, error) {
 
 	_, err = file.ReadAt(tail, info.Size()-int64(len(eofMark)))
 	if err != nil || string(tail) != eofMark {
-		return Stored{}, nil //nolint:nilerr // torn: not to be loaded
+		return Stored{}, nil //nolint:nilerr // a torn file cannot be loaded
 	}
 
 	return Stored{Version: binary.BigEndian.Uint64(header[8:]), ID: binary.BigEndian.Uint64(header[16:])}, nil
 }
 
-// lastChange returns the version after the last complete line of changelogs, and the latest
-// time in those before it. The newest, number 0, may be empty after a rotation.
+// lastChange returns the version after the last complete line of the given changelogs, and the latest timestamp in
+// their tails. The current changelog, number 0, may be empty after a rotation.
 func lastChange(dir string, logs ...string) (version uint64, at time.Time, err error) {
 	var last change
 
@@ -153,7 +153,7 @@ func lastChange(dir string, logs ...string) (version uint64, at time.Time, err e
 
 		found, err := lastLine(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return 0, time.Time{}, fmt.Errorf("look at %s: %w", path, err)
+			return 0, time.Time{}, fmt.Errorf("read %s: %w", path, err)
 		}
 
 		last = change{max(last.version, found.version), max(last.at, found.at)}
@@ -166,17 +166,17 @@ func lastChange(dir string, logs ...string) (version uint64, at time.Time, err e
 	return last.version + 1, time.Unix(last.at, 0), nil
 }
 
-// change is what lines of a changelog, `VERSION: SECONDS|WHAT`, come to.
+// change holds the version and timestamp of a changelog line, `VERSION: SECONDS|OPERATION`.
 type change struct {
 	version uint64
 	at      int64
 }
 
-// tailSize holds the longest line there can be, 200,000 bytes (MAXLOGLINESIZE in mfsmaster's changelog.c): an extended
-// attribute's value is in one.
+// tailSize exceeds the longest possible line, 200,000 bytes (MAXLOGLINESIZE in mfsmaster's changelog.c). A line can
+// contain the value of an extended attribute.
 const tailSize = 256 << 10
 
-// lastLine returns the last complete line.
+// lastLine returns the version of the last complete line, and the latest timestamp in the file's tail.
 func lastLine(path string) (change, error) {
 	var last change
 
@@ -187,35 +187,35 @@ func lastLine(path string) (change, error) {
 	return last, err
 }
 
-// endsBefore reports whether a glance shows that the changelog has nothing from the version on. So it is with nearly all of
-// a week's, while clients may wait.
+// endsBefore reports whether the last KiB of a changelog shows that it ends before version. This check skips nearly
+// all of a week's changelogs cheaply, while clients may be waiting.
 func endsBefore(path string, version uint64) bool {
-	const glance = 1024
+	const peekSize = 1024
 
 	var last uint64
 
-	err := eachChange(path, glance, func(found uint64, _ int64, _ string) { last = found })
+	err := eachChange(path, peekSize, func(found uint64, _ int64, _ string) { last = found })
 
 	return err == nil && last > 0 && last < version
 }
 
-// ChangedSince reports whether the newest changelog has a change by anybody, from the one with
-// that version on; also where it doesn't go back that far. mfsmaster itself makes one that
-// changes nothing after each half minute without another.
+// ChangedSince reports whether the current changelog has a change other than IDLE() at or after version. It also
+// returns true if the changelog's tail does not reach back that far. mfsmaster itself logs IDLE() after every 30 s
+// without a change.
 func ChangedSince(dir string, version uint64) (bool, error) {
 	oldest, changed := uint64(math.MaxUint64), false
 
-	err := eachChange(filepath.Join(dir, "changelog.0.mfs"), tailSize, func(found uint64, _ int64, what string) {
+	err := eachChange(filepath.Join(dir, "changelog.0.mfs"), tailSize, func(found uint64, _ int64, operation string) {
 		oldest = min(oldest, found)
-		changed = changed || found >= version && what != idle
+		changed = changed || found >= version && operation != idle
 	})
 
 	return changed || oldest > version, err
 }
 
-// eachChange tells the version, the time and what was done of each complete line in the last bytes
-// of a changelog, size at most.
-func eachChange(path string, size int64, tell func(version uint64, at int64, what string)) error {
+// eachChange calls visit with the version, timestamp and operation of each complete line in the last size bytes of a
+// changelog.
+func eachChange(path string, size int64, visit func(version uint64, at int64, operation string)) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -234,7 +234,7 @@ func eachChange(path string, size int64, tell func(version uint64, at int64, wha
 		return err
 	}
 
-	// Without its end a line is torn; without its beginning it may seem to have a lower version.
+	// Drop partial lines: one without its newline is torn, and one without its beginning may show a lower version.
 	lines := string(tail[:bytes.LastIndexByte(tail[:n], '\n')+1])
 	if info.Size() > size {
 		_, lines, _ = strings.Cut(lines, "\n")
@@ -248,10 +248,10 @@ func eachChange(path string, size int64, tell func(version uint64, at int64, wha
 			continue
 		}
 
-		seconds, what, _ := strings.Cut(rest, "|")
-		at, _ := strconv.ParseInt(seconds, 10, 64) // 0 if there is none
+		seconds, operation, _ := strings.Cut(rest, "|")
+		at, _ := strconv.ParseInt(seconds, 10, 64) // 0 if it is missing
 
-		tell(version, at, what)
+		visit(version, at, operation)
 	}
 
 	return nil

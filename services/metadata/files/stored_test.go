@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// image is a complete metadata file with nothing in it.
+// image returns a complete metadata file with placeholder content.
 func image(version, id uint64) string {
 	header := []byte("MFSM 2.0")
 	header = binary.BigEndian.AppendUint64(header, version)
@@ -27,11 +27,11 @@ func TestReadStored(t *testing.T) {
 		files map[string]string
 		want  Stored
 	}{
-		"nothing":        {map[string]string{}, Stored{}},
-		"a new master":   {map[string]string{"metadata.mfs": Empty}, Stored{New: true}},
-		"a clean stop":   {map[string]string{"metadata.mfs": image(42, 7)}, Stored{Version: 42, ID: 7}},
-		"a torn dump":    {map[string]string{"metadata.mfs": image(42, 7)[:30]}, Stored{}},
-		"a foreign file": {map[string]string{"metadata.mfs": "something of somebody else's, long enough to be read as a header"}, Stored{}},
+		"empty directory": {map[string]string{}, Stored{}},
+		"a new master":    {map[string]string{"metadata.mfs": Empty}, Stored{New: true}},
+		"a clean stop":    {map[string]string{"metadata.mfs": image(42, 7)}, Stored{Version: 42, ID: 7}},
+		"a torn dump":     {map[string]string{"metadata.mfs": image(42, 7)[:30]}, Stored{}},
+		"a foreign file":  {map[string]string{"metadata.mfs": "unrelated content that is long enough to be read as a header"}, Stored{}},
 		"a crash": {
 			map[string]string{"metadata.mfs.back": image(42, 7), "changelog.0.mfs": "42: 1|A\n43: 1|B\n", "changelog.1.mfs": "41: 1|C\n"},
 			Stored{Version: 44, ID: 7},
@@ -61,20 +61,20 @@ func TestReadStored(t *testing.T) {
 				"metadata.mfs.back": image(42, 7), "changelog.0.mfs": "60: 1|A\n", "changelog.1.mfs": "",
 				"changelog.3.mfs": "41: 1|A\n42: 1|B\n", "changelog.10.mfs": "1: 1|A\n",
 			},
-			Stored{Version: 43, ID: 7, Problem: "the changes 43 to 59 are missing, so those after them are of no use"},
+			Stored{Version: 43, ID: 7, Problem: "the changes 43 to 59 are missing, so later changes cannot be applied"},
 		},
 		"the changelog after the last dump is missing": {
 			map[string]string{"metadata.mfs.back": image(42, 7), "changelog.0.mfs": "60: 1|A\n"},
-			Stored{Version: 42, ID: 7, Problem: "the changes 42 to 59 are missing, so those after them are of no use"},
+			Stored{Version: 42, ID: 7, Problem: "the changes 42 to 59 are missing, so later changes cannot be applied"},
 		},
-		"what is older than the dump may be missing": {
+		"changes older than the dump may be missing": {
 			map[string]string{"metadata.mfs.back": image(42, 7), "changelog.0.mfs": "", "changelog.2.mfs": "30: 1|A\n", "changelog.4.mfs": "1: 1|A\n"},
 			Stored{Version: 42, ID: 7},
 		},
 		"changelogs without any metadata": {map[string]string{"metadata.mfs": image(42, 7)[:30], "changelog.0.mfs": "42: 1|A\n"}, Stored{}},
-		"another file system's beside it": {
+		"a dump of another file system": {
 			map[string]string{"metadata.mfs.back": image(42, 7), "metadata.mfs.old": image(50, 8)},
-			Stored{Version: 50, ID: 8, Problem: "metadata.mfs.back and metadata.mfs.old are of two file systems"},
+			Stored{Version: 50, ID: 8, Problem: "metadata.mfs.back and metadata.mfs.old belong to different file systems"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,8 +83,8 @@ func TestReadStored(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o600))
 			}
 
-			for _, every := range []bool{false, true} {
-				stored, err := ReadStored(dir, every)
+			for _, fullScan := range []bool{false, true} {
+				stored, err := ReadStored(dir, fullScan)
 
 				require.NoError(t, err)
 				require.Equal(t, test.want, stored)
@@ -93,7 +93,7 @@ func TestReadStored(t *testing.T) {
 	}
 }
 
-func TestReadStoredWithAHoleInAChangelog(t *testing.T) {
+func TestReadStoredWithGapInChangelog(t *testing.T) {
 	dir := t.TempDir()
 	for file, content := range map[string]string{"metadata.mfs.back": image(42, 7), "changelog.0.mfs": "42: 1|A\n44: 1|B\n"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o600))
@@ -101,11 +101,11 @@ func TestReadStoredWithAHoleInAChangelog(t *testing.T) {
 
 	stored, err := ReadStored(dir, false)
 	require.NoError(t, err)
-	require.Equal(t, Stored{Version: 45, ID: 7}, stored, "clients may wait, and mfsmaster looks itself")
+	require.Equal(t, Stored{Version: 45, ID: 7}, stored, "the quick scan leaves gaps within a changelog for mfsmaster to detect")
 
 	stored, err = ReadStored(dir, true)
 	require.NoError(t, err)
-	require.Equal(t, Stored{Version: 43, ID: 7, Problem: "the changes 43 to 43 are missing, so those after them are of no use"}, stored)
+	require.Equal(t, Stored{Version: 43, ID: 7, Problem: "the changes 43 to 43 are missing, so later changes cannot be applied"}, stored)
 }
 
 func TestCutTornChange(t *testing.T) {
@@ -115,7 +115,7 @@ func TestCutTornChange(t *testing.T) {
 		"1: 1|A\n2: 1|B":       "1: 1|A\n",
 		"1: 1|A\n2":            "1: 1|A\n",
 		"torn before any line": "",
-		// An extended attribute.
+		// Lines as long as those that set a large extended attribute.
 		"1: 1|" + strings.Repeat("A", 190_000) + "\n2: 1|" + strings.Repeat("B", 190_000): "1: 1|" + strings.Repeat("A", 190_000) + "\n",
 	} {
 		dir := t.TempDir()
@@ -132,7 +132,7 @@ func TestCutTornChange(t *testing.T) {
 		require.Equal(t, int64(len(content)-len(want)), cut)
 
 		_, err = os.Stat(filepath.Join(dir, Journal))
-		require.Equal(t, cut == 0, err == nil, "the journal may hold the torn line of %q as well", content)
+		require.Equal(t, cut == 0, err == nil, "the journal is retired exactly if %q had a torn line", content)
 	}
 }
 
@@ -151,10 +151,10 @@ func TestLastTime(t *testing.T) {
 
 	at, err = LastTime(dir)
 	require.NoError(t, err)
-	require.Equal(t, time.Unix(1795405555, 0), at, "the clock was ahead then, and chunks may be locked until that")
+	require.Equal(t, time.Unix(1795405555, 0), at, "the clock was ahead, and chunks may stay locked until that time")
 }
 
-func TestLogged(t *testing.T) {
+func TestMetaloggerProgress(t *testing.T) {
 	dir := t.TempDir()
 
 	version, at, err := Logged(dir)
@@ -174,8 +174,8 @@ func TestLogged(t *testing.T) {
 	require.Equal(t, time.Unix(1795402287, 0), at)
 }
 
-// Clients wait for it, and on the node that takes over it all comes from the disk.
-func TestAWeekOfWholeChangelogsIsNotRead(t *testing.T) {
+// Clients wait for these steps, and the node that takes over has none of the changelogs cached.
+func TestOldCompleteChangelogsAreNotRead(t *testing.T) {
 	dir, hour := t.TempDir(), []byte(changes(1, 20_000))
 
 	for age := range 168 {
@@ -188,18 +188,18 @@ func TestAWeekOfWholeChangelogsIsNotRead(t *testing.T) {
 
 		counts, err := self.IO()
 		if err != nil {
-			t.Skipf("this kernel doesn't count: %v", err)
+			t.Skipf("this kernel has no I/O accounting: %v", err)
 		}
 
 		return counts.RChar
 	}
 
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), saved(20_001, sessionsSection), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), dumpWithSessions(20_001, sessionsSection), 0o600))
 
 	for step, take := range map[string]func() (any, error){
-		"each start":                    func() (any, error) { return CutTornChange(dir) },
-		"mend":                          func() (any, error) { return IdleUnknownSessions(dir) },
-		"a start after one that failed": func() (any, error) { return ReadStored(dir, true) },
+		"every start":                func() (any, error) { return CutTornChange(dir) },
+		"repair":                     func() (any, error) { return IdleUnknownSessions(dir) },
+		"start after a failed start": func() (any, error) { return ReadStored(dir, true) },
 	} {
 		before := read()
 		_, err := take()
@@ -214,16 +214,16 @@ func TestChangedSince(t *testing.T) {
 		since     uint64
 		want      bool
 	}{
-		"nobody has changed anything": {"41: 1|CREATE(1,a)\n42: 1|IDLE()\n43: 1|IDLE()\n", 42, false},
-		"nothing is new":              {"41: 1|CREATE(1,a)\n", 42, false},
-		"somebody has":                {"41: 1|IDLE()\n42: 1|IDLE()\n43: 1|CREATE(1,IDLE())\n44: 1|IDLE()\n", 42, true},
-		"the last was not known":      {"41: 1|CREATE(1,a)\n42: 1|IDLE()\n", 41, true},
-		"it was rotated just now":     {"42: 1|IDLE()\n", 42, false},
-		"it was rotated meanwhile":    {"43: 1|IDLE()\n", 42, true},
-		"it is empty":                 {"", 42, true},
-		"another line is torn":        {"41: 1|A()\n42: 1|IDLE()\n43: 1|CRE", 42, false},
+		"only idle changes":         {"41: 1|CREATE(1,a)\n42: 1|IDLE()\n43: 1|IDLE()\n", 42, false},
+		"no new changes":            {"41: 1|CREATE(1,a)\n", 42, false},
+		"a real change":             {"41: 1|IDLE()\n42: 1|IDLE()\n43: 1|CREATE(1,IDLE())\n44: 1|IDLE()\n", 42, true},
+		"a change at the version":   {"41: 1|CREATE(1,a)\n42: 1|IDLE()\n", 41, true},
+		"rotated at the version":    {"42: 1|IDLE()\n", 42, false},
+		"rotated after the version": {"43: 1|IDLE()\n", 42, true},
+		"empty changelog":           {"", 42, true},
+		"torn last line":            {"41: 1|A()\n42: 1|IDLE()\n43: 1|CRE", 42, false},
 
-		"what is read begins within a version": {"41: 1|A()\n43: 1|IDLE()\n" + strings.Repeat("\n", tailSize-len("3: 1|IDLE()\n")), 41, true},
+		"tail begins within a version number": {"41: 1|A()\n43: 1|IDLE()\n" + strings.Repeat("\n", tailSize-len("3: 1|IDLE()\n")), 41, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
