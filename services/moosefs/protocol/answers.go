@@ -8,11 +8,10 @@ import (
 
 // Layouts are from MFSCommunication.h of MooseFS 4.57.5.
 
-// Version of a MooseFS program, as it is numbered in the protocol.
+// Version is the version of a MooseFS program in its wire encoding.
 type Version uint32
 
-// String gives the version as people know it: the last number travels doubled
-// (odd ones were MooseFS Pro).
+// String returns the version in dotted form. The last number is doubled on the wire; odd values denoted MooseFS Pro.
 func (v Version) String() string {
 	if v == 0 {
 		return ""
@@ -21,37 +20,36 @@ func (v Version) String() string {
 	return fmt.Sprintf("%d.%d.%d", v>>16, v>>8&0xff, v&0xff>>1)
 }
 
-// Info is what a master says of itself: MATOCL_INFO.
+// Info is a master's status (MATOCL_INFO).
 type Info struct {
 	Version Version
-	// Memory in bytes; spaces in bytes over all chunkservers.
+	// Memory and the space fields are in bytes. Space is summed over all chunkservers.
 	Memory                              uint64
 	TotalSpace, AvailSpace, FreeSpace   uint64
 	TrashSpace, SustainedSpace          uint64
 	TrashFiles, SustainedFiles          uint32
 	Objects, Directories, Files, Chunks uint32
-	// LastStore is when the metadata was last stored as a whole (the zero time
-	// if it was not since the start), and how that went: see LASTSTORE_* .
+	// LastStore is the time of the last metadata dump, or the zero time if there was none since the master started.
+	// LastStoreStatus is its result, one of LASTSTORE_*.
 	LastStore       time.Time
 	LastStoreStatus uint8
-	// MetaVersion grows by one with each change of the metadata, MetadataID is
-	// drawn when a metadata file system begins. Together they say which of two
-	// copies is newer, or that they have nothing to do with each other.
+	// MetaVersion increases by one with each metadata change. MetadataID is chosen at random when a file system is
+	// created. Together they show which of two copies is newer, or that the copies are unrelated.
 	MetaVersion, MetadataID uint64
 	// ExportsChecksum must be the same on all masters, or sessions are lost.
 	ExportsChecksum uint64
-	// LastStoreMetaVersion is the version in the last metadata.mfs.
+	// LastStoreMetaVersion is the version of the last metadata dump.
 	LastStoreMetaVersion uint64
 	// Now is the master's clock.
 	Now time.Time
 }
 
-// infoSize since 4.26.0; a later one may be longer.
+// infoSize is the size of MATOCL_INFO since 4.26.0. Later versions may send more.
 const infoSize = 205
 
 func parseInfo(body []byte) (Info, error) {
 	if len(body) < infoSize {
-		return Info{}, fmt.Errorf("master's info has %d bytes, want %d: MooseFS 4.26 or newer is needed", len(body), infoSize)
+		return Info{}, fmt.Errorf("master info has %d bytes, want %d: MooseFS 4.26 or newer is required", len(body), infoSize)
 	}
 
 	d := decoder{rest: body}
@@ -86,16 +84,16 @@ type Chunkserver struct {
 	Address netip.AddrPort
 	ID      uint16
 	Version Version
-	// Connected to the master now. Maintenance: its chunks are not replicated
-	// elsewhere while it is away (for half an hour after a clean stop, too).
+	// Connected is true while the chunkserver is connected to the master. In Maintenance, its chunks are not
+	// replicated elsewhere while it is down; that also applies for 30 min after a clean stop.
 	Connected, Maintenance bool
 	Used, Total            uint64
 	Chunks                 uint32
-	// Errors of its disks since they were last cleared.
+	// Errors counts its disk errors since they were last cleared.
 	Errors uint32
 }
 
-// csFlag are MATOCL_CSERV_LIST.flags.
+// Bits of MATOCL_CSERV_LIST.flags.
 const (
 	csFlagDisconnected   = 1
 	csFlagMaintenance    = 2
@@ -114,7 +112,7 @@ func parseChunkservers(body []byte) ([]Chunkserver, error) {
 		c.Connected = flags&csFlagDisconnected == 0
 		c.Maintenance = flags&(csFlagMaintenance|csFlagTmpMaintenance) != 0
 		c.Version = Version(uint32(d.u8())<<16 | uint32(d.u16()))
-		d.take(4) // the address before translation between networks
+		d.take(4) // the address before IP remapping
 		c.Address = netip.AddrPortFrom(d.addr(), d.u16())
 		c.ID = d.u16()
 		c.Used, c.Total, c.Chunks = d.u64(), d.u64(), d.u32()
@@ -123,7 +121,7 @@ func parseChunkservers(body []byte) ([]Chunkserver, error) {
 		d.take(4 + 4 + 4 + 1 + 4) // load, grace time, labels, removal, maintenance
 
 		if d.err != nil {
-			return nil, fmt.Errorf("read the list of chunkservers: %w", d.err)
+			return nil, fmt.Errorf("parse the chunkserver list: %w", d.err)
 		}
 
 		all = append(all, c)
@@ -136,14 +134,14 @@ func parseChunkservers(body []byte) ([]Chunkserver, error) {
 type Session struct {
 	ID      uint32
 	Address netip.Addr
-	// Connected now; a session that is not waits for its client. Closed: not any more,
-	// and the master is about to forget it.
+	// Connected is true while the client is connected; otherwise the master waits for it to reconnect. Closed means
+	// that the master has stopped waiting and is about to remove the session.
 	Connected, Closed bool
-	// Path where the client has it mounted.
+	// Path is the client's mount point.
 	Path string
 }
 
-// sessionConnected and sessionClosed stand for the time until a session expires.
+// sessionConnected and sessionClosed are special values of a session's time until expiry.
 const (
 	sessionConnected = 0xffffffff
 	sessionClosed    = 0
@@ -160,7 +158,7 @@ func parseSessions(body []byte) ([]Session, error) {
 		s.Connected, s.Closed, s.Path = expires == sessionConnected, expires == sessionClosed, d.text()
 
 		if d.err != nil {
-			return nil, fmt.Errorf("read the list of sessions: %w", d.err)
+			return nil, fmt.Errorf("parse the session list: %w", d.err)
 		}
 
 		all = append(all, s)
@@ -169,7 +167,7 @@ func parseSessions(body []byte) ([]Session, error) {
 	return all, nil
 }
 
-// Metalogger is a metalogger that is connected: MATOCL_MLOG_LIST.
+// Metalogger is a connected metalogger: MATOCL_MLOG_LIST.
 type Metalogger struct {
 	Address netip.Addr
 	Version Version
@@ -183,7 +181,7 @@ func parseMetaloggers(body []byte) ([]Metalogger, error) {
 	for len(d.rest) > 0 {
 		m := Metalogger{Version: Version(d.u32()), Address: d.addr()}
 		if d.err != nil {
-			return nil, fmt.Errorf("read the list of metaloggers: %w", d.err)
+			return nil, fmt.Errorf("parse the metalogger list: %w", d.err)
 		}
 
 		all = append(all, m)
@@ -192,24 +190,24 @@ func parseMetaloggers(body []byte) ([]Metalogger, error) {
 	return all, nil
 }
 
-// Health counts chunks by how many good copies they have: MATOCL_CHUNKS_MATRIX.
+// Health counts chunks by their number of valid copies: MATOCL_CHUNKS_MATRIX.
 type Health struct {
 	Chunks uint64
-	// Missing have no copy, Endangered one of several, Undergoal more than one
-	// but not all. Only chunks that are wanted count.
+	// Missing chunks have no copy, Endangered chunks have one of several, and Undergoal chunks have more than one but
+	// fewer than their goal. Chunks with a goal of 0 are not counted.
 	Missing, Endangered, Undergoal uint64
-	// Settled is false while chunkservers come or go: the numbers move then.
+	// Settled is false while chunkservers are connecting or disconnecting, when the counts are in flux.
 	Settled bool
 }
 
-// matrixSide: wanted copies by good ones, 10 standing for "10 or more".
+// matrixSide is the dimension of the matrix of goal by valid copies. Index 10 means "10 or more".
 const matrixSide = 11
 
 func parseHealth(body []byte) (Health, error) {
 	d := decoder{rest: body}
 	h := Health{Settled: d.u8() == 0}
 
-	// The first matrix is that of all chunks in all formats.
+	// The first matrix covers all chunks in all formats.
 	for wanted := range matrixSide {
 		for good := range matrixSide {
 			count := uint64(d.u32())
@@ -228,7 +226,7 @@ func parseHealth(body []byte) (Health, error) {
 	}
 
 	if d.err != nil {
-		return Health{}, fmt.Errorf("read the chunk matrix: %w", d.err)
+		return Health{}, fmt.Errorf("parse the chunk matrix: %w", d.err)
 	}
 
 	return h, nil

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Commands of clients to the master, and its answers, relative to PROTO_BASE
-// (which is 0) in MFSCommunication.h. Each answer is its question plus one.
+// Commands between a client and the master, relative to PROTO_BASE (which is 0) in MFSCommunication.h. A response's
+// command is the request's plus one.
 const (
 	cmdNop             = 0
 	cmdUnknown         = 1
@@ -25,89 +25,89 @@ const (
 	cmdSessionCommand  = 526
 )
 
-// maxAnswer bounds what is read of an answer: MATOCL_MAXPACKETSIZE.
-const maxAnswer = 50_000_000
+// maxResponseSize limits the body of a response (MATOCL_MAXPACKETSIZE).
+const maxResponseSize = 50_000_000
 
-// askTimeout is for callers whose context has no deadline.
-const askTimeout = 5 * time.Second
+// requestTimeout limits each request, even if the caller's context has no deadline.
+const requestTimeout = 5 * time.Second
 
-// Client asks the master at one address. Each question has a connection of its
-// own: it proves that the master still accepts new ones. See Kept.
+// Client queries the master at one address. Each request uses a new connection, which proves that the master still
+// accepts connections. See Persistent for an alternative.
 type Client struct {
-	// Address of the master's client port, "10.0.0.100:9421".
+	// Address is the master's client address, such as "10.0.0.100:9421".
 	Address string
 
-	over *Line
+	persistent *Line
 }
 
-// Kept is the same, but for one goroutine that has several questions: they are asked
-// over one connection, until hangUp is called.
-func (c Client) Kept() (kept Client, hangUp func()) {
-	c.over = &Line{Client: Client{Address: c.Address}}
+// Persistent returns a copy of c that sends all requests over one connection, until disconnect is called. The copy is
+// not safe for concurrent use.
+func (c Client) Kept() (client Client, disconnect func()) {
+	c.persistent = &Line{Client: Client{Address: c.Address}}
 
-	return c, c.over.hangUp
+	return c, c.persistent.disconnect
 }
 
-// Probe asks the master at addr for its Info. It is the one test of whether a
-// master serves: a process that runs, or a port that accepts, proves nothing.
+// Probe requests Info from the master at addr. It is the only test of whether a master is serving: a running process
+// or an open port proves nothing.
 func Probe(ctx context.Context, addr string) (Info, error) {
 	return Client{Address: addr}.Info(ctx)
 }
 
-// Info asks the master about itself.
+// Info returns the master's status.
 func (c Client) Info(ctx context.Context) (Info, error) {
-	return parsed(ctx, c, cmdInfo, nil, parseInfo)
+	return query(ctx, c, cmdInfo, nil, parseInfo)
 }
 
-// Chunkservers asks for the chunkservers the master knows.
+// Chunkservers returns the chunkservers that the master knows.
 func (c Client) Chunkservers(ctx context.Context) ([]Chunkserver, error) {
-	// Mode 1: with the maintenance time.
-	return parsed(ctx, c, cmdChunkserverList, []byte{1}, parseChunkservers)
+	// Mode 1 includes the maintenance time.
+	return query(ctx, c, cmdChunkserverList, []byte{1}, parseChunkservers)
 }
 
-// Sessions asks for the clients' sessions.
+// Sessions returns the client sessions.
 func (c Client) Sessions(ctx context.Context) ([]Session, error) {
-	// Mode 255: the short form.
-	return parsed(ctx, c, cmdSessionList, []byte{0xff}, parseSessions)
+	// Mode 255 is the short form.
+	return query(ctx, c, cmdSessionList, []byte{0xff}, parseSessions)
 }
 
-// SessionRoots asks for the clients' sessions, and what each one shows.
+// SessionRoots returns the client sessions with their root directories.
 func (c Client) SessionRoots(ctx context.Context) ([]SessionRoot, error) {
-	// Mode 2: with the directory that is the session's root.
-	return parsed(ctx, c, cmdSessionList, []byte{2}, parseSessionRoots)
+	// Mode 2 includes each session's root directory.
+	return query(ctx, c, cmdSessionList, []byte{2}, parseSessionRoots)
 }
 
-// Metaloggers asks for the metaloggers that are connected.
+// Metaloggers returns the connected metaloggers.
 func (c Client) Metaloggers(ctx context.Context) ([]Metalogger, error) {
-	return parsed(ctx, c, cmdMetaloggerList, nil, parseMetaloggers)
+	return query(ctx, c, cmdMetaloggerList, nil, parseMetaloggers)
 }
 
-// Health asks how many chunks lack copies.
+// Health returns the numbers of chunks that lack copies.
 func (c Client) Health(ctx context.Context) (Health, error) {
-	return parsed(ctx, c, cmdChunksMatrix, nil, parseHealth)
+	return query(ctx, c, cmdChunksMatrix, nil, parseHealth)
 }
 
-func parsed[T any](ctx context.Context, c Client, command uint32, body []byte, parse func([]byte) (T, error)) (T, error) {
-	answer, err := c.ask(ctx, command, body)
+func query[T any](ctx context.Context, c Client, command uint32, body []byte, parse func([]byte) (T, error)) (T, error) {
+	response, err := c.request(ctx, command, body)
 	if err != nil {
-		var none T
+		var zero T
 
-		return none, c.failed(command, err)
+		return zero, c.wrapError(command, err)
 	}
 
-	return parse(answer)
+	return parse(response)
 }
 
-func (c Client) failed(command uint32, err error) error {
-	return fmt.Errorf("ask the master at %s (command %d): %w", c.Address, command, err)
+func (c Client) wrapError(command uint32, err error) error {
+	return fmt.Errorf("query the master at %s (command %d): %w", c.Address, command, err)
 }
 
-func (c Client) ask(ctx context.Context, command uint32, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (c Client) request(ctx context.Context, command uint32, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	if c.over != nil {
-		return c.over.ask(ctx, command, body)
+	if c.persistent != nil {
+		return c.persistent.request(ctx, command, body)
 	}
 
 	conn, err := c.dial(ctx)
@@ -116,7 +116,7 @@ func (c Client) ask(ctx context.Context, command uint32, body []byte) ([]byte, e
 	}
 	defer conn.Close()
 
-	return askOver(ctx, conn, command, body)
+	return roundTrip(ctx, conn, command, body)
 }
 
 func (c Client) dial(ctx context.Context) (net.Conn, error) {
@@ -125,51 +125,51 @@ func (c Client) dial(ctx context.Context) (net.Conn, error) {
 	return dialer.DialContext(ctx, "tcp", c.Address)
 }
 
-// askOver asks over a connection, which is of no more use after an error.
-func askOver(ctx context.Context, conn net.Conn, command uint32, body []byte) ([]byte, error) {
-	// The end of ctx ends the conversation, whether by deadline or not.
+// roundTrip performs one request on conn. After an error, conn must not be reused.
+func roundTrip(ctx context.Context, conn net.Conn, command uint32, body []byte) ([]byte, error) {
+	// Interrupt the exchange when ctx is canceled or its deadline passes.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
-	answer, err := converse(conn, command, body)
+	response, err := exchange(conn, command, body)
 	if err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("no answer: %w", ctx.Err())
+		return nil, fmt.Errorf("no response: %w", ctx.Err())
 	}
 
-	return answer, err
+	return response, err
 }
 
-// errRefused: the other side doesn't know the command.
-var errRefused = errors.New("command is not known there")
+// errUnknownCommand means that the peer rejected the command or its size.
+var errUnknownCommand = errors.New("command is not supported by the peer")
 
-// maxStray is how many packets other than the answer are read past.
+// maxStray limits the packets that are read while waiting for a response.
 const maxStray = 16
 
-// converse sends a question and reads up to its answer.
-func converse(conn io.ReadWriter, command uint32, body []byte) ([]byte, error) {
+// exchange sends a request and reads packets until its response arrives.
+func exchange(conn io.ReadWriter, command uint32, body []byte) ([]byte, error) {
 	_, err := conn.Write(packet(command, body))
 	if err != nil {
 		return nil, fmt.Errorf("send: %w", err)
 	}
 
 	for range maxStray {
-		got, answer, err := readPacket(conn)
+		got, response, err := readPacket(conn)
 		if err != nil {
 			return nil, err
 		}
 
 		switch got {
 		case command + 1:
-			return answer, nil
+			return response, nil
 		case cmdNop, cmdForceTimeout:
 		case cmdUnknown, cmdBadSize:
-			return nil, errRefused
+			return nil, errUnknownCommand
 		default:
-			return nil, fmt.Errorf("answered with %d: is this a MooseFS master?", got)
+			return nil, fmt.Errorf("unexpected response %d: is this a MooseFS master?", got)
 		}
 	}
 
-	return nil, fmt.Errorf("no answer among %d packets", maxStray)
+	return nil, fmt.Errorf("no response within %d packets", maxStray)
 }
 
 func packet(command uint32, body []byte) []byte {
@@ -188,11 +188,11 @@ func readPacket(conn io.Reader) (uint32, []byte, error) {
 	}
 
 	command, length := binary.BigEndian.Uint32(header[:4]), binary.BigEndian.Uint32(header[4:])
-	if length > maxAnswer {
+	if length > maxResponseSize {
 		return 0, nil, fmt.Errorf("packet %d has %d bytes: is this a MooseFS master?", command, length)
 	}
 
-	// What arrives is what takes memory, not what the header promises.
+	// Allocate for the bytes that arrive, not for the length that the header claims.
 	body, err := io.ReadAll(io.LimitReader(conn, int64(length)))
 	if err == nil && len(body) < int(length) {
 		err = io.ErrUnexpectedEOF

@@ -6,11 +6,11 @@ import (
 	"net/netip"
 )
 
-// errShort: the answer ends before what it should hold.
-var errShort = errors.New("answer is too short")
+// errShort means that a response is truncated.
+var errShort = errors.New("response is too short")
 
-// decoder takes numbers off the front of a packet. After the first failure it
-// gives zeros and keeps the error: one check at the end is enough.
+// decoder consumes numbers from the front of a packet. After the first failure it returns zeros and keeps the error,
+// so one check at the end is enough.
 type decoder struct {
 	rest []byte
 	err  error
@@ -36,7 +36,7 @@ func (d *decoder) u64() uint64 { return binary.BigEndian.Uint64(d.take(8)) }
 
 func (d *decoder) addr() netip.Addr { return netip.AddrFrom4([4]byte(d.take(4))) }
 
-// text takes a 32-bit length and as many bytes.
+// text consumes a 32-bit length and that many bytes.
 func (d *decoder) text() string {
 	length := d.u32()
 	if uint64(length) > uint64(len(d.rest)) {

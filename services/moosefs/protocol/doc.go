@@ -1,10 +1,10 @@
-// Package protocol asks a MooseFS master about itself, over MooseFS's own
-// protocol. It knows nothing of antlerd: whoever needs to know whether a master
-// serves can use it.
+// Package protocol is a client for the MooseFS master's wire protocol. It queries a master's status, chunkservers,
+// metaloggers, sessions and chunk health, ends sessions, and requests metadata dumps. It is a library with no
+// knowledge of antlerd, so any component can use it to check whether a master is serving. Its sibling, package files,
+// handles the metadata on disk.
 //
-// A packet is two 32-bit numbers, command and length, and a body; everything is
-// big-endian. The commands used here need no registration and are the ones that
-// MooseFS's own status page sends. Answers come from the network: the parsers are
-// total, and tested with recorded answers of a real master (testdata) and with
-// random bytes.
+// A packet consists of two 32-bit numbers, command and length, followed by a body; all numbers are big-endian. The
+// queries need no registration and are the ones that MooseFS's own status page sends. Responses come from the network,
+// so the parsers accept any input without panicking. They are tested with recorded responses of a real master
+// (testdata) and with fuzzing.
 package protocol

@@ -5,38 +5,37 @@ import (
 	"net"
 )
 
-// Line asks one master over a connection that it keeps, for who asks several
-// times a second. Unlike a Client's, its answers don't prove that the master
-// accepts new connections. It is used by one goroutine.
+// PersistentClient queries one master over a reused connection, for callers that poll several times a second. Unlike
+// Client, it does not prove that the master accepts new connections. It is not safe for concurrent use.
 type Line struct {
 	Client
 
-	made int
-	conn net.Conn
+	connections int
+	conn        net.Conn
 }
 
-// Connections is how many were made: with another one the master may be another, too.
-func (l *Line) Connections() int { return l.made }
+// Connections returns the number of connections made so far. After a reconnect, the master may be a different process.
+func (l *Line) Connections() int { return l.connections }
 
-// Info asks the master about itself, and waits for the answer until ctx ends.
+// Info returns the master's status. It waits for the response until ctx is done.
 func (l *Line) Info(ctx context.Context) (Info, error) {
-	kept := l.conn != nil
+	reused := l.conn != nil
 
-	answer, err := l.ask(ctx, cmdInfo, nil)
-	if err != nil && kept && ctx.Err() == nil {
-		// It was a connection to a master that has ended since.
-		answer, err = l.ask(ctx, cmdInfo, nil)
+	response, err := l.request(ctx, cmdInfo, nil)
+	if err != nil && reused && ctx.Err() == nil {
+		// The reused connection may lead to a master that has exited. Retry on a new one.
+		response, err = l.request(ctx, cmdInfo, nil)
 	}
 
 	if err != nil {
-		return Info{}, l.failed(cmdInfo, err)
+		return Info{}, l.wrapError(cmdInfo, err)
 	}
 
-	return parseInfo(answer)
+	return parseInfo(response)
 }
 
-// ask over the connection that is kept, or a new one where there is none.
-func (l *Line) ask(ctx context.Context, command uint32, body []byte) ([]byte, error) {
+// request sends a request over the existing connection, or dials a new one.
+func (l *Line) request(ctx context.Context, command uint32, body []byte) ([]byte, error) {
 	if l.conn == nil {
 		conn, err := l.dial(ctx)
 		if err != nil {
@@ -44,22 +43,22 @@ func (l *Line) ask(ctx context.Context, command uint32, body []byte) ([]byte, er
 		}
 
 		l.conn = conn
-		l.made++
+		l.connections++
 	}
 
-	answer, err := askOver(ctx, l.conn, command, body)
-	// A deadline that was set at the last moment would end the next question.
+	response, err := roundTrip(ctx, l.conn, command, body)
+	// If ctx ended at the last moment, its deadline is set on the connection and would fail the next request.
 	if err != nil || ctx.Err() != nil {
-		l.hangUp()
+		l.disconnect()
 	}
 
-	return answer, err
+	return response, err
 }
 
-// hangUp closes the connection, if there is one.
-func (l *Line) hangUp() {
+// disconnect closes the connection, if there is one.
+func (l *Line) disconnect() {
 	if l.conn != nil {
-		_ = l.conn.Close() // nothing is on its way
+		_ = l.conn.Close() // no data is in flight
 	}
 
 	l.conn = nil

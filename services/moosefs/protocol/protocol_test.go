@@ -14,10 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The files in testdata are whole answers (header and body) of mfsmaster
-// 4.57.5 with two chunkservers and a metalogger: "fresh" before anything was
-// stored, "degraded" with one file in two copies, one session, and the second
-// chunkserver stopped.
+// recorded returns a file from testdata. These are complete responses (header and body) of mfsmaster 4.57.5 with two
+// chunkservers and a metalogger. "fresh" was recorded before anything was stored; "degraded" with one file in two
+// copies, one session, and the second chunkserver stopped.
 func recorded(t testing.TB, name string) []byte {
 	t.Helper()
 
@@ -27,8 +26,8 @@ func recorded(t testing.TB, name string) []byte {
 	return text
 }
 
-// master answers each connection's one question with a recorded packet.
-func master(t *testing.T, answer []byte) string {
+// fakeMaster answers one request per connection with the given packet, and returns its address.
+func fakeMaster(t *testing.T, response []byte) string {
 	t.Helper()
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -44,9 +43,9 @@ func master(t *testing.T, answer []byte) string {
 
 			_, _, err = readPacket(conn)
 			if err == nil {
-				// A NOP first, as a real master may send one at any time.
+				// Send a NOP first, as a real master may do at any time.
 				conn.Write(packet(cmdNop, nil))
-				conn.Write(answer)
+				conn.Write(response)
 			}
 
 			conn.Close()
@@ -57,7 +56,7 @@ func master(t *testing.T, answer []byte) string {
 }
 
 func TestProbe(t *testing.T) {
-	info, err := Probe(t.Context(), master(t, recorded(t, "info-degraded.bin")))
+	info, err := Probe(t.Context(), fakeMaster(t, recorded(t, "info-degraded.bin")))
 	require.NoError(t, err)
 
 	assert.Equal(t, "4.57.5", info.Version.String())
@@ -75,7 +74,7 @@ func TestProbe(t *testing.T) {
 func TestLists(t *testing.T) {
 	ctx := t.Context()
 
-	chunkservers, err := Client{Address: master(t, recorded(t, "chunkservers-degraded.bin"))}.Chunkservers(ctx)
+	chunkservers, err := Client{Address: fakeMaster(t, recorded(t, "chunkservers-degraded.bin"))}.Chunkservers(ctx)
 	require.NoError(t, err)
 	require.Len(t, chunkservers, 2)
 
@@ -94,49 +93,49 @@ func TestLists(t *testing.T) {
 		}
 	}
 
-	sessions, err := Client{Address: master(t, recorded(t, "sessions-degraded.bin"))}.Sessions(ctx)
+	sessions, err := Client{Address: fakeMaster(t, recorded(t, "sessions-degraded.bin"))}.Sessions(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, []Session{{ID: 1, Address: netip.MustParseAddr("10.77.0.1"), Connected: true, Path: "/mnt/a"}}, sessions)
 
-	sessions, err = Client{Address: master(t, recorded(t, "sessions-fresh.bin"))}.Sessions(ctx)
+	sessions, err = Client{Address: fakeMaster(t, recorded(t, "sessions-fresh.bin"))}.Sessions(ctx)
 	require.NoError(t, err)
 	assert.Empty(t, sessions)
 
-	metaloggers, err := Client{Address: master(t, recorded(t, "metaloggers-fresh.bin"))}.Metaloggers(ctx)
+	metaloggers, err := Client{Address: fakeMaster(t, recorded(t, "metaloggers-fresh.bin"))}.Metaloggers(ctx)
 	require.NoError(t, err)
 	require.Len(t, metaloggers, 1)
 	assert.Equal(t, "4.57.5", metaloggers[0].Version.String())
 
-	health, err := Client{Address: master(t, recorded(t, "matrix-degraded.bin"))}.Health(ctx)
+	health, err := Client{Address: fakeMaster(t, recorded(t, "matrix-degraded.bin"))}.Health(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, uint64(1), health.Chunks)
 	assert.Equal(t, uint64(1), health.Endangered)
 	assert.Zero(t, health.Missing+health.Undergoal)
 
-	health, err = Client{Address: master(t, recorded(t, "matrix-fresh.bin"))}.Health(ctx)
+	health, err = Client{Address: fakeMaster(t, recorded(t, "matrix-fresh.bin"))}.Health(ctx)
 	require.NoError(t, err)
 	assert.Zero(t, health.Chunks)
 }
 
 func TestProbeFails(t *testing.T) {
-	for name, answer := range map[string][]byte{
-		"nothing":       nil,
-		"half a header": {0, 0},
-		"another":       packet(4711, nil),
-		"refused":       packet(cmdUnknown, make([]byte, 12)),
-		"short":         packet(cmdInfo+1, make([]byte, 101)),
-		"cut off":       recorded(t, "info-fresh.bin")[:100],
-		"huge":          {0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff},
+	for name, response := range map[string][]byte{
+		"no response":        nil,
+		"half a header":      {0, 0},
+		"unexpected command": packet(4711, nil),
+		"unknown command":    packet(cmdUnknown, make([]byte, 12)),
+		"short":              packet(cmdInfo+1, make([]byte, 101)),
+		"truncated":          recorded(t, "info-fresh.bin")[:100],
+		"huge":               {0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := Probe(t.Context(), master(t, answer))
+			_, err := Probe(t.Context(), fakeMaster(t, response))
 			assert.Error(t, err)
 		})
 	}
 }
 
-// A master that runs but is stopped accepts connections and says nothing.
-func TestProbeOfDeafMasterEndsInTime(t *testing.T) {
+// A stopped master process still accepts connections but never responds.
+func TestProbeOfUnresponsiveMasterTimesOut(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 
@@ -155,8 +154,8 @@ func TestProbeOfDeafMasterEndsInTime(t *testing.T) {
 	assert.ErrorIs(t, err, context.Canceled)
 }
 
-// patient answers questions of one connection after the other, a number of each.
-func patient(t *testing.T, answer []byte, questions int) (address string, connections *atomic.Int32) {
+// sequentialMaster serves one connection at a time, and closes each after the given number of requests.
+func sequentialMaster(t *testing.T, response []byte, requests int) (address string, connections *atomic.Int32) {
 	t.Helper()
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -174,9 +173,9 @@ func patient(t *testing.T, answer []byte, questions int) (address string, connec
 
 			connections.Add(1)
 
-			for range questions {
+			for range requests {
 				if _, _, err = readPacket(conn); err == nil {
-					conn.Write(answer)
+					conn.Write(response)
 				}
 			}
 
@@ -187,46 +186,46 @@ func patient(t *testing.T, answer []byte, questions int) (address string, connec
 	return listener.Addr().String(), connections
 }
 
-func TestALineKeepsItsConnectionAndTakesAnotherAfterItsEnd(t *testing.T) {
-	address, connections := patient(t, recorded(t, "info-fresh.bin"), 3)
-	line := Line{Client: Client{Address: address}}
+func TestPersistentClientReusesConnectionAndReconnects(t *testing.T) {
+	address, connections := sequentialMaster(t, recorded(t, "info-fresh.bin"), 3)
+	client := Line{Client: Client{Address: address}}
 
 	for range 3 {
-		_, err := line.Info(t.Context())
+		_, err := client.Info(t.Context())
 		require.NoError(t, err)
 	}
 
 	assert.Equal(t, int32(1), connections.Load())
 
-	_, err := line.Info(t.Context())
+	_, err := client.Info(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, int32(2), connections.Load())
 }
 
-func TestAClientThatIsKeptAsksOverOneConnection(t *testing.T) {
-	address, connections := patient(t, recorded(t, "info-fresh.bin"), 3)
-	kept, hangUp := Client{Address: address}.Kept()
+func TestPersistentUsesOneConnection(t *testing.T) {
+	address, connections := sequentialMaster(t, recorded(t, "info-fresh.bin"), 3)
+	client, disconnect := Client{Address: address}.Kept()
 
 	for range 3 {
-		_, err := kept.Info(t.Context())
+		_, err := client.Info(t.Context())
 		require.NoError(t, err)
 	}
 
 	assert.Equal(t, int32(1), connections.Load())
-	hangUp()
-	hangUp() // a second time changes nothing
+	disconnect()
+	disconnect() // idempotent
 
-	_, err := kept.Info(t.Context())
+	_, err := client.Info(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, int32(2), connections.Load())
-	hangUp()
+	disconnect()
 }
 
-func TestALineToADeafMasterEndsInTime(t *testing.T) {
-	address, _ := patient(t, recorded(t, "info-fresh.bin"), 1)
-	line := Line{Client: Client{Address: address}}
+func TestPersistentClientTimesOut(t *testing.T) {
+	address, _ := sequentialMaster(t, recorded(t, "info-fresh.bin"), 1)
+	client := Line{Client: Client{Address: address}}
 
-	_, err := line.Info(t.Context())
+	_, err := client.Info(t.Context())
 	require.NoError(t, err)
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -234,12 +233,12 @@ func TestALineToADeafMasterEndsInTime(t *testing.T) {
 
 	defer listener.Close()
 
-	line.Address = listener.Addr().String()
+	client.Address = listener.Addr().String()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 
-	_, err = line.Info(ctx)
+	_, err = client.Info(ctx)
 	assert.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
@@ -275,15 +274,14 @@ func FuzzParsers(f *testing.F) {
 	})
 }
 
-// What is sent to be a supervisor is what mfssupervisor sends; the master's
-// answer comes between.
-func TestSuperviseAsksToStore(t *testing.T) {
+// The registration matches mfssupervisor's, and the store request follows the master's response.
+func TestRequestStoreRegistersAsSupervisor(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
 
 	asked := make(chan error, 1)
 
-	go func() { asked <- supervise(ours, Version(4<<16|57<<8|5)) }()
+	go func() { asked <- requestStore(ours, Version(4<<16|57<<8|5)) }()
 
 	command, body, err := readPacket(theirs)
 	require.NoError(t, err)
@@ -300,7 +298,7 @@ func TestSuperviseAsksToStore(t *testing.T) {
 	require.NoError(t, <-asked)
 }
 
-func TestSuperviseEndsWithTheConnection(t *testing.T) {
+func TestRequestStoreFailsOnClosedConnection(t *testing.T) {
 	ours, theirs := net.Pipe()
 
 	go func() {
@@ -308,5 +306,5 @@ func TestSuperviseEndsWithTheConnection(t *testing.T) {
 		theirs.Close()
 	}()
 
-	require.Error(t, supervise(ours, Version(0)))
+	require.Error(t, requestStore(ours, Version(0)))
 }

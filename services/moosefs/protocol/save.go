@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Commands of a supervisor on the metaloggers' port.
+// Supervisor commands on the master's metalogger port.
 const (
 	cmdRegister      = 50
 	cmdState         = 53
@@ -16,20 +16,18 @@ const (
 )
 
 const (
-	// registerSupervisor is the version of ANTOMA_REGISTER that makes the caller
-	// a supervisor, as mfssupervisor does.
+	// registerSupervisor is the ANTOMA_REGISTER version that registers the caller as a supervisor, as mfssupervisor
+	// does.
 	registerSupervisor = 4
-	// supervisorTimeout in seconds; the master wants at least 10.
+	// supervisorTimeout is in seconds. The master requires at least 10.
 	supervisorTimeout = 10
-	// savePoll is how often the master is asked whether it has finished. Each time is a connection, for which a small
-	// node takes the processor from the child that saves, and from clients.
+	// savePoll is the interval for polling whether the dump has finished. Each poll opens a connection, which on a
+	// small node takes CPU time from the dumping child process and from clients.
 	savePoll = 200 * time.Millisecond
 )
 
-// Save has the master write all of its metadata to metadata.mfs, and returns
-// when what it served when it was asked is in there. The master goes on serving
-// meanwhile: a child of it writes. control is the address of its port for
-// metaloggers.
+// Save makes the master dump its metadata, and returns when the dump includes every change made before the call. A
+// child process writes the dump, so the master keeps serving. control is the address of the master's metalogger port.
 func (c Client) Save(ctx context.Context, control string) error {
 	before, err := c.Info(ctx)
 	if err != nil {
@@ -40,24 +38,23 @@ func (c Client) Save(ctx context.Context, control string) error {
 
 	conn, err := dialer.DialContext(ctx, "tcp", control)
 	if err != nil {
-		return fmt.Errorf("ask the master to save: %w", err)
+		return fmt.Errorf("request a metadata dump: %w", err)
 	}
 	defer conn.Close()
 
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
-	err = supervise(conn, before.Version)
+	err = requestStore(conn, before.Version)
 	if err != nil {
-		return fmt.Errorf("ask the master to save: %w", err)
+		return fmt.Errorf("request a metadata dump: %w", err)
 	}
 
-	return c.saved(ctx, before.MetaVersion)
+	return c.awaitSaved(ctx, before.MetaVersion)
 }
 
-// supervise registers as a supervisor of the master's own version, and asks for
-// the one thing it is for.
-func supervise(conn net.Conn, version Version) error {
+// requestStore registers as a supervisor with the master's own version and requests a metadata dump.
+func requestStore(conn net.Conn, version Version) error {
 	body := []byte{registerSupervisor}
 	body = binary.BigEndian.AppendUint32(body, uint32(version))
 	body = binary.BigEndian.AppendUint16(body, supervisorTimeout)
@@ -80,11 +77,11 @@ func supervise(conn net.Conn, version Version) error {
 		}
 	}
 
-	return fmt.Errorf("no answer among %d packets", maxStray)
+	return fmt.Errorf("no response within %d packets", maxStray)
 }
 
-// saved waits until metadata.mfs holds at least version.
-func (c Client) saved(ctx context.Context, version uint64) error {
+// awaitSaved waits until the last dump has at least the given version.
+func (c Client) awaitSaved(ctx context.Context, version uint64) error {
 	ticker := time.NewTicker(savePoll)
 	defer ticker.Stop()
 
@@ -100,7 +97,7 @@ func (c Client) saved(ctx context.Context, version uint64) error {
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for the master to save version %d, it has version %d: %w", version, info.LastStoreMetaVersion, ctx.Err())
+			return fmt.Errorf("wait for the master to save version %d, last saved version is %d: %w", version, info.LastStoreMetaVersion, ctx.Err())
 		case <-ticker.C:
 		}
 	}

@@ -10,8 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sessionWithRoot is one session as sessions_data_session of MooseFS 4.57.5
-// writes it for mode 2, field by field.
+// sessionWithRoot encodes one session field by field, as sessions_data_session of MooseFS 4.57.5 does for mode 2.
 func sessionWithRoot(id uint32, sockets byte, path, root string) []byte {
 	var b bytes.Buffer
 
@@ -30,7 +29,7 @@ func TestSessionRoots(t *testing.T) {
 	body := append([]byte{0, 28}, sessionWithRoot(1, 1, "/var/lib/antler/mnt", "/")...)
 	body = append(body, sessionWithRoot(2, 0, "/m\x00", "/volumes/db/data")...)
 
-	roots, err := Client{Address: master(t, packet(cmdSessionList+1, body))}.SessionRoots(t.Context())
+	roots, err := Client{Address: fakeMaster(t, packet(cmdSessionList+1, body))}.SessionRoots(t.Context())
 	require.NoError(t, err)
 
 	from := netip.MustParseAddr("10.77.0.1")
