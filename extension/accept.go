@@ -18,21 +18,20 @@ import (
 //go:embed service/antler.yaml
 var service []byte
 
-// rules keep udev from DRBD's devices: the same as on the appliance. Those of
-// drbd-utils don't, and have udev run drbdadm, which a Talos node hasn't.
+// rules stop udev from opening DRBD devices, and are the same as on the appliance. The rules of drbd-utils do not, and
+// they make udev run drbdadm, which a Talos host lacks.
 //
 //go:embed udev/61-antler-drbd.rules
 var rules []byte
 
-// budget is the most that the unpacked root may take. It is read into memory
-// when a node boots, and the smallest nodes have 1 GiB.
+// budget limits the size of the unpacked root. A node reads it into memory at boot, and the smallest nodes have 1 GiB.
 const budget = 64 << 20
 
 func (b build) want(arch string) validate.Want {
 	return validate.Want{Name: extension, Arch: arch, Kernel: b.kernel(), Budget: budget}
 }
 
-// manifest is what Talos shows of the extension.
+// manifest returns the extension's manifest.yaml, which Talos displays.
 func (b build) manifest() ([]byte, error) {
 	description := "A highly available MooseFS master, chunkservers and mounts."
 	if b.modules != "" {
@@ -42,14 +41,13 @@ func (b build) manifest() ([]byte, error) {
 		Version: "v1alpha1",
 		Metadata: extensions.Metadata{
 			Name: extension, Version: b.tag(), Author: "The Antler authors", Description: description,
-			// What is known of extension services here was seen on 1.13.
+			// The behavior of extension services that Antler relies on was observed on Talos 1.13.
 			Compatibility: extensions.Compatibility{Talos: extensions.Constraint{Version: ">= v1.13.0"}},
 		},
 	})
 }
 
-// accept checks what is going to be shipped, by our rules and by Talos's own,
-// and returns what takes the room.
+// verify checks the packed extension against Antler's rules and Talos's own, and returns its size by component.
 func (b build) accept(s stage, content string) (map[string]int64, error) {
 	file, err := os.Open(content)
 	if err != nil {
@@ -66,16 +64,16 @@ func (b build) accept(s stage, content string) (map[string]int64, error) {
 	}
 	loaded, err := extensions.Load(s.to)
 	if err != nil {
-		return nil, fmt.Errorf("load the extension as Talos does: %w", err)
+		return nil, fmt.Errorf("load the extension with the Talos library: %w", err)
 	}
 	err = loaded.Validate(extensions.WithValidateContents(), extensions.WithValidateConstraints())
 	if err != nil {
-		return nil, fmt.Errorf("validate the extension as Talos does: %w", err)
+		return nil, fmt.Errorf("validate the extension with the Talos library: %w", err)
 	}
 	return sizes, nil
 }
 
-// part names what a file is part of, for the table of sizes.
+// componentOf returns the row of the size table to which a file belongs.
 func part(path string) string {
 	path = strings.TrimPrefix(path, "rootfs/")
 	inner := strings.TrimPrefix(path, serviceRoot+"/")
@@ -94,12 +92,12 @@ func part(path string) string {
 	case strings.HasPrefix(inner, "usr/share/doc/"):
 		return "licences"
 	case strings.HasPrefix(inner, "usr/bin/"), strings.HasPrefix(inner, "usr/sbin/"):
-		return "tools for disks, shell"
+		return "disk tools, shell"
 	}
-	return "the rest"
+	return "other"
 }
 
-// table of sizes, the largest first.
+// sizeTable formats the sizes, largest first.
 func table(sizes map[string]int64) string {
 	var b strings.Builder
 	var total int64
@@ -108,13 +106,13 @@ func table(sizes map[string]int64) string {
 		total += sizes[name]
 		fmt.Fprintf(&b, "%8.2f MiB  %s\n", mib(sizes[name]), name)
 	}
-	fmt.Fprintf(&b, "%8.2f MiB  in all, of %.0f allowed\n", mib(total), mib(budget))
+	fmt.Fprintf(&b, "%8.2f MiB  total (budget %.0f MiB)\n", mib(total), mib(budget))
 	return b.String()
 }
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
-// report says what was made.
+// report prints the digest and sizes of each image.
 func report(w io.Writer, out string, images []image) error {
 	for _, made := range images {
 		_, err := fmt.Fprintf(w, "extension: %s %s, %.2f MiB compressed\n%s", made.arch, made.digest, mib(made.size), table(made.sizes))
@@ -122,6 +120,6 @@ func report(w io.Writer, out string, images []image) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "extension: checked by our rules and Talos's own; %s/oci is the OCI layout\n", out)
+	_, err := fmt.Fprintf(w, "extension: passed Antler's and Talos's validation; the OCI layout is in %s/oci\n", out)
 	return err
 }

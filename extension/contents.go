@@ -4,43 +4,42 @@ import (
 	"antler/image/debian"
 )
 
-// suite is the Debian release that the programs are taken from: that of image/.
+// suite is the Debian release that provides the programs. It is the same as in image/.
 const suite = "trixie"
 
-// packages are those with the programs below; what they depend on comes with
-// them, and stays behind but for the libraries that the programs need.
+// packages provide the programs below. Their dependencies are downloaded too, but only the libraries that the programs
+// need are copied from them.
 var packages = []string{
 	"moosefs-master", "moosefs-chunkserver", "moosefs-metalogger", "moosefs-client",
 	"drbd-utils", "e2fsprogs", "util-linux", "dash", "coreutils", "libc6",
 }
 
-// programs are paths and patterns (filepath.Match) below Debian's root. Links
-// among them come with what they lead to. Libraries are not listed: they are
-// found (image/libraries).
+// programs are paths and patterns (filepath.Match) relative to the Debian root. Symbolic links are copied with their
+// targets. Libraries are not listed, because image/libraries finds them.
 var programs = []string{
-	// MooseFS, the tools for people included.
+	// MooseFS, including its command-line tools.
 	"usr/sbin/mfs*", "usr/bin/mfs*",
-	// What antlerd itself runs. drbdadm and drbdsetup are those of DRBD 9, and
-	// run those of 8.4 where the kernel has 8.4.
+	// Programs that antlerd runs. drbdadm and drbdsetup are the DRBD 9 versions, which execute the 8.4 versions if the
+	// kernel has DRBD 8.4.
 	"usr/sbin/drbdadm", "usr/sbin/drbdsetup", "usr/sbin/drbdmeta",
 	"usr/lib/drbd/drbdadm-84", "usr/lib/drbd/drbdsetup-84",
 	"usr/sbin/mkfs.ext4", "usr/sbin/e2fsck", "usr/sbin/debugfs", "usr/sbin/wipefs", "usr/bin/env",
-	// In which a spare container waits (services/containers/trigger.go).
+	// The shell in which a standby container waits (package containers).
 	"usr/bin/sh",
 }
 
-// dropped are among them and of no use: they say in bash, which isn't here, what
-// replaces them.
+// excluded match programs but are omitted. They are bash scripts that only name their replacements, and the extension
+// has no bash.
 var dropped = []string{"usr/bin/mfscopygoal", "usr/bin/mfsgetgoal", "usr/bin/mfssetgoal", "usr/sbin/mfsmetarestore"}
 
-// files that go with them. The licences are those of all packages: which of
-// them a library is from is not recorded anywhere.
+// files are the data files to copy. They include the licences of all packages, because nothing records which package a
+// library came from.
 var files = []string{
 	"etc/mke2fs.conf",
 	"usr/share/doc/*/copyright",
 }
 
-// links of the service's root, name to target.
+// links maps the symbolic links in the service root to their targets.
 func links(arch string) map[string]string {
 	out := map[string]string{
 		"bin": "usr/bin", "sbin": "usr/sbin", "lib": "usr/lib",
@@ -53,7 +52,7 @@ func links(arch string) map[string]string {
 	return out
 }
 
-// dirs are mount points of the service's root: it is read-only to us.
+// dirs are the mount points in the service root, which is read-only at run time.
 var dirs = []string{"dev", "etc/antler", "proc", "run", "sys", "system", "tmp", "var/lib/antler", "var/lock", "var/run/drbd"}
 
 func tree(arch string) debian.Tree {

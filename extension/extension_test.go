@@ -27,8 +27,7 @@ func write(t *testing.T, path, content string, mode fs.FileMode) {
 	require.NoError(t, put(path, []byte(content), mode))
 }
 
-// index reads the layout back: the index's bytes, and the image for the
-// architecture.
+// index reads an OCI layout and returns the raw index and the image for arch.
 func index(t *testing.T, dir, arch string) ([]byte, v1.Image) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(dir, "oci/index.json"))
@@ -50,7 +49,7 @@ func index(t *testing.T, dir, arch string) ([]byte, v1.Image) {
 	return nil, nil
 }
 
-// packed makes the images of a small stage that was made at the time at.
+// packed builds the images of a small stage whose files have the timestamp at.
 func packed(t *testing.T, at time.Time, names ...string) string {
 	t.Helper()
 	out := t.TempDir()
@@ -67,12 +66,12 @@ func packed(t *testing.T, at time.Time, names ...string) string {
 		images = append(images, image{arch: arch, content: content})
 	}
 	require.NoError(t, writeImages(out, "v1", images))
-	require.NotEqual(t, images[0].digest, images[1].digest, "an image says what it is for")
+	require.NotEqual(t, images[0].digest, images[1].digest, "the digest must depend on the architecture")
 	require.Positive(t, images[0].size)
 	return out
 }
 
-func TestTheSameInputsGiveTheSameImages(t *testing.T) {
+func TestImagesAreReproducible(t *testing.T) {
 	first := packed(t, time.Unix(1, 0), "manifest.yaml", "rootfs/b", "rootfs/a")
 	again := packed(t, time.Now(), "manifest.yaml", "rootfs/a", "rootfs/b")
 	other := packed(t, time.Unix(1, 0), "manifest.yaml", "rootfs/a", "rootfs/c")
@@ -96,15 +95,15 @@ func TestTheSameInputsGiveTheSameImages(t *testing.T) {
 	}
 }
 
-func TestAPipeIsNotPacked(t *testing.T) {
+func TestWriteContentRejectsFIFO(t *testing.T) {
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "stage/socket")
 	require.NoError(t, os.Mkdir(filepath.Dir(socket), 0o755))
 	require.NoError(t, unix.Mkfifo(socket, 0o600))
-	require.ErrorContains(t, writeContent(filepath.Dir(socket), filepath.Join(dir, "tar")), "/socket is of a type")
+	require.ErrorContains(t, writeContent(filepath.Dir(socket), filepath.Join(dir, "tar")), "/socket has an unsupported file type")
 }
 
-func TestTakeFollowsLinks(t *testing.T) {
+func TestCopyPathsFollowsLinks(t *testing.T) {
 	dir := t.TempDir()
 	s := stage{from: filepath.Join(dir, "debian"), to: filepath.Join(dir, "stage"), arch: "arm64"}
 	write(t, filepath.Join(s.from, "usr/lib/real.so.1.2"), "library", 0o644)
@@ -127,16 +126,16 @@ func TestTakeFollowsLinks(t *testing.T) {
 	}, got)
 
 	_, err := s.match([]string{"usr/sbin/gone*"})
-	require.ErrorContains(t, err, "no package has /usr/sbin/gone*")
+	require.ErrorContains(t, err, "no package provides /usr/sbin/gone*")
 }
 
-// called finds the programs that antlerd starts by name or path, and what it
-// runs by a name that is a function of its own.
+// called matches the programs that antlerd runs by name or path. The second group matches if the name only labels a Go
+// function.
 var called = regexp.MustCompile(`(?:\b(?:Run|run|CommandContext|command)\([^"()]*|Args: +\[\]string\{)"(?:/usr/s?bin/)?([a-z0-9.]+)"(, func\()?`)
 
-// TestEveryProgramThatAntlerdCallsIsInside: one that is missing would be found
-// out in a takeover.
-func TestEveryProgramThatAntlerdCallsIsInside(t *testing.T) {
+// TestExtensionIncludesProgramsThatAntlerdRuns catches a missing program, which would otherwise go unnoticed until a
+// failover.
+func TestExtensionIncludesProgramsThatAntlerdRuns(t *testing.T) {
 	found := map[string]bool{}
 	err := filepath.WalkDir("../services", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
@@ -152,7 +151,7 @@ func TestEveryProgramThatAntlerdCallsIsInside(t *testing.T) {
 	})
 	require.NoError(t, err)
 	for _, program := range []string{"mfsmaster", "mfsmount", "mfssetquota", "drbdsetup", "mkfs.ext4", "wipefs"} {
-		require.True(t, found[program], "the test no longer sees that %s is called", program)
+		require.True(t, found[program], "the pattern no longer detects the call of %s", program)
 	}
 	// Talos loads modules itself (machine.kernel.modules); a service may not.
 	delete(found, "modprobe")
@@ -161,11 +160,11 @@ func TestEveryProgramThatAntlerdCallsIsInside(t *testing.T) {
 			matches, err := filepath.Match(filepath.Base(pattern), program)
 			return err == nil && matches
 		})
-		require.True(t, inside, "antlerd calls %s, and the extension has no such program: add it to contents.go", program)
+		require.True(t, inside, "antlerd runs %s, which the extension lacks: add it to contents.go", program)
 	}
 }
 
-// kernelModule is an ELF file that says what a kernel module says of itself.
+// kernelModule returns an ELF file with the given .modinfo lines.
 func kernelModule(lines ...string) string {
 	info := strings.Join(lines, "\x00") + "\x00"
 	const names = "\x00.modinfo\x00.shstrtab\x00"
@@ -192,7 +191,7 @@ func kernelModule(lines ...string) string {
 	return string(out)
 }
 
-func TestDRBDComesWithWhatItDependsOn(t *testing.T) {
+func TestAddDRBDIncludesDependencies(t *testing.T) {
 	dir := t.TempDir()
 	kernel := filepath.Join(dir, "lib/modules/6.18.1")
 	module := func(path string, lines ...string) {
@@ -214,18 +213,17 @@ func TestDRBDComesWithWhatItDependsOn(t *testing.T) {
 	require.ErrorContains(t, s.drbd(kernel), "lru-cache.ko.xz is compressed")
 	require.NoError(t, os.Remove(filepath.Join(kernel, "kernel/lib/lru-cache.ko.xz")))
 	require.ErrorContains(t, s.drbd(kernel), "has no module lru_cache")
-	require.ErrorContains(t, s.drbd(filepath.Join(dir, "gone")), "look for the kernel's modules")
+	require.ErrorContains(t, s.drbd(filepath.Join(dir, "gone")), "list the kernel modules")
 }
 
-func TestUdevHasTheAppliancesRules(t *testing.T) {
+func TestUdevRulesMatchAppliance(t *testing.T) {
 	appliance, err := os.ReadFile("../image/rootfs/etc/udev/rules.d/61-antler-drbd.rules")
 	require.NoError(t, err)
 	require.Equal(t, string(appliance), string(rules))
 }
 
-// TestUdevsRulesAreAccepted by our checks, which then miss all the rest, and by
-// Talos's.
-func TestUdevsRulesAreAccepted(t *testing.T) {
+// TestUdevRulesPassValidation runs Antler's checks, which report only the other missing files, and Talos's checks.
+func TestUdevRulesPassValidation(t *testing.T) {
 	err := validate.Check([]validate.Entry{
 		{Path: "rootfs/usr/lib/udev/rules.d/", Type: tar.TypeDir, Mode: fs.ModeDir | 0o755},
 		{Path: "rootfs/" + udevRules, Type: tar.TypeReg, Mode: 0o644, Data: rules},
@@ -243,7 +241,7 @@ func TestUdevsRulesAreAccepted(t *testing.T) {
 	require.NoError(t, loaded.Validate(extensions.WithValidateContents()))
 }
 
-func TestTheSBOMIsWhereTalosLooks(t *testing.T) {
+func TestSBOMPathAndContents(t *testing.T) {
 	require.Equal(t, constants.ExtensionSPDXPath, "/"+filepath.Dir(sbomFile))
 
 	self, err := os.Executable()
@@ -265,20 +263,20 @@ func TestTheSBOMIsWhereTalosLooks(t *testing.T) {
 	}
 }
 
-func TestPartAndTable(t *testing.T) {
+func TestSizeTable(t *testing.T) {
 	require.Equal(t, "antler", part("rootfs/"+serviceRoot+"/usr/bin/antlerd"))
 	require.Equal(t, "MooseFS", part("rootfs/"+serviceRoot+"/usr/sbin/mfsmaster"))
 	require.Equal(t, "libraries", part("rootfs/"+serviceRoot+"/usr/lib/libz.so.1.3"))
 	require.Equal(t, "licences", part("rootfs/"+serviceRoot+"/usr/share/doc/mfs/copyright"))
 	require.Equal(t, "kernel modules", part("rootfs/usr/lib/modules/1/extras/drbd.ko"))
-	require.Equal(t, "the rest", part("manifest.yaml"))
+	require.Equal(t, "other", part("manifest.yaml"))
 
 	text := table(map[string]int64{"small": 1 << 20, "large": 3 << 20})
 	require.Less(t, strings.Index(text, "large"), strings.Index(text, "small"))
-	require.Contains(t, text, "4.00 MiB  in all")
+	require.Contains(t, text, "4.00 MiB  total")
 }
 
-func TestModulesMakeAnImageOfTheirOwn(t *testing.T) {
+func TestTagIncludesKernelRelease(t *testing.T) {
 	require.Equal(t, "v1", build{version: "v1"}.tag())
 	require.Equal(t, "v1_2-drbd-6.18.1-talos", build{version: "v1+2", modules: "/lib/modules/6.18.1-talos"}.tag())
 	err := build{archs: []string{"vax"}}.check()

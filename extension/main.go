@@ -1,19 +1,18 @@
-// Command extension builds Antler's Talos system extension: for each
-// architecture an OCI image that holds manifest.yaml and rootfs/, and in it
+// Command extension builds Antler's Talos system extension: one OCI image per architecture, with manifest.yaml and a
+// rootfs/ that holds:
 //
-//	usr/local/etc/containers/antler.yaml   what Talos runs (service/antler.yaml)
-//	usr/local/lib/containers/antler/       the root it runs in: antlerd, MooseFS,
-//	                                       and the libraries they need
-//	usr/lib/udev/rules.d/                  what keeps udev from DRBD's devices
-//	usr/local/share/spdx/                  what all this is made of (sbom.go)
+//	usr/local/etc/containers/antler.yaml   the service definition (service/antler.yaml)
+//	usr/local/lib/containers/antler/       the service root: antlerd, MooseFS
+//	                                       and their libraries
+//	usr/lib/udev/rules.d/                  rules that stop udev from opening DRBD devices
+//	usr/local/share/spdx/                  the SBOM (sbom.go)
 //	usr/lib/modules/KERNEL/extras/         DRBD, only with -modules
 //
-// Programs are Debian's, unchanged (contents.go, image/debian); their libraries
-// are found by reading them (image/libraries). What is shipped is checked before
-// it is written anywhere: by our rules (extension/validate) and by Talos's own.
+// The programs are unmodified Debian binaries (contents.go, image/debian), and their libraries are found from their
+// ELF headers (image/libraries). Before the image is written, its contents are checked against Antler's rules
+// (extension/validate) and Talos's own.
 //
-// The same inputs give the same digest: files are sorted, have no times and
-// belong to root.
+// The build is reproducible: files are sorted, have no timestamps and are owned by root.
 package main
 
 import (
@@ -32,11 +31,11 @@ import (
 func main() {
 	var b build
 	archs := flag.String("arch", "arm64,amd64", "architectures to build for")
-	flag.StringVar(&b.out, "o", "build/extension", "directory that receives the image")
-	flag.StringVar(&b.cache, "cache", "build/cache", "directory for what can be used again by the next build")
+	flag.StringVar(&b.out, "o", "build/extension", "output directory")
+	flag.StringVar(&b.cache, "cache", "build/cache", "build cache directory")
 	flag.StringVar(&b.bin, "bin", "build/bin", "directory with ARCH/antlerd")
 	flag.StringVar(&b.version, "version", "dev", "version of the extension")
-	flag.StringVar(&b.modules, "modules", "", "also carry DRBD from this directory of a kernel's modules (.../lib/modules/RELEASE); one architecture only")
+	flag.StringVar(&b.modules, "modules", "", "include DRBD from this kernel modules directory (.../lib/modules/RELEASE); requires a single architecture")
 	flag.Parse()
 	b.archs = strings.Split(*archs, ",")
 
@@ -48,7 +47,7 @@ func main() {
 	}
 }
 
-// build is one run of the command: its flags.
+// build holds the command's flags.
 type build struct {
 	out, cache, bin string
 	version         string
@@ -56,7 +55,7 @@ type build struct {
 	modules         string
 }
 
-// kernel is the release of the kernel that the modules are for, or "".
+// kernel returns the kernel release of the included modules, or "".
 func (b build) kernel() string {
 	if b.modules == "" {
 		return ""
@@ -64,7 +63,7 @@ func (b build) kernel() string {
 	return filepath.Base(b.modules)
 }
 
-// tag of the image. Modules make an image of their own, for one kernel.
+// tag returns the image tag. An image with modules is specific to one kernel, and has its own tag.
 func (b build) tag() string {
 	tag := strings.ReplaceAll(b.version, "+", "_")
 	if b.modules != "" {
@@ -75,11 +74,11 @@ func (b build) tag() string {
 
 func (b build) check() error {
 	if os.Geteuid() != 0 {
-		return errors.New("unpacking Debian's packages takes root: run this as root")
+		return errors.New("unpacking Debian packages requires root: run this as root")
 	}
 	for _, arch := range b.archs {
 		if arch != "arm64" && arch != "amd64" {
-			return fmt.Errorf("architecture %q: use arm64, amd64 or both", arch)
+			return fmt.Errorf("unknown architecture %q: use arm64, amd64 or both", arch)
 		}
 		for _, name := range ours {
 			if _, err := os.Stat(b.program(arch, name)); err != nil {
@@ -88,7 +87,7 @@ func (b build) check() error {
 		}
 	}
 	if b.modules != "" && len(b.archs) != 1 {
-		return errors.New("-modules are for one architecture: name it with -arch")
+		return errors.New("-modules requires a single architecture: select it with -arch")
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
 		return errors.New("mmdebstrap is not installed: run scripts/install-packages")
@@ -96,7 +95,7 @@ func (b build) check() error {
 	return nil
 }
 
-// ours are Antler's own programs in the extension.
+// antlerPrograms are Antler's own binaries in the extension.
 var ours = []string{"antlerd", "antler-fence"}
 
 func (b build) program(arch, name string) string { return filepath.Join(b.bin, arch, name) }
@@ -122,7 +121,7 @@ func (b build) run(ctx context.Context, out *os.File) error {
 	return report(out, b.out, images)
 }
 
-// image makes and checks the image for one architecture.
+// image builds and validates the image for one architecture.
 func (b build) image(ctx context.Context, arch string) (image, error) {
 	base, err := tree(arch).Kept(ctx, b.cache, "extension")
 	if err != nil {
@@ -143,7 +142,7 @@ func (b build) image(ctx context.Context, arch string) (image, error) {
 	return made, os.RemoveAll(s.to)
 }
 
-// fill puts everything into the stage.
+// populate writes all files to the staging directory.
 func (b build) fill(ctx context.Context, s stage, base string) error {
 	if err := errors.Join(s.programs(), s.files(), s.ours(), s.libraries(ctx)); err != nil {
 		return err

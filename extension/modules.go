@@ -11,8 +11,8 @@ import (
 	"antler/extension/validate"
 )
 
-// drbd takes DRBD and the modules it needs from a kernel's directory of modules.
-// Which those are the modules say themselves.
+// addDRBD copies the DRBD module and its dependencies from a kernel modules directory. It reads the dependencies from
+// each module's modinfo.
 func (s stage) drbd(dir string) error {
 	files, err := moduleFiles(dir)
 	if err != nil {
@@ -54,12 +54,12 @@ func readModule(files map[string]string, module, dir string) ([]byte, error) {
 		return nil, fmt.Errorf("%s has no module %s: build the kernel with CONFIG_BLK_DEV_DRBD=m", dir, module)
 	}
 	if filepath.Ext(path) != ".ko" {
-		return nil, fmt.Errorf("%s is compressed, and Talos loads only what is not: unpack it first", path)
+		return nil, fmt.Errorf("%s is compressed, but Talos loads only uncompressed modules: decompress it first", path)
 	}
 	return os.ReadFile(path)
 }
 
-// moduleFiles are the files below dir by the modules' names.
+// moduleFiles maps module names to their files below dir.
 func moduleFiles(dir string) (map[string]string, error) {
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -70,22 +70,22 @@ func moduleFiles(dir string) (map[string]string, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look for the kernel's modules: %w", err)
+		return nil, fmt.Errorf("list the kernel modules: %w", err)
 	}
 	return files, nil
 }
 
-// moduleName is how the kernel calls a module file: a/b/virtio-rng.ko is virtio_rng.
+// moduleName returns the kernel's name for a module file: a/b/virtio-rng.ko is virtio_rng.
 func moduleName(path string) string {
 	name, _, _ := strings.Cut(filepath.Base(path), ".ko")
 	return strings.ReplaceAll(name, "-", "_")
 }
 
-// builtinModules are those that the kernel has without a file.
+// builtinModules returns the names of the modules that are built into the kernel.
 func builtinModules(dir string) ([]string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, "modules.builtin"))
 	if err != nil {
-		return nil, fmt.Errorf("read what is built into the kernel: %w: give the whole directory lib/modules/RELEASE", err)
+		return nil, fmt.Errorf("read the list of built-in modules: %w: give the complete lib/modules/RELEASE directory", err)
 	}
 	var out []string
 	for _, path := range strings.Fields(string(data)) {

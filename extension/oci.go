@@ -18,19 +18,19 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// image is what is written for one architecture.
+// image is the build result for one architecture.
 type image struct {
 	arch string
-	// content is the path of the uncompressed tar that is the only layer. Talos's
-	// imager takes it as it is (tarballPath).
+	// content is the path of the uncompressed tar archive that forms the only layer. Talos's imager accepts it
+	// directly (tarballPath).
 	content string
 	sizes   map[string]int64
-	// digest and size of the image's layer, compressed.
+	// digest identifies the image, and size is the compressed size of its layer.
 	digest v1.Hash
 	size   int64
 }
 
-// writeContent packs the stage.
+// writeContent writes the staging directory to a tar archive.
 func writeContent(stage, to string) error {
 	file, err := os.Create(to)
 	if err != nil {
@@ -44,8 +44,7 @@ func writeContent(stage, to string) error {
 	return errors.Join(err, archive.Close(), file.Close())
 }
 
-// pack adds one entry. What differs between two builds is left out: times, and
-// who built it.
+// pack adds one entry to the archive. It omits timestamps and owners, which vary between builds.
 func pack(archive *tar.Writer, stage, path string, info fs.FileInfo) error {
 	header := &tar.Header{Name: path, Mode: int64(info.Mode().Perm()), Format: tar.FormatUSTAR}
 	var data []byte
@@ -61,7 +60,7 @@ func pack(archive *tar.Writer, stage, path string, info fs.FileInfo) error {
 		data, err = os.ReadFile(filepath.Join(stage, path))
 		header.Size = int64(len(data))
 	default:
-		err = fmt.Errorf("/%s is of a type that an image doesn't have: %v", path, info.Mode())
+		err = fmt.Errorf("/%s has an unsupported file type: %v", path, info.Mode())
 	}
 	if err != nil {
 		return err
@@ -73,7 +72,7 @@ func pack(archive *tar.Writer, stage, path string, info fs.FileInfo) error {
 	return err
 }
 
-// assemble makes the OCI image around the content.
+// assemble builds an OCI image with content as its layer.
 func assemble(content, arch string) (v1.Image, error) {
 	layer, err := tarball.LayerFromFile(content,
 		tarball.WithCompressionLevel(gzip.BestCompression), tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
@@ -94,9 +93,8 @@ func assemble(content, arch string) (v1.Image, error) {
 	return mutate.ConfigFile(img, config)
 }
 
-// writeImages writes all of them into one OCI layout, each with its platform in
-// the index: there Talos's imager (ociPath) looks for it. Beside it each gets an
-// archive of its own for those who load or push single images.
+// writeImages writes all images to one OCI layout and records each platform in the index, where Talos's imager
+// (ociPath) looks for it. It also writes one archive per image, for loading or pushing a single image.
 func writeImages(out, tag string, images []image) error {
 	path, err := layout.Write(filepath.Join(out, "oci"), empty.Index)
 	if err != nil {

@@ -35,7 +35,7 @@ func made(t *testing.T) string {
 	return out
 }
 
-func TestTwoBuildsAreTheSame(t *testing.T) {
+func TestBuildIsReproducible(t *testing.T) {
 	first, second := made(t), made(t)
 	for _, arch := range []string{"arm64", "amd64"} {
 		a, imageA := index(t, first, arch)
@@ -49,8 +49,8 @@ func TestTwoBuildsAreTheSame(t *testing.T) {
 	}
 }
 
-// TestEveryProgramFindsItsLibraries has the loader in the image itself resolve
-// the libraries of each program, for the architecture of this machine.
+// TestEveryProgramFindsItsLibraries resolves each program's libraries with the image's own dynamic loader, for the
+// host architecture.
 func TestEveryProgramFindsItsLibraries(t *testing.T) {
 	root := filepath.Join(unpack(t, made(t)), "rootfs", serviceRoot)
 	loader := map[string]string{"amd64": "/lib64/ld-linux-x86-64.so.2", "arm64": "/lib/ld-linux-aarch64.so.1"}[runtime.GOARCH]
@@ -77,12 +77,11 @@ func TestEveryProgramFindsItsLibraries(t *testing.T) {
 	}
 }
 
-// TestDrbdadmAgreesWithUsAboutDRBD9 has the program read what antlerd writes for
-// DRBD 9, and say which commands it would give: they are those that antlerd gives
-// itself (services/replication/nine.go). Nothing is carried out.
-func TestDrbdadmAgreesWithUsAboutDRBD9(t *testing.T) {
+// TestDrbdadmMatchesDRBD9Driver has drbdadm parse the configuration that antlerd writes for DRBD 9. It checks in a dry
+// run that drbdadm would issue the same commands as antlerd's DRBD 9 driver (services/replication).
+func TestDrbdadmMatchesDRBD9Driver(t *testing.T) {
 	if _, err := os.Stat("/sys/module/drbd"); err == nil {
-		t.Skip("drbdadm speaks the language of the module that is loaded here")
+		t.Skip("drbdadm would use the syntax of the DRBD module loaded on this host")
 	}
 	root := filepath.Join(unpack(t, made(t)), "rootfs", serviceRoot)
 	config, err := os.ReadFile("../services/replication/testdata/nine/n1.res")
@@ -105,7 +104,7 @@ func TestDrbdadmAgreesWithUsAboutDRBD9(t *testing.T) {
 	}
 }
 
-// unpack writes the files of the image for this machine's architecture.
+// unpack extracts the image for the host architecture.
 func unpack(t *testing.T, out string) string {
 	t.Helper()
 	_, img := index(t, out, runtime.GOARCH)

@@ -8,13 +8,13 @@ import (
 	"antler/image/sbom"
 )
 
-// sbomFile is where Talos looks for what an extension is made of: `talosctl get sbom` shows it.
+// sbomFile is where Talos looks for an extension's SBOM, which `talosctl get sbom` shows.
 const sbomFile = "usr/local/share/spdx/" + extension + ".spdx.json"
 
-// sbom says what the extension is made of. packages are lines "name version", of all that
-// was unpacked: which of them a library is from is recorded nowhere.
+// sbom returns the extension's SBOM. packages has a "name version" line for every unpacked package, because nothing
+// records which package a library came from.
 func (b build) sbom(arch, packages string) ([]byte, error) {
-	// Like its files it has no date.
+	// Like the extension's files, the SBOM has no timestamp.
 	doc := sbom.New("antler-extension", b.tag(), arch, time.Unix(0, 0))
 	for line := range strings.Lines(packages) {
 		name, version, _ := strings.Cut(strings.TrimSpace(line), " ")

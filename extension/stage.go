@@ -14,27 +14,26 @@ import (
 	"antler/image/skeleton"
 )
 
-// stage puts together what becomes the image: the directory holds manifest.yaml
-// and rootfs/ and nothing else.
+// stage assembles the image's contents in a directory that holds only manifest.yaml and rootfs/.
 type stage struct {
-	// from is the tree of Debian's packages, to the directory that is made.
+	// from is the tree of Debian packages, and to is the staging directory.
 	from, to string
 	arch     string
 }
 
-// service is the root of the service's container, below the stage.
+// service returns the service container's root in the staging directory.
 func (s stage) service() string { return filepath.Join(s.to, "rootfs", serviceRoot) }
 
-// Where Talos looks for a service called antler.
+// Paths at which Talos looks for a service named antler.
 const (
 	extension   = "antler"
 	serviceRoot = "usr/local/lib/containers/" + extension
 	serviceSpec = "usr/local/etc/containers/" + extension + ".yaml"
-	// udev's rules are the node's.
+	// The udev rules apply to the host.
 	udevRules = "usr/lib/udev/rules.d/61-" + extension + "-drbd.rules"
 )
 
-// programs takes the programs with the libraries they need.
+// addPrograms copies the programs and the libraries that they need.
 func (s stage) programs() error {
 	found, err := s.match(programs)
 	if err != nil {
@@ -47,7 +46,7 @@ func (s stage) programs() error {
 	return s.take(append(found, needed...))
 }
 
-// files takes what goes with them.
+// addFiles copies the data files.
 func (s stage) files() error {
 	found, err := s.match(files)
 	if err != nil {
@@ -56,16 +55,16 @@ func (s stage) files() error {
 	return s.take(found)
 }
 
-// match returns the paths below Debian's root that the patterns stand for.
+// match expands the patterns to paths relative to the Debian root.
 func (s stage) match(patterns []string) ([]string, error) {
 	var out []string
 	for _, pattern := range patterns {
 		matches, err := filepath.Glob(filepath.Join(s.from, pattern))
 		if err != nil {
-			return nil, fmt.Errorf("look for %s: %w", pattern, err)
+			return nil, fmt.Errorf("expand %s: %w", pattern, err)
 		}
 		if len(matches) == 0 {
-			return nil, fmt.Errorf("no package has /%s: correct contents.go", pattern)
+			return nil, fmt.Errorf("no package provides /%s: update contents.go", pattern)
 		}
 		for _, match := range matches {
 			path, err := filepath.Rel(s.from, match)
@@ -80,8 +79,7 @@ func (s stage) match(patterns []string) ([]string, error) {
 	return out, nil
 }
 
-// take copies files from Debian's root. A link comes as a link, with what it
-// leads to.
+// copyPaths copies files from the Debian root. It preserves symbolic links and also copies their targets.
 func (s stage) take(paths []string) error {
 	for len(paths) > 0 {
 		path := paths[0]
@@ -113,7 +111,7 @@ func (s stage) copy(path string, info fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	// Set-user-id has no place here, and Debian's odd modes neither.
+	// Normalize the mode, which drops setuid bits and Debian's unusual modes.
 	mode := fs.FileMode(0o644)
 	if info.Mode().Perm()&0o100 != 0 {
 		mode = 0o755
@@ -121,7 +119,7 @@ func (s stage) copy(path string, info fs.FileInfo) error {
 	return put(filepath.Join(s.service(), path), data, mode)
 }
 
-// takeLink makes the same link and returns the path it leads to.
+// copyLink recreates a symbolic link and returns the path of its target.
 func (s stage) takeLink(path string) (string, error) {
 	target, err := os.Readlink(filepath.Join(s.from, path))
 	if err != nil {
@@ -136,8 +134,8 @@ func (s stage) takeLink(path string) (string, error) {
 	return filepath.Join(filepath.Dir(path), target), nil
 }
 
-// ours makes what no package has: mount points, links and the root in which
-// MooseFS's processes run.
+// addSkeleton creates the entries that no package provides: mount points, links and the root directory of the MooseFS
+// containers.
 func (s stage) ours() error {
 	inner := filepath.Join(s.service(), skeleton.Path)
 	for _, list := range []struct {
@@ -162,7 +160,7 @@ func (s stage) ours() error {
 	return nil
 }
 
-// libraries makes those that are loaded into mfsmaster.
+// addPreloadLibraries builds the libraries that are preloaded into mfsmaster.
 func (s stage) libraries(ctx context.Context) error {
 	libraries, err := preload.Build(ctx, s.from, s.arch)
 	if err != nil {
@@ -180,7 +178,7 @@ func put(path string, data []byte, mode fs.FileMode) error {
 	return errors.Join(
 		os.MkdirAll(filepath.Dir(path), 0o755),
 		os.WriteFile(path, data, mode),
-		// Whatever the umask is.
+		// Set the mode regardless of the umask.
 		os.Chmod(path, mode),
 	)
 }
@@ -196,8 +194,7 @@ func link(path, target string) error {
 	return os.Symlink(target, path)
 }
 
-// walk calls each for everything below the stage, sorted by path, so that the
-// same tree always gives the same image.
+// walk calls each for every entry below root in path order, so that the same tree always yields the same image.
 func walk(root string, each func(path string, info fs.FileInfo) error) error {
 	var paths []string
 	err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {

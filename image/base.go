@@ -13,9 +13,8 @@ import (
 	"antler/image/kernel"
 )
 
-// makeBase returns the directory of the base tree: the packages without what
-// packages.go prunes, with kernel modules ready to load. It is made anew only
-// when its key changes.
+// makeBase returns the directory of the base tree: the unpacked packages, pruned as packages.go specifies, with kernel
+// modules ready to load. The tree is cached, and rebuilt only when its key changes.
 func makeBase(ctx context.Context, cache string, debs debCache, set lock) (string, error) {
 	key := hashStrings(set.String(), pruned, keptUdevRules, keptWants)
 	base := filepath.Join(cache, "base-"+key)
@@ -75,8 +74,8 @@ func keepOnly(pattern string, keep []string) error {
 	return nil
 }
 
-// pruneDoc removes documentation but every package's copyright file: the
-// licences travel with the programs.
+// pruneDoc removes all documentation except each package's copyright file, because licences must ship with the
+// programs.
 func pruneDoc(root string) error {
 	doc := filepath.Join(root, "usr/share/doc")
 	return filepath.WalkDir(doc, func(path string, d fs.DirEntry, err error) error {
@@ -84,7 +83,7 @@ func pruneDoc(root string) error {
 			return err
 		}
 		if d.Type()&fs.ModeSymlink != 0 && filepath.Dir(path) == doc {
-			return nil // one package's directory standing for another's
+			return nil // a link to another package's doc directory
 		}
 		return os.Remove(path)
 	})

@@ -12,19 +12,17 @@ import (
 	"text/tabwriter"
 )
 
-// share is a part of the image with the most room it may take.
+// component is a part of the image with its size limit.
 type share struct {
 	name string
-	// prefixes of paths below the root; a file belongs to the first share that
-	// claims it.
+	// prefixes are path prefixes relative to the root. A file belongs to the first component that matches it.
 	prefixes []string
 	budget   float64 // MiB, unpacked
 }
 
-// budget is what each part of the root may take. A part over its budget fails
-// the build: growth is decided here, with a reason in the commit, and not found
-// out when a card is full. The numbers leave a tenth over what the parts need,
-// and antler more: it is young.
+// budget limits the size of each component of the root. Exceeding a limit fails the build, so that growth is a
+// deliberate change with a reason in the commit, and is not discovered when a card is full. The limits leave 10 % of
+// headroom, and more for antler, which is still growing.
 var budget = []share{
 	{"kernel modules", []string{"usr/lib/modules/"}, 204},
 	{"device trees", []string{"usr/lib/linux-image-"}, 1},
@@ -39,20 +37,20 @@ var budget = []share{
 	{"all else", []string{""}, 33},
 }
 
-// Limits of what is written to the partitions, in MiB.
+// Size limits for the root partition's contents, in MiB.
 const (
-	squashBudget = 200 // of rootSize, where there is no k3s
-	k3sBudget    = 80  // for k3s, which is optional, packed in itself, and does not shrink
+	squashBudget = 200 // of rootSize, without k3s
+	k3sBudget    = 80  // extra for k3s, which is optional and already compressed
 )
 
-// usage is how much of the image each part takes, in bytes.
+// usage is the size of each component of the image, in bytes.
 type usage struct {
-	parts        []int64 // as in budget
+	parts        []int64 // indexed like budget
 	squash, boot int64
-	bootBudget   float64 // MiB, the variant's
+	bootBudget   float64 // MiB, from the variant
 }
 
-// measure adds up the regular files of the root.
+// measure sums the sizes of the root's regular files by component.
 func measure(root string) ([]int64, error) {
 	parts := make([]int64, len(budget))
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -75,7 +73,7 @@ func shareOf(path string) int {
 	})
 }
 
-// squashBudget is more where k3s is in the image.
+// squashBudget returns the limit of the squashfs, which is higher if the image includes k3s.
 func (u usage) squashBudget() int {
 	if u.parts[shareOf("usr/local/bin/k3s")] > 0 {
 		return squashBudget + k3sBudget
@@ -96,16 +94,16 @@ func (u usage) String() string {
 	fmt.Fprintf(w, "%.1f\t%d\t  the root, packed\n", mibs(u.squash), u.squashBudget())
 	fmt.Fprintf(w, "%.1f\t%.0f\t  files of the boot partition\n", mibs(u.boot), u.bootBudget)
 	_ = w.Flush()
-	// The alignment leaves blanks where a name ends a line.
+	// Remove the trailing blank that the alignment leaves on a line.
 	return strings.ReplaceAll(out.String(), " \n", "\n")
 }
 
-// check names every part that is over its budget.
+// check returns an error for every component that exceeds its budget.
 func (u usage) check() error {
 	var errs []error
 	over := func(name string, bytes int64, limit float64) {
 		if mibs(bytes) > limit {
-			errs = append(errs, fmt.Errorf("%s: %.1f MiB, %.0f are allowed: prune (packages.go) or raise the budget (budget.go) and say why",
+			errs = append(errs, fmt.Errorf("%s: %.1f MiB exceeds the budget of %.0f MiB: prune files (packages.go), or raise the budget (budget.go) and give the reason",
 				name, mibs(bytes), limit))
 		}
 	}
@@ -119,8 +117,7 @@ func (u usage) check() error {
 
 func mibs(bytes int64) float64 { return float64(bytes) / mib }
 
-// weigh prints the table of what takes the room, writes it to sizes.txt, and
-// fails where it is too much.
+// checkBudget prints the size table, writes it to sizes.txt, and fails if a budget is exceeded.
 func (b build) weigh(root string, bootBudget float64) error {
 	parts, err := measure(root)
 	if err != nil {

@@ -31,11 +31,11 @@ func TestMeasureCountsEachFileOnce(t *testing.T) {
 	require.Equal(t, int64(100), got["kernel modules"])
 	require.Equal(t, int64(20), got["antler"])
 	require.Equal(t, int64(3), got["libraries"])
-	require.Equal(t, int64(4000), got["systemd and udev"], "the more special share comes first")
+	require.Equal(t, int64(4000), got["systemd and udev"], "the more specific component matches first")
 	require.Equal(t, int64(50000), got["all else"])
 }
 
-func TestBudgetIsKept(t *testing.T) {
+func TestBudgetCheckReportsExcess(t *testing.T) {
 	u := usage{parts: make([]int64, len(budget)), bootBudget: 50}
 	require.NoError(t, u.check())
 
@@ -47,7 +47,7 @@ func TestBudgetIsKept(t *testing.T) {
 	require.NotContains(t, err.Error(), "the root, packed")
 }
 
-func TestK3sHasABudgetOfItsOwn(t *testing.T) {
+func TestK3sRaisesSquashBudget(t *testing.T) {
 	u := usage{parts: make([]int64, len(budget)), squash: (squashBudget + 1) * mib}
 	require.ErrorContains(t, u.check(), "the root, packed")
 
@@ -57,10 +57,10 @@ func TestK3sHasABudgetOfItsOwn(t *testing.T) {
 	require.ErrorContains(t, u.check(), "the root, packed")
 }
 
-func TestEveryFileHasAShare(t *testing.T) {
+func TestBudgetCoversAllFilesAndFitsPartitions(t *testing.T) {
 	require.Equal(t, "all else", budget[shareOf("anything/at/all")].name)
-	require.Less(t, (squashBudget+k3sBudget)*mib*129/128, rootSize, "with the hashes of its blocks")
+	require.Less(t, (squashBudget+k3sBudget)*mib*129/128, rootSize, "the root must fit with its verity hash tree")
 	for _, v := range variants {
-		require.Less(t, 2*v.bootBudget-6, float64(v.bootSize), "both slots' entries, and once what they share")
+		require.Less(t, 2*v.bootBudget-6, float64(v.bootSize), "the boot partition must fit both slots' entries and one copy of the shared files")
 	}
 }

@@ -6,23 +6,20 @@ import (
 	"antler/image/verity"
 )
 
-// kernelArguments start the kernel, with a console's: the boot loader adds those of
-// the board, and "cmdline" beside the kernel has QEMU's for whoever boots it by hand
-// (-append).
+// kernelArguments is the common part of the kernel command line. It has no console argument: the boot loader adds the
+// board's, and the "cmdline" file next to the kernel has QEMU's for a direct kernel boot (-append).
 //
-//   - panic=5: a node that cannot go on starts again.
-//   - lsm=: no access control is configured on an appliance without users, and
-//     those Debian compiles in cost a second at start and a check per call.
-//   - gpt: if a power cut tore the partition table while it was written, its copy
-//     at the disk's end is read.
-//   - init_on_alloc=0: Debian's kernel clears each page when it is allocated, as a
-//     precaution, and again before a program gets it. mfsmaster takes several
-//     hundred MB of them when it starts, which is while clients wait.
-//   - quiet loglevel=4: the console is for errors and for antlerd.
+//   - panic=5: reboot after a panic.
+//   - lsm=: an appliance without users configures no access control, and the modules that Debian compiles in cost a
+//     second at boot and a check per call.
+//   - gpt: read the backup partition table at the end of the disk if a power cut tore the primary one.
+//   - init_on_alloc=0: as a precaution, Debian's kernel zeroes each page on allocation, and again before a program
+//     gets it. mfsmaster allocates several hundred MB at startup, while clients are waiting.
+//   - quiet loglevel=4: reserve the console for errors and for antlerd.
 const kernelArguments = "panic=5 gpt quiet loglevel=4 lsm=capability audit=0 init_on_alloc=0 systemd.show_status=0"
 
-// arguments are the kernel's, what init must know of the root, and what whoever upgrades
-// to this system must know of it. k3s is the version in it, or "".
+// arguments returns the kernel command line: kernelArguments, the verity root for init, and the board and k3s version
+// that an upgrade to this system checks. k3s is "" if the image has no k3s.
 func (v variant) arguments(root verity.Root, k3s string) string {
 	all := kernelArguments + " " + root.Argument()
 	if v.board != "" {
@@ -35,7 +32,7 @@ func (v variant) arguments(root verity.Root, k3s string) string {
 	return all
 }
 
-// byHand are those for a kernel that no boot loader starts.
+// directBootArguments returns the command line for booting the kernel without a boot loader.
 func (v variant) byHand(root verity.Root, k3s string) string {
 	return "console=ttyAMA0 " + v.arguments(root, k3s) + " " + slots.SlotArgument + layout.SlotA
 }

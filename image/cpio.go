@@ -12,9 +12,10 @@ const (
 	modeFile = 0o100000
 )
 
-// cpio writes the "newc" form that the kernel unpacks as an initramfs:
+// cpio writes the "newc" format, which the kernel unpacks as an initramfs:
 // https://docs.kernel.org/driver-api/early-userspace/buffer-format.html
-// The first error sticks and is returned by close.
+//
+// The first error is sticky, and close returns it.
 type cpio struct {
 	w     io.Writer
 	inode int

@@ -14,8 +14,7 @@ import (
 	"strings"
 )
 
-// debCache keeps package archives by the SHA-256 of their content, so that a
-// build whose packages are all there needs no network.
+// debCache stores package archives by SHA-256, so that a build needs no network once all its packages are cached.
 type debCache struct {
 	dir     string
 	sources []string
@@ -23,9 +22,8 @@ type debCache struct {
 
 func (c debCache) path(p locked) string { return filepath.Join(c.dir, p.sha256+".deb") }
 
-// resolve lets apt choose versions for the wanted packages and all they depend
-// on, keeps their archives, and says what they are. apt checks the signatures
-// of the archive; from here on the hash stands for them.
+// resolve has apt choose versions of the named packages and their dependencies, caches the archives, and returns their
+// lock. apt verifies the signatures of the Debian archive; later builds rely on the locked hashes instead.
 func (c debCache) resolve(ctx context.Context, wanted string, names []string) (lock, error) {
 	if err := os.MkdirAll(c.dir, 0o755); err != nil {
 		return lock{}, err
@@ -44,7 +42,7 @@ func (c debCache) resolve(ctx context.Context, wanted string, names []string) (l
 		suite, filepath.Join(work, "root"),
 	}
 	if err := command(ctx, "mmdebstrap", append(args, c.sources...)...); err != nil {
-		return lock{}, fmt.Errorf("%w\nif the mirror's lists are missing or old, run \"apt-get update\" and try again", err)
+		return lock{}, fmt.Errorf("%w\nif the mirror's package lists are missing or stale, run \"apt-get update\" and retry", err)
 	}
 	l, err := lockOf(work, wanted)
 	if err != nil {
@@ -66,7 +64,7 @@ func (c debCache) resolve(ctx context.Context, wanted string, names []string) (l
 	return l, nil
 }
 
-// fetch sees to it that every archive of the lock is in the cache.
+// fetch ensures that every archive of the lock is in the cache.
 func (c debCache) fetch(ctx context.Context, l lock) error {
 	var pinned []string
 	missing := 0
@@ -85,16 +83,16 @@ func (c debCache) fetch(ctx context.Context, l lock) error {
 	}
 	for _, p := range l.packages {
 		if _, err := os.Stat(c.path(p)); err != nil {
-			return fmt.Errorf("the archive's %s %s is not the one that was locked: %w", p.name, p.version,
+			return fmt.Errorf("downloaded package %s %s does not match the lock: %w", p.name, p.version,
 				errors.Join(errChanged, changedHash(got, p)))
 		}
 	}
 	return nil
 }
 
-// errChanged is worse than a version that is gone: the same version has other
-// bytes than those somebody looked at. Nothing goes on from there.
-var errChanged = errors.New("its SHA-256 differs; find out why before running \"make image-lock\"")
+// errHashMismatch means that the locked version now has different contents from those that were reviewed. Unlike a
+// version that is no longer available, this always stops the build.
+var errChanged = errors.New("SHA-256 mismatch; find the cause before running \"make image-lock\"")
 
 func changedHash(got lock, want locked) error {
 	for _, p := range got.packages {
@@ -105,8 +103,8 @@ func changedHash(got lock, want locked) error {
 	return fmt.Errorf("locked %s, found none", want.sha256)
 }
 
-// unpack extracts the lock's packages into root. No maintainer script runs.
-// base-files comes first: it holds the links from /bin to /usr/bin.
+// unpack extracts the lock's packages into root without running maintainer scripts. base-files is extracted first
+// because it provides links such as /bin to /usr/bin.
 func (c debCache) unpack(ctx context.Context, l lock, root string) error {
 	order := []locked{}
 	for _, p := range l.packages {
@@ -122,7 +120,7 @@ func (c debCache) unpack(ctx context.Context, l lock, root string) error {
 			return err
 		}
 		if sum != p.sha256 {
-			return fmt.Errorf("%s is damaged: remove it and build again", c.path(p))
+			return fmt.Errorf("%s is corrupt: remove it and rebuild", c.path(p))
 		}
 		if err := command(ctx, "dpkg-deb", "--extract", c.path(p), root); err != nil {
 			return fmt.Errorf("unpack %s %s: %w", p.name, p.version, err)
@@ -131,22 +129,22 @@ func (c debCache) unpack(ctx context.Context, l lock, root string) error {
 	return merged(root)
 }
 
-// merged fails if a package replaced a link such as /lib by a directory: half
-// of the system would not find the other.
+// checkMergedUsr fails if a package replaced a link such as /lib with a directory, which would split the system's
+// files between two locations.
 func merged(root string) error {
 	for _, name := range []string{"bin", "sbin", "lib"} {
 		info, err := os.Lstat(filepath.Join(root, name))
 		if err != nil {
-			return fmt.Errorf("look for the packages' links: %w", err)
+			return fmt.Errorf("check the merged /usr links: %w", err)
 		}
 		if info.Mode()&fs.ModeSymlink == 0 {
-			return fmt.Errorf("a package made a directory of /%s, which must be a link to /usr/%[1]s", name)
+			return fmt.Errorf("a package created /%s as a directory; it must be a link to /usr/%[1]s", name)
 		}
 	}
 	return nil
 }
 
-// splitArchiveName takes name_version_arch.deb apart (":" is written %3a).
+// splitArchiveName parses name_version_arch.deb, in which ":" is encoded as %3a.
 func splitArchiveName(file string) (name, version, arch string, err error) {
 	parts := strings.Split(strings.TrimSuffix(file, ".deb"), "_")
 	if !strings.HasSuffix(file, ".deb") || len(parts) != 3 {

@@ -22,20 +22,20 @@ const (
 	sector = layout.Sector
 	mib    = 1 << 20
 
-	// rootSize of each slot leaves room for the system to grow in an update in place.
+	// rootSize is the size of each slot's root partition. It leaves room for the system to grow with in-place
+	// upgrades.
 	rootSize = 384 * mib
 )
 
-// extent is a place on the disk, in bytes.
+// extent is a partition's position on the disk, in bytes.
 type extent struct {
 	label       string
 	kind        gpt.Type
 	start, size int64
 }
 
-// extentsOf places our partitions one after the other from 1 MiB on, where SD
-// cards and SSDs like them. The kernel shows the labels as PARTNAME, which is
-// how image/init finds them.
+// extentsOf lays out the partitions contiguously from 1 MiB, which is aligned for SD cards and SSDs. The kernel
+// exposes the labels as PARTNAME, by which image/init finds the partitions.
 func extentsOf(boot, state int64) []extent {
 	extents := []extent{
 		{label: layout.Boot, kind: gpt.MicrosoftBasicData, size: boot},
@@ -51,14 +51,13 @@ func extentsOf(boot, state int64) []extent {
 	return extents
 }
 
-// diskSize adds 1 MiB after the last partition for the second copy of the table.
+// diskSize adds 1 MiB after the last partition for the backup partition table.
 func diskSize(extents []extent) int64 {
 	last := extents[len(extents)-1]
 	return last.start + last.size + mib
 }
 
-// guid is the same in every build of the image; no two partitions of one disk
-// share it, and nothing looks for a partition by it.
+// guid derives a GUID that is identical in every build and unique within a disk. Nothing looks up a partition by GUID.
 func guid(name string) string {
 	return strings.ToUpper(uuid.NewSHA1(uuid.NameSpaceOID, []byte("antler/image/"+name)).String())
 }
@@ -79,7 +78,7 @@ func table(extents []extent) *gpt.Table {
 	return t
 }
 
-// makeDisk writes out/antler.img. It is sparse: what no step writes takes no room.
+// makeDisk writes out/antler.img as a sparse file.
 func makeDisk(ctx context.Context, out, squash string, extents []extent) error {
 	tmp := filepath.Join(out, "antler.img.new")
 	boot, root := extents[0], extents[1]
@@ -89,9 +88,9 @@ func makeDisk(ctx context.Context, out, squash string, extents []extent) error {
 	if err := copyInto(tmp, root, squash); err != nil {
 		return err
 	}
-	// mkfs and mtools take the partition's place in the image. One sector per
-	// cluster: mkfs.vfat would choose by the size of the whole image, and with
-	// fewer than 65525 clusters it is no FAT32 to mtools and to firmware.
+	// mkfs and mtools are given the partition's offset in the image. Force one sector per cluster: mkfs.vfat would
+	// choose by the size of the whole image, and mtools and firmware do not treat a file system with fewer than 65525
+	// clusters as FAT32.
 	err := command(ctx, "mkfs.vfat", "-F", "32", "-s", "1", "--invariant", "-n", "ANTLER", "-h", fmt.Sprint(boot.start/sector),
 		"--offset", fmt.Sprint(boot.start/sector), tmp, fmt.Sprint(boot.size/1024))
 	if err != nil {
@@ -100,13 +99,12 @@ func makeDisk(ctx context.Context, out, squash string, extents []extent) error {
 	if err := copyBoot(ctx, out, fmt.Sprintf("%s@@%d", tmp, boot.start)); err != nil {
 		return err
 	}
-	// The state partition stays blank: init formats it, on the size that the
-	// card has room for.
+	// The state partition stays blank: init grows it to fill the card and then formats it.
 	return os.Rename(tmp, filepath.Join(out, "antler.img"))
 }
 
-// copyBoot fills the boot partition, as mtools name it: what both slots share, the
-// entry of the first, and a directory for that of the second.
+// copyBoot populates the boot partition, given in mtools notation, with the shared files, slot A's entry and an empty
+// directory for slot B.
 func copyBoot(ctx context.Context, out, partition string) error {
 	shared, entry, err := bootFiles(out)
 	if err != nil {
@@ -122,8 +120,8 @@ func copyBoot(ctx context.Context, out, partition string) error {
 	)
 }
 
-// bootFiles are the files of the boot partition, in the order of their names and
-// with the date of the build: those of the boot loader, and those of a slot.
+// bootFiles returns the files of the boot partition in a fixed order: the boot loader's shared files and one slot's
+// entry. It sets their timestamps to buildTime.
 func bootFiles(out string) (shared, entry []string, err error) {
 	shared, err = filepath.Glob(filepath.Join(out, "boot", "*"))
 	if err != nil {
@@ -167,7 +165,7 @@ func copyInto(disk string, s extent, from string) error {
 		return err
 	}
 	if info.Size() > s.size {
-		return fmt.Errorf("%s has %d MiB, its partition %s %d MiB: prune packages or raise rootSize",
+		return fmt.Errorf("%s is %d MiB, but partition %s is only %d MiB: prune packages or raise rootSize",
 			from, info.Size()/mib, s.label, s.size/mib)
 	}
 	dst, err := os.OpenFile(disk, os.O_WRONLY, 0)

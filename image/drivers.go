@@ -13,13 +13,12 @@ import (
 	"antler/image/kernel"
 )
 
-// checkDrivers fails where a Raspberry Pi would lack a driver. A new version of the kernel
-// may have as a module what was built in, and QEMU's boards don't show it: they have less
-// on them than real ones.
+// checkDrivers fails if a Raspberry Pi would lack a driver. A new kernel version may turn a built-in driver into a
+// module, and QEMU would not reveal that, because its boards have fewer devices than real ones.
 func (v variant) checkDrivers(root, release string) error {
 	modules := filepath.Join(root, "usr/lib/modules", release)
 	if _, err := kernel.LoadOrder(modules, v.latePi); err != nil {
-		return fmt.Errorf("%w, which a Raspberry Pi needs: see what took its place, or took it away (packages.go), and correct the list (modules.go)", err)
+		return fmt.Errorf("%w, which a Raspberry Pi needs: check whether it was replaced or pruned (packages.go), and update the list (modules.go)", err)
 	}
 	d, err := readDrivers(root, release, append(slices.Clone(v.earlyPi), v.early...))
 	if err != nil {
@@ -36,7 +35,7 @@ func (v variant) checkDrivers(root, release string) error {
 			return fmt.Errorf("%s: %w", board, err)
 		}
 		if err := d.findCard(tree); err != nil {
-			errs = append(errs, fmt.Errorf("%s can't read its card: %w", board, err))
+			errs = append(errs, fmt.Errorf("%s cannot read its SD card: %w", board, err))
 		}
 		if err := d.findNetwork(tree); err != nil {
 			errs = append(errs, fmt.Errorf("%s has no network: %w", board, err))
@@ -45,11 +44,11 @@ func (v variant) checkDrivers(root, release string) error {
 	return errors.Join(errs...)
 }
 
-// drivers are what the kernel can drive.
+// drivers describes the drivers available to the kernel.
 type drivers struct {
 	vmlinuz []byte
-	modules map[string][]string // by the names of their devices
-	initrd  []string            // modules that are loaded before there is a root
+	modules map[string][]string // by compatible string
+	initrd  []string            // modules loaded before the root is mounted
 }
 
 func readDrivers(root, release string, initrd []string) (drivers, error) {
@@ -69,40 +68,40 @@ func readDrivers(root, release string, initrd []string) (drivers, error) {
 	return drivers{vmlinuz: vmlinuz, modules: modules, initrd: files}, err
 }
 
-// findCard names each device without a driver on the way to a board's card.
+// checkCard returns an error for each device that the board's SD card slot needs and that has no driver.
 func (d drivers) findCard(tree devicetree.Tree) error {
 	slot := slices.IndexFunc(tree, isCardSlot)
 	if slot < 0 {
-		return errors.New("its device tree has no slot for one")
+		return errors.New("the device tree has no SD card slot")
 	}
 	return d.reach(tree, tree[slot], true)
 }
 
-// findNetwork does the same for a board's network, whose modules are loaded from the root.
+// checkNetwork is like checkCard for the Ethernet port, whose modules are loaded from the root.
 func (d drivers) findNetwork(tree devicetree.Tree) error {
 	port := slices.IndexFunc(tree, isNetwork)
 	if port < 0 {
-		return errors.New("its device tree has no port for one")
+		return errors.New("the device tree has no Ethernet port")
 	}
 	if onUSB(tree[port]) {
-		return nil // such a device says itself what it is
+		return nil // USB devices identify themselves
 	}
 	return d.reach(tree, tree[port], false)
 }
 
-// reach names each device without a driver on the way to one that is needed early, before
-// there is a root, or later.
+// checkDependencies returns an error for each device without a driver among to and its dependencies. early means that
+// the device is needed before the root is mounted.
 func (d drivers) reach(tree devicetree.Tree, to *devicetree.Node, early bool) error {
 	var errs []error
 	for _, device := range tree.Needs(to) {
-		if device.Parent != nil { // the board as a whole has no driver
+		if device.Parent != nil { // the root node has no driver
 			errs = append(errs, d.drive(device, early))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// isCardSlot is not true of what is soldered to the board, as its Wi-Fi is.
+// isCardSlot reports whether n is an enabled MMC slot. It excludes soldered devices such as Wi-Fi.
 func isCardSlot(n *devicetree.Node) bool {
 	_, soldered := n.Properties["non-removable"]
 	return strings.HasPrefix(n.Name, "mmc@") && !soldered && !n.Off()
@@ -114,8 +113,8 @@ func onUSB(n *devicetree.Node) bool {
 	return slices.ContainsFunc(n.Strings("compatible"), func(name string) bool { return strings.HasPrefix(name, "usb") })
 }
 
-// drive fails where there is no driver for a device, by any of the names that it has. What
-// has no name is a part of another.
+// checkDevice fails if no driver matches any of the device's compatible strings. A node without one is part of another
+// device.
 func (d drivers) drive(device *devicetree.Node, early bool) error {
 	names := device.Strings("compatible")
 	for _, name := range names {
@@ -124,9 +123,9 @@ func (d drivers) drive(device *devicetree.Node, early bool) error {
 			return nil
 		}
 		if len(modules) > 0 {
-			return fmt.Errorf("%s (%s) is driven by the module %s: add it to those of the initrd (modules.go)", device.Name, name, strings.Join(modules, " or "))
+			return fmt.Errorf("%s (%s) needs the module %s: add it to the initrd modules (modules.go)", device.Name, name, strings.Join(modules, " or "))
 		}
-		// Nothing lists what is built in by its devices' names, but the drivers have those in them.
+		// No index maps compatible strings to built-in drivers, but the kernel binary contains those strings.
 		if bytes.Contains(d.vmlinuz, []byte(name+"\x00")) {
 			return nil
 		}
@@ -134,5 +133,5 @@ func (d drivers) drive(device *devicetree.Node, early bool) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the kernel has no driver for %s (%s): take one that has (packages.lock)", device.Name, strings.Join(names, ", "))
+	return fmt.Errorf("the kernel has no driver for %s (%s): use a kernel that has one (packages.lock)", device.Name, strings.Join(names, ", "))
 }

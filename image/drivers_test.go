@@ -8,8 +8,8 @@ import (
 	"antler/image/devicetree"
 )
 
-// TestTheCardOfARaspberryPi4IsFound is about its power, which the emulated boards don't have.
-func TestTheCardOfARaspberryPi4IsFound(t *testing.T) {
+// TestCheckCardPi4 covers the slot's power regulator, which the emulated boards lack.
+func TestCheckCardPi4(t *testing.T) {
 	board := &devicetree.Node{}
 	node := func(name, compatible string, properties map[string][]byte) *devicetree.Node {
 		properties["compatible"] = []byte(compatible + "\x00")
@@ -30,15 +30,15 @@ func TestTheCardOfARaspberryPi4IsFound(t *testing.T) {
 	require.NoError(t, d.findCard(tree))
 
 	d.initrd = []string{"sdhci_iproc"}
-	require.EqualError(t, d.findCard(tree), "regulator-sd-vcc (regulator-fixed) is driven by the module fixed: add it to those of the initrd (modules.go)")
+	require.EqualError(t, d.findCard(tree), "regulator-sd-vcc (regulator-fixed) needs the module fixed: add it to the initrd modules (modules.go)")
 
 	d.initrd, d.vmlinuz = piModules, nil
-	require.EqualError(t, d.findCard(tree), "the kernel has no driver for clk-osc (fixed-clock): take one that has (packages.lock)")
-	require.ErrorContains(t, d.findCard(tree[:2]), "no slot")
+	require.EqualError(t, d.findCard(tree), "the kernel has no driver for clk-osc (fixed-clock): use a kernel that has one (packages.lock)")
+	require.ErrorContains(t, d.findCard(tree[:2]), "no SD card slot")
 }
 
-// TestTheNetworkOfARaspberryPi5IsFound is about what is behind PCIe, and loaded from the root.
-func TestTheNetworkOfARaspberryPi5IsFound(t *testing.T) {
+// TestCheckNetworkPi5 covers devices behind PCIe, whose modules are loaded from the root.
+func TestCheckNetworkPi5(t *testing.T) {
 	board := &devicetree.Node{}
 	chip := &devicetree.Node{Name: "dev@0,0", Parent: board, Properties: map[string][]byte{"compatible": []byte("pci1de4,1\x00")}}
 	port := &devicetree.Node{Name: "ethernet@40100000", Parent: chip, Properties: map[string][]byte{"compatible": []byte("raspberrypi,rp1-gem\x00")}}
@@ -51,6 +51,6 @@ func TestTheNetworkOfARaspberryPi5IsFound(t *testing.T) {
 	require.ErrorContains(t, d.findNetwork(tree), "no driver for dev@0,0 (pci1de4,1)")
 
 	port.Properties["compatible"] = []byte("usb424,ec00\x00")
-	require.NoError(t, d.findNetwork(tree), "what is on USB is none of its business")
-	require.ErrorContains(t, d.findNetwork(tree[:2]), "no port")
+	require.NoError(t, d.findNetwork(tree), "USB devices are not checked")
+	require.ErrorContains(t, d.findNetwork(tree[:2]), "no Ethernet port")
 }

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// hashStrings is a short name for a list of inputs.
+// hashStrings returns a short hash of its arguments.
 func hashStrings(first string, lists ...[]string) string {
 	h := sha256.New()
 	fmt.Fprintln(h, first)
@@ -18,9 +18,8 @@ func hashStrings(first string, lists ...[]string) string {
 	return hex.EncodeToString(h.Sum(nil))[:16]
 }
 
-// inputs tells one build from another: this program (with the files embedded
-// in it), its flags, image/init, and the binaries that go into the image. The file
-// of k3s is known by its sum.
+// inputs returns a hash of the build's inputs: this program with its embedded files, its flags, the sources of
+// image/init, and the binaries that go into the image. k3s is represented by its SHA-256.
 func (b build) inputs() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -49,7 +48,7 @@ func (b build) inputs() (string, error) {
 	return hashStrings(fmt.Sprint(b.stateMiB, b.compress, b.strict, b.release, b.version, b.board), sums, k3s), nil
 }
 
-// upToDate is true when the image in out was made from the same inputs.
+// upToDate reports whether the image in out was built from the same inputs.
 func (b build) upToDate() bool {
 	key, err := b.inputs()
 	if err != nil {
@@ -64,8 +63,8 @@ func (b build) upToDate() bool {
 	return err == nil && string(last) == key
 }
 
-// finish writes the package list, says what takes the room, and records the
-// inputs: last, so that an interrupted build is made again.
+// finish writes the package list and the SBOM, and checks the size budget. It records the inputs last, so that an
+// interrupted build is repeated.
 func (b build) finish(v variant, set lock, root string) error {
 	if err := os.WriteFile(filepath.Join(b.out, "packages.lock"), []byte(set.String()), 0o644); err != nil {
 		return err

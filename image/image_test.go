@@ -28,7 +28,7 @@ func TestLayoutDoesNotOverlap(t *testing.T) {
 	require.Equal(t, at+mib, diskSize(extents))
 }
 
-func TestTableReadsBack(t *testing.T) {
+func TestPartitionTableRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	extents := extentsOf(128*mib, 64*mib)
 	require.NoError(t, writeTable(path, extents))
@@ -51,7 +51,7 @@ func TestTableReadsBack(t *testing.T) {
 	}
 }
 
-func TestCopyIntoRefusesWhatDoesNotFit(t *testing.T) {
+func TestCopyIntoRejectsOversizedFile(t *testing.T) {
 	dir := t.TempDir()
 	from := filepath.Join(dir, "squash")
 	require.NoError(t, os.WriteFile(from, make([]byte, 4096), 0o644))
@@ -59,7 +59,7 @@ func TestCopyIntoRefusesWhatDoesNotFit(t *testing.T) {
 	require.ErrorContains(t, err, "antler-root-a")
 }
 
-func TestCpioIsReadByCpio(t *testing.T) {
+func TestCpioOutputIsReadableByCpioTool(t *testing.T) {
 	tool, err := exec.LookPath("cpio")
 	if err != nil {
 		t.Skip("cpio is not installed")
@@ -82,8 +82,7 @@ func TestCpioIsReadByCpio(t *testing.T) {
 	require.Regexp(t, `^-rwxr-xr-x .* 3 .* init$`, lines[2])
 }
 
-// TestPutDoesNotWriteThroughHardLinks guards the cache: a staged tree shares
-// its files with the base tree.
+// TestPutDoesNotWriteThroughHardLinks protects the cache: a staged tree shares its files with the base tree.
 func TestPutDoesNotWriteThroughHardLinks(t *testing.T) {
 	dir := t.TempDir()
 	cached, staged := filepath.Join(dir, "cached"), filepath.Join(dir, "staged")
@@ -95,7 +94,7 @@ func TestPutDoesNotWriteThroughHardLinks(t *testing.T) {
 	require.Equal(t, "Debian's", string(got))
 }
 
-func TestPiBootHasWhatTheFirmwareReads(t *testing.T) {
+func TestPiBootIncludesFirmwareFiles(t *testing.T) {
 	base, boot := t.TempDir(), t.TempDir()
 	files := []string{"usr/lib/linux-image-7.3/broadcom/bcm2712-d-rpi-5-b.dtb", piLoader}
 	for _, name := range piFirmware {
@@ -116,15 +115,15 @@ func TestPiBootHasWhatTheFirmwareReads(t *testing.T) {
 	require.Contains(t, string(config), "\n\n[pi5]\nenable_uart=0\n")
 }
 
-func TestArgumentsNameTheRoot(t *testing.T) {
+func TestArgumentsIncludeVerityRoot(t *testing.T) {
 	root := verity.Root{Blocks: 7, Hash: "ab"}
 	require.Contains(t, variant{}.arguments(root, "")+" ", " antler.root=7:ab ")
-	require.NotContains(t, variant{}.arguments(root, ""), "console=", "a board's console is the boot loader's to say")
+	require.NotContains(t, variant{}.arguments(root, ""), "console=", "the boot loader adds the board's console")
 	require.Equal(t, "pi5", slots.ParseStarted(variants["pi5"].arguments(root, "")).Board)
 	require.Regexp(t, "^console=ttyAMA0 .* antler.slot=a$", variant{}.byHand(root, ""))
 }
 
-func TestArgumentsSayWhetherThereIsK3s(t *testing.T) {
+func TestArgumentsIncludeK3sVersion(t *testing.T) {
 	root := verity.Root{Blocks: 7, Hash: "ab"}
 	require.False(t, slots.HasK3s(variant{}.arguments(root, "")))
 	require.True(t, slots.HasK3s(variant{}.arguments(root, "v1.33.1+k3s1")))
@@ -132,5 +131,5 @@ func TestArgumentsSayWhetherThereIsK3s(t *testing.T) {
 	_, err := slots.ParseEntry(slots.Entry(variant{}.arguments(root, "v1.33.1+k3s1")))
 	require.NoError(t, err)
 	require.True(t, slots.HasK3s(variant{}.byHand(root, "v1.33.1+k3s1")))
-	require.False(t, slots.HasK3s("antler.k3s= x.antler.k3s=v1"), "named by nobody")
+	require.False(t, slots.HasK3s("antler.k3s= x.antler.k3s=v1"), "neither argument names a k3s version")
 }

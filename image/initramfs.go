@@ -15,9 +15,8 @@ import (
 	"antler/image/verity"
 )
 
-// makeBoot writes vmlinuz, initrd.img and cmdline. The initrd holds a static init
-// (image/init) and the modules it loads: its only work is to find our
-// partitions and to hand over to systemd.
+// makeBoot writes vmlinuz, initrd.img, cmdline and the boot loader's files. The initrd holds a static init
+// (image/init) and the modules that it loads. Its only job is to find Antler's partitions and start systemd.
 func (v variant) makeBoot(ctx context.Context, base, out string, hash verity.Root, k3s string) error {
 	root := filepath.Join(base, "root")
 	release, err := kernel.Release(root)
@@ -87,7 +86,7 @@ func (v variant) writeInitramfs(w io.Writer, init []byte, modules string) error 
 	// The kernel opens /dev/console for init before init can mount anything.
 	c.entry("dev/console", modeChar|0o600, 5<<8|1, nil)
 	c.entry("init", modeFile|0o755, 0, init)
-	// Those of the Raspberry Pi are apart: elsewhere they only cost time.
+	// The Raspberry Pi's modules have their own directory, because loading them on other machines wastes time.
 	for _, set := range []struct {
 		dir    string
 		wanted []string
@@ -101,7 +100,7 @@ func (v variant) writeInitramfs(w io.Writer, init []byte, modules string) error 
 			if err != nil {
 				return err
 			}
-			// init loads them in the order of their names.
+			// init loads the modules in file name order.
 			c.entry(fmt.Sprintf("%s/%02d-%s.ko", set.dir, i, kernel.ModuleName(file)), modeFile|0o644, 0, data)
 		}
 	}

@@ -18,13 +18,13 @@ import (
 	"antler/services/node/config"
 )
 
-// k3s is the k3s that goes into the image, if any: Debian has none, so it is taken
-// from where the person who builds says, and only if it is what they say it is.
+// k3s describes the optional k3s binary of the image. Debian does not package k3s, so the user supplies its location
+// and expected checksum.
 type k3s struct {
-	// from is a file, or an http or https URL.
+	// from is a file path, or an http or https URL.
 	from, version, sha256 string
-	// ca is a file with the certificates (PEM) that the system trusts: registries
-	// are asked for a pod's images by https, and Debian's own are not in the image.
+	// ca is a PEM file with the CA certificates that the system trusts. Pod images are pulled over https, and the
+	// image does not include Debian's CA bundle.
 	ca string
 }
 
@@ -33,49 +33,49 @@ var (
 	sha256Sum  = regexp.MustCompile(`^[0-9a-f]{64}$`)
 )
 
-// k3sLinks are commands that k3s is as well.
+// k3sLinks are the other commands that the k3s multi-call binary provides.
 var k3sLinks = []string{"kubectl", "crictl"}
 
 func (k k3s) given() bool { return k.from != "" }
 
-// check says what is missing, before anything is done.
+// check validates the k3s settings before the build starts.
 func (k k3s) check() error {
 	switch {
 	case !k.given() && k != (k3s{}):
-		return errors.New("settings for k3s without k3s itself: give its file or URL (K3S)")
+		return errors.New("k3s options are set without a k3s binary: give its file or URL (K3S)")
 	case !k.given():
 		return nil
 	case !k3sVersion.MatchString(k.version):
-		return fmt.Errorf("k3s %s: %q is not a version of k3s: give the one that it is expected to be, such as v1.33.1+k3s1 (K3S_VERSION)", k.from, k.version)
+		return fmt.Errorf("k3s %s: %q is not a k3s version: give the expected version, such as v1.33.1+k3s1 (K3S_VERSION)", k.from, k.version)
 	case !sha256Sum.MatchString(k.sha256):
-		return fmt.Errorf("k3s %s: %q is not a SHA-256: give the one that its release states, 64 digits 0-9 and a-f (K3S_SHA256)", k.from, k.sha256)
+		return fmt.Errorf("k3s %s: %q is not a SHA-256: give the release's checksum as 64 lowercase hex digits (K3S_SHA256)", k.from, k.sha256)
 	}
 	_, err := k.certificates()
 	return err
 }
 
-// certificates are the content of ca, or nothing.
+// certificates returns the contents of ca, or nil if ca is not set.
 func (k k3s) certificates() ([]byte, error) {
 	if k.ca == "" {
 		return nil, nil
 	}
 	text, err := os.ReadFile(k.ca)
 	if err != nil {
-		return nil, fmt.Errorf("certificates for k3s: %w", err)
+		return nil, fmt.Errorf("read the CA certificates for k3s: %w", err)
 	}
 	if !bytes.Contains(text, []byte("-----BEGIN CERTIFICATE-----")) {
-		return nil, fmt.Errorf("certificates for k3s: %s has none: give a file with PEM blocks (K3S_CA)", k.ca)
+		return nil, fmt.Errorf("read the CA certificates for k3s: %s contains no certificate: give a PEM file (K3S_CA)", k.ca)
 	}
 	return text, nil
 }
 
-// inputs tell one k3s from another.
+// inputs returns the values that identify this k3s in the build's input hash.
 func (k k3s) inputs() ([]string, error) {
 	ca, err := k.certificates()
 	return []string{k.version, k.sha256, fmt.Sprintf("%x", sha256.Sum256(ca))}, err
 }
 
-// take returns the path of the program, which is what was expected.
+// resolve downloads the binary if necessary, verifies it, and returns its path.
 func (k k3s) take(ctx context.Context, cache string) (string, error) {
 	path, err := k.from, error(nil)
 	if strings.HasPrefix(k.from, "https://") || strings.HasPrefix(k.from, "http://") {
@@ -100,24 +100,24 @@ func (k k3s) verify(path string) error {
 	}
 	program, err := elf.Open(path)
 	if err != nil {
-		return fmt.Errorf("it is not a program: %w: give the file named k3s-arm64", err)
+		return fmt.Errorf("not an ELF executable: %w: give the file named k3s-arm64", err)
 	}
 	defer func() { _ = program.Close() }()
 	if program.Machine != elf.EM_AARCH64 {
-		return fmt.Errorf("it is a program for %s, and the image is for arm64: give the file named k3s-arm64", program.Machine)
+		return fmt.Errorf("built for %s, but the image is for arm64: give the file named k3s-arm64", program.Machine)
 	}
 	return nil
 }
 
 func (k k3s) mismatch(sum string) error {
-	return fmt.Errorf("its SHA-256 is %s, and %s was expected of %s: nothing was built; get the file again, or correct K3S_SHA256 if the release states another",
+	return fmt.Errorf("SHA-256 is %s, expected %s for %s: nothing was built; download the file again, or correct K3S_SHA256 if the release lists a different checksum",
 		sum, k.sha256, k.version)
 }
 
-// maxK3s is far above any k3s, and below what would fill a disk.
+// maxK3s limits the download. It is far above the size of any k3s, and too small to fill a disk.
 const maxK3s = 512 << 20
 
-// fetch downloads what isn't in dir yet.
+// fetch downloads the binary into dir unless it is already cached there.
 func (k k3s) fetch(ctx context.Context, dir string) (string, error) {
 	path := filepath.Join(dir, k.sha256)
 	if sum, err := fileSHA256(path); err == nil && sum == k.sha256 {
@@ -133,7 +133,7 @@ func (k k3s) fetch(ctx context.Context, dir string) (string, error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("the server says %q: correct the URL, or give a local file", answer.Status)
+		return "", fmt.Errorf("download failed with status %q: correct the URL, or give a local file", answer.Status)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
@@ -154,7 +154,7 @@ func (k k3s) fetch(ctx context.Context, dir string) (string, error) {
 	return path, os.Rename(file.Name(), path)
 }
 
-// install puts the program at path into the root, and says there which it is.
+// install copies the binary at path into the root and records its version there.
 func (k k3s) install(path, root string) error {
 	ca, err := k.certificates()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 const testK3s = "v1.33.1+k3s1"
 
-// program is the head of an ELF file, with nothing behind it.
+// program returns a bare ELF header.
 func program(t *testing.T, machine elf.Machine) []byte {
 	t.Helper()
 	head := elf.Header64{Type: uint16(elf.ET_EXEC), Machine: uint16(machine), Version: uint32(elf.EV_CURRENT), Ehsize: 64}
@@ -32,7 +32,7 @@ func hexSum(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// localK3s is a file and the words that go with it.
+// localK3s writes content to a file and returns matching k3s settings.
 func localK3s(t *testing.T, content []byte) k3s {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "k3s-arm64")
@@ -40,7 +40,7 @@ func localK3s(t *testing.T, content []byte) k3s {
 	return k3s{from: path, version: testK3s, sha256: hexSum(content)}
 }
 
-func TestK3sIsWhatWasExpectedOrNothing(t *testing.T) {
+func TestK3sResolveVerifiesBinary(t *testing.T) {
 	good := program(t, elf.EM_AARCH64)
 	k := localK3s(t, good)
 	path, err := k.take(t.Context(), t.TempDir())
@@ -50,13 +50,13 @@ func TestK3sIsWhatWasExpectedOrNothing(t *testing.T) {
 	damaged := localK3s(t, append(good, 'x'))
 	damaged.sha256 = hexSum(good)
 	_, err = damaged.take(t.Context(), t.TempDir())
-	require.ErrorContains(t, err, damaged.from+": its SHA-256 is "+hexSum(append(good, 'x'))+", and "+hexSum(good)+" was expected of "+testK3s)
+	require.ErrorContains(t, err, damaged.from+": SHA-256 is "+hexSum(append(good, 'x'))+", expected "+hexSum(good)+" for "+testK3s)
 
 	_, err = localK3s(t, program(t, elf.EM_X86_64)).take(t.Context(), t.TempDir())
-	require.ErrorContains(t, err, "for EM_X86_64, and the image is for arm64")
+	require.ErrorContains(t, err, "for EM_X86_64, but the image is for arm64")
 
 	_, err = localK3s(t, []byte("#!/bin/sh\n")).take(t.Context(), t.TempDir())
-	require.ErrorContains(t, err, "it is not a program")
+	require.ErrorContains(t, err, "not an ELF executable")
 
 	gone := k
 	gone.from += "-gone"
@@ -64,7 +64,7 @@ func TestK3sIsWhatWasExpectedOrNothing(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
-func TestK3sByURLIsFetchedOnce(t *testing.T) {
+func TestK3sDownloadIsCached(t *testing.T) {
 	good := program(t, elf.EM_AARCH64)
 	asked := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -90,21 +90,21 @@ func TestK3sByURLIsFetchedOnce(t *testing.T) {
 	other := k
 	other.sha256 = hexSum([]byte("other"))
 	_, err := other.take(t.Context(), cache)
-	require.ErrorContains(t, err, "its SHA-256 is "+k.sha256)
+	require.ErrorContains(t, err, "SHA-256 is "+k.sha256)
 	left, err := os.ReadDir(filepath.Join(cache, "k3s"))
 	require.NoError(t, err)
-	require.Len(t, left, 1, "what was not expected is not kept")
+	require.Len(t, left, 1, "a download with the wrong checksum must not be cached")
 
 	require.NoError(t, os.WriteFile(filepath.Join(cache, "k3s", k.sha256), good[:10], 0o644))
 	_, err = k.take(t.Context(), cache)
-	require.NoError(t, err, "a damaged copy is replaced")
+	require.NoError(t, err, "a corrupt cached copy is replaced")
 
 	k.from = server.URL + "/elsewhere"
 	_, err = k.take(t.Context(), t.TempDir())
 	require.ErrorContains(t, err, "404")
 }
 
-func TestK3sIsNamedWholeOrNotAtAll(t *testing.T) {
+func TestK3sCheckRequiresCompleteSettings(t *testing.T) {
 	certificates := filepath.Join(t.TempDir(), "ca.pem")
 	require.NoError(t, os.WriteFile(certificates, []byte("-----BEGIN CERTIFICATE-----\n"), 0o644))
 	sum := hexSum(nil)
@@ -123,13 +123,13 @@ func TestK3sIsNamedWholeOrNotAtAll(t *testing.T) {
 		{k3s{from: "k3s", version: testK3s}, "K3S_SHA256"},
 		{k3s{from: "k3s", version: testK3s, sha256: sum[1:]}, "K3S_SHA256"},
 		{k3s{from: "k3s", version: testK3s, sha256: sum, ca: "/gone.pem"}, "/gone.pem"},
-		{k3s{from: "k3s", version: testK3s, sha256: sum, ca: "packages.lock"}, "has none"},
+		{k3s{from: "k3s", version: testK3s, sha256: sum, ca: "packages.lock"}, "contains no certificate"},
 	} {
 		require.ErrorContains(t, tc.k3s.check(), tc.want)
 	}
 }
 
-func TestK3sInTheRoot(t *testing.T) {
+func TestK3sInstall(t *testing.T) {
 	root := t.TempDir()
 	good := program(t, elf.EM_AARCH64)
 	k := localK3s(t, good)
@@ -139,7 +139,7 @@ func TestK3sInTheRoot(t *testing.T) {
 
 	got, err := os.ReadFile(filepath.Join(root, "usr/local/bin/kubectl"))
 	require.NoError(t, err)
-	require.Equal(t, good, got, "by the link")
+	require.Equal(t, good, got, "the link must resolve to k3s")
 	info, err := os.Stat(filepath.Join(root, "usr/local/bin/k3s"))
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o755), info.Mode())
@@ -153,9 +153,8 @@ func TestK3sInTheRoot(t *testing.T) {
 	require.Equal(t, int64(len(good)), parts[shareOf("usr/local/bin/k3s")])
 }
 
-// What reads these units is systemd, which no unit test has: that they name what
-// there is can be seen here.
-func TestK3sUnitNamesWhatThereIs(t *testing.T) {
+// Unit tests cannot run systemd, so this test only checks that the unit refers to the right paths.
+func TestK3sUnitUsesInstalledPaths(t *testing.T) {
 	unit, err := overlay.ReadFile("rootfs/etc/systemd/system/k3s.service")
 	require.NoError(t, err)
 	for _, want := range []string{

@@ -16,24 +16,23 @@ import (
 //go:embed packages*.lock
 var lockFiles embed.FS
 
-// lockPath is where -update-lock writes, from the top of the source tree.
+// lockPath returns the file that -update-lock writes, relative to the top of the source tree.
 func (v variant) lockPath() string { return "image/packages" + v.suffix() + ".lock" }
 
-// lockText is that file as it was when this program was built; "" for a new variant.
+// lockText returns the lock file embedded in this program, or "" for a new variant.
 func (v variant) lockText() string {
 	text, _ := lockFiles.ReadFile(filepath.Base(v.lockPath()))
 	return string(text)
 }
 
-// locked is one line of the lock file: a package of Debian's and the very
-// archive it comes from.
+// lockedPackage is one line of the lock file: a Debian package and the checksum of its archive.
 type locked struct {
 	name, version, arch, sha256 string
 }
 
-// lock is the whole package set, in the order of names.
+// lock is the complete package set, sorted by name.
 type lock struct {
-	// wanted is the hash of the list the set was resolved from (packages.go).
+	// wanted is the hash of the package list (packages.go) from which the set was resolved.
 	wanted   string
 	packages []locked
 }
@@ -42,7 +41,7 @@ const lockHead = `# Every Debian package of the image, and the SHA-256 of its ar
 # "make image-lock" from the list in packages.go; never edited by hand.
 `
 
-// wanted changes when the list in packages.go does.
+// wanted returns the hash of the package list in packages.go.
 func (v variant) wanted() string { return hashStrings(suite, []string{components}, v.packages()) }
 
 func (l lock) String() string {
@@ -75,20 +74,20 @@ func parseLock(text string) (lock, error) {
 
 func (l lock) check() error {
 	if len(l.packages) == 0 {
-		return errors.New("it names no packages: run \"make image-lock\"")
+		return errors.New("the lock lists no packages: run \"make image-lock\"")
 	}
 	for i, p := range l.packages[1:] {
 		if p.name <= l.packages[i].name {
-			return fmt.Errorf("%s is out of order or there twice: run \"make image-lock\"", p.name)
+			return fmt.Errorf("%s is out of order or duplicated: run \"make image-lock\"", p.name)
 		}
 	}
 	return nil
 }
 
-// matches fails when packages.go was changed and the lock was not.
+// matches fails if packages.go has changed since the lock was written.
 func (l lock) matches(wanted string) error {
 	if l.wanted != wanted {
-		return errors.New("it was made for another list of packages than packages.go has: run \"make image-lock\"")
+		return errors.New("the lock does not match the package list in packages.go: run \"make image-lock\"")
 	}
 	return nil
 }
@@ -98,7 +97,7 @@ func isSHA256(text string) bool {
 	return err == nil && len(raw) == 32
 }
 
-// lockOf describes the archives in dir.
+// lockOf returns the lock for the archives in dir.
 func lockOf(dir, wanted string) (lock, error) {
 	debs, err := filepath.Glob(filepath.Join(dir, "*.deb"))
 	if err != nil {
@@ -133,8 +132,7 @@ func updateLocks(ctx context.Context, cache string) error {
 	return nil
 }
 
-// updateLock resolves the list in packages.go against the archive as it is
-// today and writes the lock file.
+// updateLock resolves the list in packages.go against the current Debian archive and writes the lock file.
 func (v variant) updateLock(ctx context.Context, debs debCache) error {
 	l, err := debs.resolve(ctx, v.wanted(), v.packages())
 	if err != nil {
@@ -150,11 +148,11 @@ func (v variant) updateLock(ctx context.Context, debs debCache) error {
 	for _, line := range old.changes(l) {
 		fmt.Println("image:", line)
 	}
-	fmt.Printf("image: %s names %d packages\n", v.lockPath(), len(l.packages))
+	fmt.Printf("image: %s lists %d packages\n", v.lockPath(), len(l.packages))
 	return nil
 }
 
-// changes are the differences from l to next, a line each.
+// changes returns the differences from l to next, one per line.
 func (l lock) changes(next lock) []string {
 	before := map[string]string{}
 	for _, p := range l.packages {
@@ -178,10 +176,9 @@ func (l lock) changes(next lock) []string {
 	return out
 }
 
-// packageSet is what the image is made of: the locked set. Debian's archive
-// keeps only the newest version of a package, so some day the locked one can't
-// be had any more; an image for tests is then made with what there is, and says
-// so, and one for release (strict) is not made.
+// packageSet returns the packages to build the image from, normally the locked set. Debian's archive keeps only the
+// newest version of a package, so a locked version eventually becomes unavailable. A test image then uses the current
+// versions and prints a warning; a release (strict) build fails.
 func (v variant) packageSet(ctx context.Context, debs debCache, strict bool) (lock, error) {
 	l, err := parseLock(v.lockText())
 	if err != nil {
@@ -208,16 +205,16 @@ func (v variant) packageSet(ctx context.Context, debs debCache, strict bool) (lo
 	return debs.newerSet(ctx, l, now.String())
 }
 
-// newerSet says how the set in text differs from the locked one, and returns it.
+// newerSet parses the set in text, prints how it differs from the locked set, fetches it and returns it.
 func (c debCache) newerSet(ctx context.Context, l lock, text string) (lock, error) {
 	now, err := parseLock(text)
 	if err != nil {
 		return lock{}, err
 	}
-	fmt.Println("image: WARNING: the archive has moved on from the locked packages; this image is for tests only:")
+	fmt.Println("image: WARNING: the Debian archive no longer has the locked versions; this image is for tests only:")
 	for _, line := range l.changes(now) {
 		fmt.Println("image:   ", line)
 	}
-	fmt.Println("image: WARNING: run \"make image-lock\" and look at what changed")
+	fmt.Println("image: WARNING: run \"make image-lock\" and review the changes")
 	return now, c.fetch(ctx, now)
 }

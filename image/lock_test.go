@@ -17,26 +17,26 @@ func sumOf(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func TestLockFileIsThatOfThePackageList(t *testing.T) {
+func TestLockFileMatchesPackageList(t *testing.T) {
 	for _, v := range variants {
 		l, err := parseLock(v.lockText())
 		require.NoError(t, err, v.lockPath())
 		require.NoError(t, l.matches(v.wanted()), v.lockPath())
-		require.Equal(t, v.lockText(), l.String(), "the file is as the program writes it")
+		require.Equal(t, v.lockText(), l.String(), "the lock file must be in canonical form")
 		names := map[string]bool{}
 		for _, p := range l.packages {
 			names[p.name] = true
 		}
 		for _, wanted := range v.packages() {
 			name, _, _ := strings.Cut(wanted, "/")
-			require.True(t, names[name], "%s is wanted and not locked in %s", name, v.lockPath())
+			require.True(t, names[name], "%s is in the package list but not in %s", name, v.lockPath())
 		}
 		require.ErrorContains(t, l.matches("another list"), "make image-lock")
 	}
 }
 
-// TestOnlyTheKernelIsOfAnotherSuite goes by the versions, which say what is a backport.
-func TestOnlyTheKernelIsOfAnotherSuite(t *testing.T) {
+// TestOnlyKernelIsBackported recognizes backports by their version suffix.
+func TestOnlyKernelIsBackported(t *testing.T) {
 	l, err := parseLock(variants["pi5"].lockText())
 	require.NoError(t, err)
 	for _, p := range l.packages {
@@ -44,14 +44,14 @@ func TestOnlyTheKernelIsOfAnotherSuite(t *testing.T) {
 	}
 }
 
-func TestParseLockRefuses(t *testing.T) {
+func TestParseLockRejectsInvalidInput(t *testing.T) {
 	sum := sumOf("x")
 	for name, c := range map[string]struct{ text, want string }{
-		"nothing":           {"# empty\n", "names no packages"},
-		"a field too few":   {"wanted x\nkmod 1 arm64\n", "line 2"},
-		"no hash":           {"kmod 1 arm64 abc\n", "line 1"},
-		"twice":             {"kmod 1 arm64 " + sum + "\nkmod 2 arm64 " + sum + "\n", "kmod is out of order or there twice"},
-		"edited by a human": {"udev 1 arm64 " + sum + "\nkmod 2 arm64 " + sum + "\n", "kmod is out of order"},
+		"empty":         {"# empty\n", "lists no packages"},
+		"missing field": {"wanted x\nkmod 1 arm64\n", "line 2"},
+		"invalid hash":  {"kmod 1 arm64 abc\n", "line 1"},
+		"duplicate":     {"kmod 1 arm64 " + sum + "\nkmod 2 arm64 " + sum + "\n", "kmod is out of order or duplicated"},
+		"unsorted":      {"udev 1 arm64 " + sum + "\nkmod 2 arm64 " + sum + "\n", "kmod is out of order"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := parseLock(c.text)
@@ -74,7 +74,7 @@ func TestLockOfReadsArchives(t *testing.T) {
 	}}, got)
 
 	_, err = lockOf(t.TempDir(), "w")
-	require.Error(t, err, "no archives are no package set")
+	require.Error(t, err, "an empty directory is not a package set")
 }
 
 func TestLockChanges(t *testing.T) {
@@ -83,15 +83,15 @@ func TestLockChanges(t *testing.T) {
 	require.Equal(t, []string{"changed  b 1 -> 2", "new      d 1", "removed  c 1"}, before.changes(after))
 }
 
-func TestUnpackRefusesAnArchiveThatIsNotTheLockedOne(t *testing.T) {
+func TestUnpackRejectsChecksumMismatch(t *testing.T) {
 	debs := debCache{dir: t.TempDir()}
 	p := locked{"kmod", "1", "arm64", sumOf("the real one")}
 	require.NoError(t, os.WriteFile(debs.path(p), []byte("another"), 0o644))
 	err := debs.unpack(context.Background(), lock{packages: []locked{p}}, t.TempDir())
-	require.ErrorContains(t, err, "is damaged")
+	require.ErrorContains(t, err, "is corrupt")
 }
 
-func TestMergedWantsLinks(t *testing.T) {
+func TestCheckMergedUsrRequiresLinks(t *testing.T) {
 	root := t.TempDir()
 	for _, name := range []string{"bin", "sbin"} {
 		require.NoError(t, os.Symlink("usr/"+name, filepath.Join(root, name)))

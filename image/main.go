@@ -1,27 +1,23 @@
-// Command image builds the Antler appliance: a disk image that boots an arm64
-// machine into a read-only Debian with systemd, containerd, antlerd, MooseFS
-// and drbd-utils, and nothing else.
+// Command image builds the Antler appliance: a disk image that boots an arm64 machine into a minimal, read-only Debian
+// with systemd, containerd, antlerd, MooseFS and drbd-utils.
 //
-// The image is made of four partitions (disk.go):
+// The image has four partitions (disk.go):
 //
-//	antler-boot   FAT32: the boot loader and what it chooses from (slots), kernel and
-//	              initrd of each slot, and antler.yaml, the node's configuration,
-//	              put there by whoever flashes the card (services/node/bootconfig)
-//	antler-root-a squashfs: the system, never written (packages.go, base.go, rootfs.go),
-//	              and the hashes that the kernel checks it against (verity)
-//	antler-root-b blank in the image; the next system goes there
-//	antler-state  mounted on /var: everything a node may not forget. Blank in the
-//	              image; on the first boot it grows to the card and gets an ext4
+//	antler-boot   FAT32: the boot loader and its state (package slots), each slot's
+//	              kernel and initrd, and antler.yaml, the node configuration, which
+//	              the operator adds when flashing the card (package bootconfig)
+//	antler-root-a squashfs: the read-only system (packages.go, base.go, rootfs.go)
+//	              and its dm-verity hash tree (package verity)
+//	antler-root-b blank in the image; receives the next upgrade
+//	antler-state  mounted on /var: the node's persistent state. Blank in the image;
+//	              the first boot grows it to fill the card and formats it as ext4
 //
-// The work is a row of steps, each a file here. The slow ones (packages)
-// are cached by what went into them; a change to antlerd alone costs
-// only the last three: clone the base tree, squash it, write the disk.
+// The build is a sequence of steps, one file each. The slow steps (packages) are cached by their inputs, so a change
+// to antlerd repeats only the last three: clone the base tree, squash it and write the disk.
 //
-// No maintainer script of any package runs: they would need an arm64 machine.
-// What they would have done and we want is in rootfs/ as plain files, and in
-// rootfs.go as links. What is not written there does not happen, which is
-// also how the image stays small: no unit, generator or udev rule is active
-// unless rootfs.go names it.
+// Package maintainer scripts never run, because they would need an arm64 machine. The results that Antler needs from
+// them are plain files in rootfs/ and links in rootfs.go. This also keeps the image small: no unit, generator or udev
+// rule is active unless rootfs.go or packages.go lists it.
 package main
 
 import (
@@ -41,20 +37,20 @@ import (
 
 func main() {
 	var b build
-	flag.StringVar(&b.out, "o", "build/image", "directory that receives antler.img, vmlinuz, initrd.img and packages.lock")
-	flag.StringVar(&b.cache, "cache", "build/cache", "directory for what can be used again by the next build")
+	flag.StringVar(&b.out, "o", "build/image", "output directory for antler.img, vmlinuz, initrd.img and packages.lock")
+	flag.StringVar(&b.cache, "cache", "build/cache", "build cache directory")
 	flag.StringVar(&b.bin, "bin", "build/bin/arm64", "directory with the arm64 programs")
-	flag.Int64Var(&b.stateMiB, "state-mib", 64, "size of the state partition in MiB; the first boot gives it the rest of the card")
-	flag.StringVar(&b.compress, "compress", "lz4", "squashfs compression: lz4 (quicker to build and unpack) or zstd (a third smaller)")
+	flag.Int64Var(&b.stateMiB, "state-mib", 64, "size of the state partition in MiB; the first boot grows it to fill the card")
+	flag.StringVar(&b.compress, "compress", "lz4", "squashfs compression: lz4 (faster to build and decompress) or zstd (a third smaller)")
 	flag.StringVar(&b.version, "version", "dev", "version of the image")
-	flag.StringVar(&b.board, "board", "", "board that needs an image of its own: pi5")
-	flag.BoolVar(&b.release, "release", false, "also pack antler-VERSION-arm64.img.xz")
-	flag.BoolVar(&b.strict, "strict", false, "take exactly the locked packages, or fail; else newer ones will do where those can't be had")
-	flag.StringVar(&b.k3s.from, "k3s", "", "k3s for arm64 to put into the image: a file or a URL; without it there is none in it")
-	flag.StringVar(&b.k3s.version, "k3s-version", "", "version that -k3s is expected to be")
-	flag.StringVar(&b.k3s.sha256, "k3s-sha256", "", "SHA-256 that -k3s must have")
-	flag.StringVar(&b.k3s.ca, "k3s-ca", "", "PEM file with the certificates by which k3s trusts registries")
-	flag.BoolVar(&b.update, "update-lock", false, "lock the packages of all images anew, from Debian's archive as it is today, and build nothing")
+	flag.StringVar(&b.board, "board", "", "build the variant for this board: pi5")
+	flag.BoolVar(&b.release, "release", false, "also write the compressed antler-VERSION-arm64.img.xz")
+	flag.BoolVar(&b.strict, "strict", false, "fail if a locked package is unavailable, instead of using a newer version")
+	flag.StringVar(&b.k3s.from, "k3s", "", "file or URL of an arm64 k3s binary to include (default: no k3s)")
+	flag.StringVar(&b.k3s.version, "k3s-version", "", "expected version of -k3s")
+	flag.StringVar(&b.k3s.sha256, "k3s-sha256", "", "expected SHA-256 of -k3s")
+	flag.StringVar(&b.k3s.ca, "k3s-ca", "", "PEM file with the CA certificates that k3s uses to verify registries")
+	flag.BoolVar(&b.update, "update-lock", false, "update the package locks of all variants from the current Debian archive, without building")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -65,7 +61,7 @@ func main() {
 	}
 }
 
-// build is one run of the command: its flags.
+// build holds the command's flags.
 type build struct {
 	out, cache, bin, version string
 	board                    string
@@ -91,7 +87,7 @@ func (b build) run(ctx context.Context) error {
 	}
 	k3s := ""
 	if b.k3s.given() {
-		// What is not as expected is told of also where the image is there already.
+		// Verify k3s even if the image is up to date.
 		path, err := b.k3s.take(ctx, b.cache)
 		if err != nil {
 			return err
@@ -129,9 +125,9 @@ func (b build) run(ctx context.Context) error {
 			return err
 		}
 	} else {
-		step("no k3s, since none was given (make image K3S=...): nodes run no pods, all else works")
+		step("k3s not included (see make image K3S=...): nodes cannot run pods; everything else works")
 	}
-	step("check that every program finds its libraries")
+	step("check shared library dependencies")
 	if err := (libraries.Tree{Root: root, Arch: "arm64"}).Check(); err != nil {
 		return fmt.Errorf("%w\nadd their packages or prune the programs (packages.go)", err)
 	}
@@ -153,7 +149,7 @@ func (b build) run(ctx context.Context) error {
 		return err
 	}
 	if b.release {
-		step("pack")
+		step("compress")
 		if err := b.packRelease(ctx, "antler-"+b.version+"-arm64"+v.suffix()+".img.xz"); err != nil {
 			return err
 		}
@@ -165,7 +161,7 @@ func (b build) run(ctx context.Context) error {
 	return nil
 }
 
-// tools are the programs of the build machine that the steps call.
+// tools are the programs that the build needs on the host.
 var tools = []string{"mmdebstrap", "dpkg-deb", "mksquashfs", "depmod", "bash", "xz", "zstd", "mkfs.vfat", "mcopy", "mmd", "cp", "go"}
 
 func (b build) check() error {
@@ -180,13 +176,13 @@ func (b build) check() error {
 	return b.k3s.check()
 }
 
-// buildTime is the date of everything in the image, so that the same inputs make
-// the same bytes: https://reproducible-builds.org/docs/source-date-epoch/
-// Certificates are valid from that day on, for a board that has no clock.
+// buildTime returns the timestamp of everything in the image, which makes the build reproducible:
+// https://reproducible-builds.org/docs/source-date-epoch/
+//
+// Certificates are valid from this date, for boards without a real-time clock.
 func buildTime() time.Time { return time.Date(2025, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
-// command runs a program of the build machine; what it printed is part of the
-// error when it fails, and of no interest otherwise.
+// command runs a program on the build host. If it fails, the error includes its output.
 func command(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "TZ=UTC", fmt.Sprintf("SOURCE_DATE_EPOCH=%d", buildTime().Unix()))

@@ -1,30 +1,29 @@
 package main
 
-// bootModules are what the initrd loads, in this order, each after what it
-// depends on. vfat asks for its character sets by name: depmod knows nothing of that.
+// bootModules are loaded by the initrd in this order, each after its dependencies. vfat requests its character sets by
+// name, so depmod does not list them as dependencies.
 var bootModules = []string{"virtio_pci", "virtio_mmio", "virtio_blk", "ext4", "squashfs",
 	"dm_verity", "vfat", "nls_cp437", "nls_ascii"}
 
-// hashModules come before them with a kernel older than 6.17. There ext4 asks the crypto layer for
-// "crc32c" by name, and without it fails with "Cannot load crc32c driver"; dm_verity does so for
-// sha256, of which a machine has the quicker one or not. Newer kernels have both built in.
+// hashModules are loaded before bootModules on kernels older than 6.17. There, ext4 requests "crc32c" from the crypto
+// layer by name, and fails with "Cannot load crc32c driver" without it. dm_verity requests sha256 in the same way;
+// only some machines support the faster implementation. Newer kernels have both built in.
 var hashModules = []string{"crc32c_generic", "sha256_arm64", "sha2_ce"}
 
-// piModules drive the card and USB disks of a Raspberry Pi; loaded there before
-// the others. fixed and gpio_regulator are the power of a 4's card, without which its slot
-// waits for good; mmc_block is built in so far. checkDrivers finds what is missing on the
-// way to the card.
+// piModules drive the SD card and USB disks of a Raspberry Pi, where they are loaded before the other modules. fixed
+// and gpio_regulator power the card of a Pi 4, whose slot waits forever without them. mmc_block is currently built in.
+// checkDrivers detects missing drivers that the card depends on.
 var piModules = []string{"reset_raspberrypi", "fixed", "gpio_regulator", "sdhci_iproc", "bcm2835", "mmc_block",
 	"xhci_pci", "usb_storage", "uas", "sd_mod"}
 
-// piRootModules are what a Raspberry Pi needs later, which udev or the kernel load from the
-// root: network (of a 4, then of a 3 and a 3+, which have it on USB), watchdog and light.
+// piRootModules are the Raspberry Pi's modules that udev or the kernel load later from the root: Ethernet (of the Pi
+// 4, then of the 3 and 3+, where it is a USB device), the watchdog and the LED.
 var piRootModules = []string{"genet", "mdio_bcm_unimac", "broadcom",
 	"dwc2", "smsc95xx", "smsc", "lan78xx", "microchip", "bcm2835_wdt", "leds_gpio"}
 
-// pi5Modules drive the card of a Raspberry Pi 5, with the switch of its power.
+// pi5Modules drive the SD card of a Raspberry Pi 5 and its power switch.
 var pi5Modules = []string{"pinctrl_brcmstb_bcm2712", "gpio_brcmstb", "sdhci_brcmstb"}
 
-// pi5RootModules are what a Raspberry Pi 5 needs later: its network and USB are in another
-// chip, RP1, that is behind PCIe.
+// pi5RootModules are the Raspberry Pi 5's modules that are loaded later from the root. Its Ethernet and USB are in the
+// RP1 chip, behind PCIe.
 var pi5RootModules = []string{"irq_bcm2712_mip", "rp1_pci", "clk_rp1", "pinctrl_rp1", "macb", "dwc3", "xhci_plat_hcd"}

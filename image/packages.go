@@ -1,16 +1,16 @@
 package main
 
-// suite is the Debian release the image is made of.
+// suite is the Debian release on which the image is based.
 const suite = "trixie"
 
-// components of the archive: the firmware of the Raspberry Pi is not free.
+// components are the archive components to use. The Raspberry Pi firmware is non-free.
 const components = "main non-free-firmware"
 
-// kernelPackage stands for the newest kernel of a suite.
+// kernelPackage is the metapackage for a suite's newest kernel.
 const kernelPackage = "linux-image-arm64"
 
-// packages are what the image is for; what they depend on comes with them.
-// There is no moosefs-cli (it is Python), no ssh, no getty and no dbus.
+// packages are the image's top-level packages; apt adds their dependencies. The image omits moosefs-cli (which needs
+// Python), ssh, getty and dbus.
 var packages = []string{
 	"base-files", "base-passwd", "netbase", "libc-bin", "coreutils", "dash", "busybox-static",
 	kernelPackage, "raspi-firmware", "u-boot-rpi", "kmod", "udev", "systemd", "systemd-sysv", "systemd-timesyncd",
@@ -20,10 +20,10 @@ var packages = []string{
 	"moosefs-master", "moosefs-chunkserver", "moosefs-metalogger", "moosefs-client", "fuse3",
 }
 
-// pruned are paths and patterns (filepath.Match) below the root that are
-// removed from the base tree. Copyright files stay: see pruneDoc.
+// pruned are the paths and patterns (filepath.Match), relative to the root, that are removed from the base tree.
+// Copyright files are kept; see pruneDoc.
 var pruned = []string{
-	// The parts of packages that nothing on an appliance reads.
+	// Files that an appliance never reads.
 	"usr/share/man", "usr/share/locale", "usr/share/info", "usr/share/lintian", "usr/share/bug",
 	"usr/share/bash-completion", "usr/share/zsh", "usr/share/fish", "usr/share/perl5", "usr/share/i18n",
 	"usr/share/cluster", "usr/share/doc-base", "usr/share/debconf",
@@ -34,10 +34,10 @@ var pruned = []string{
 	"etc/initramfs-tools", "etc/kernel", "etc/pam.d", "etc/default", "etc/ha.d", "etc/multipath", "etc/xen",
 	"etc/dbus-1", "etc/xdg", "etc/selinux", "etc/update-motd.d", "etc/profile.d", "etc/ssh",
 
-	// Programs for other jobs than ours, by the room they take.
+	// Large programs that Antler does not use.
 	"usr/bin/containerd-shim", "usr/bin/containerd-shim-runc-v1", "usr/bin/containerd-stress",
 	"usr/lib/firmware/brcm", "usr/lib/raspi-firmware/*_*", "usr/lib/raspi-firmware/*4[cdx]*", "usr/lib/raspi-firmware/overlays",
-	// What raspi-firmware's maintainer scripts would call.
+	// Tools for raspi-firmware's maintainer scripts.
 	"usr/bin/dpkg*", "usr/sbin/dpkg*", "usr/share/dpkg", "usr/lib/dpkg", "usr/bin/update-alternatives", "usr/sbin/start-stop-daemon",
 	"usr/bin/tar", "usr/sbin/tarcat", "usr/sbin/rmt*", "etc/alternatives", "etc/logrotate.d",
 	"etc/initramfs", "usr/sbin/mkfs.*fat", "usr/sbin/mkfs.msdos", "usr/sbin/fatlabel",
@@ -46,27 +46,26 @@ var pruned = []string{
 	"usr/sbin/tc", "usr/sbin/devlink", "usr/sbin/rdma", "usr/sbin/dcb", "usr/sbin/vdpa", "usr/sbin/tipc", "usr/lib/tc",
 	"usr/sbin/update-passwd", "usr/bin/systemd-nspawn",
 
-	// Nothing is started behind our back: no generator, no package's own unit
-	// file for a server, no udev rule but those kept below (rootfs.go).
+	// Prevent anything from starting implicitly: remove generators and the packages' own service units. Only the udev
+	// rules listed below remain (see also rootfs.go).
 	"usr/lib/tmpfiles.d", "usr/lib/modules-load.d", "etc/modules-load.d",
 	"usr/lib/systemd/system-generators", "usr/lib/systemd/user-generators", "usr/lib/systemd/user",
 	"usr/lib/systemd/system/moosefs*", "usr/lib/systemd/system/drbd*", "usr/lib/systemd/system/containerd.service",
 	"usr/lib/systemd/system/*.timer", "usr/lib/systemd/system/ocfs2*", "usr/lib/systemd/system/mnt-mfs*",
 	"etc/systemd/system", "etc/systemd/user", "etc/fstab",
-	// 12 MB of vendor names; the compiled form udev reads is made by a
-	// maintainer script, so the source is of no use here.
+	// 12 MB of vendor names. udev reads only the compiled database, which a maintainer script builds, so the source is
+	// useless here.
 	"usr/lib/udev/hwdb.d",
 
-	// Device trees, but for the Raspberry Pi's, and what an initrd of
-	// Debian's own making would hold.
+	// Device trees other than the Raspberry Pi's, and the files for Debian's own initrd.
 	"usr/lib/linux-image-*/[^b]*", "usr/lib/linux-image-*/bitmain", "usr/lib/klibc", "usr/share/initramfs-tools",
 
-	// Kernel modules no small server needs.
+	// Kernel modules that a small server does not need.
 	"usr/lib/modules/*/kernel/sound",
 	"usr/lib/modules/*/kernel/drivers/gpu", "usr/lib/modules/*/kernel/drivers/media",
 	"usr/lib/modules/*/kernel/drivers/net/wireless", "usr/lib/modules/*/kernel/drivers/bluetooth",
 	"usr/lib/modules/*/kernel/drivers/staging", "usr/lib/modules/*/kernel/drivers/iio",
-	// The way to a Raspberry Pi's graphics, which was in staging before 6.18.
+	// The interface to the Raspberry Pi's GPU, which was in staging before 6.18.
 	"usr/lib/modules/*/kernel/drivers/platform/raspberrypi",
 	"usr/lib/modules/*/kernel/drivers/infiniband", "usr/lib/modules/*/kernel/drivers/isdn",
 	"usr/lib/modules/*/kernel/drivers/video", "usr/lib/modules/*/kernel/drivers/accel",
@@ -78,16 +77,15 @@ var pruned = []string{
 	"boot/System.map*",
 }
 
-// keptUdevRules are the rules a server with disks and network cards needs.
-// 65-drbd.rules is not among them: it opens the device behind antlerd's back.
+// keptUdevRules are the rules that a server with disks and network cards needs. 65-drbd.rules is omitted because it
+// opens the DRBD device, which only antlerd may do.
 var keptUdevRules = []string{
 	"50-udev-default.rules", "60-block.rules", "60-persistent-storage.rules", "60-serial.rules",
 	"75-net-description.rules", "80-drivers.rules", "80-net-setup-link.rules", "99-systemd.rules",
 }
 
-// keptWants are the units of Debian's *.target.wants that stay enabled. Each
-// costs a quarter of a second on an emulated board; what is missing here is
-// done by image/init (mounts, directories, sysctl) or by nobody.
+// keptWants are the units in Debian's *.target.wants that stay enabled. Each unit costs 0.25 s on an emulated board.
+// image/init replaces the other units that are needed (mounts, directories, sysctl).
 var keptWants = []string{
 	"systemd-journald-dev-log.socket", "systemd-journald.socket", "systemd-udevd-control.socket", "systemd-udevd-kernel.socket",
 	"systemd-journald.service", "systemd-udev-trigger.service", "systemd-udevd.service",

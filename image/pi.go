@@ -6,24 +6,23 @@ import (
 	"path/filepath"
 )
 
-// firmwareDir is where Debian's raspi-firmware has the boot firmware, which is
-// of no use in the root.
+// firmwareDir is where Debian's raspi-firmware installs the boot firmware. It is removed from the root.
 const firmwareDir = "usr/lib/raspi-firmware"
 
-// piLoader is U-Boot for all boards with 64 bits, from Debian's u-boot-rpi.
+// piLoader is U-Boot for all 64-bit boards, from Debian's u-boot-rpi.
 const piLoader = "usr/lib/u-boot/rpi_arm64/u-boot.bin"
 
-// piFirmware starts a Raspberry Pi up to 4: bootcode.bin and start.elf a 3, and
-// start4.elf a 4. A 5 has its own in a flash memory.
+// piFirmware is the boot firmware: bootcode.bin and start.elf for a Raspberry Pi 3, and start4.elf for a Pi 4. A Pi 5
+// has its firmware in flash memory.
 var piFirmware = []string{"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"}
 
-// piConfig is what the firmware reads:
-// https://www.raspberrypi.com/documentation/computers/config_txt.html
-// It starts U-Boot, which chooses the system (package slots). With upstream_kernel it takes the
-// device tree by the name that the mainline kernel, which is Debian's, has for the board.
+// piConfig is the firmware's config.txt: https://www.raspberrypi.com/documentation/computers/config_txt.html
 //
-// U-Boot waits for a key for a moment, and takes noise on the serial port of a Raspberry Pi 5 for
-// one: then it starts nothing. Other boards can't do without the port.
+// The firmware starts U-Boot, which selects the slot (package slots). upstream_kernel makes the firmware use the
+// device tree names of the mainline kernel, which Debian ships.
+//
+// The UART is disabled on a Raspberry Pi 5: U-Boot waits briefly for a key press, mistakes noise on that serial port
+// for one, and then does not boot. The other boards require the UART. See
 // https://bugzilla.opensuse.org/show_bug.cgi?id=1251192
 const piConfig = `# The firmware's settings. The node's are in antler.yaml.
 arm_64bit=1
@@ -36,12 +35,11 @@ disable_splash=1
 enable_uart=0
 `
 
-// firmwareNames are those by which the firmware may look for a device tree instead of the kernel's:
-// that of a Raspberry Pi 5 with the D0 stepping of its chip.
+// firmwareNames maps the kernel's device tree names to other names that the firmware may look for. This affects the
+// Raspberry Pi 5 with the D0 stepping.
 var firmwareNames = map[string]string{"bcm2712-d-rpi-5-b.dtb": "bcm2712d0-rpi-5-b.dtb"}
 
-// makePiBoot writes what a Raspberry Pi reads from the boot partition into the
-// directory boot.
+// makePiBoot writes the Raspberry Pi's boot partition files to the directory boot.
 func makePiBoot(base, boot string) error {
 	root := filepath.Join(base, "root")
 	trees, err := filepath.Glob(filepath.Join(root, "usr/lib/linux-image-*/broadcom/*.dtb"))
@@ -58,11 +56,11 @@ func makePiBoot(base, boot string) error {
 	for _, from := range files {
 		data, err := os.ReadFile(from)
 		if err != nil {
-			return fmt.Errorf("firmware of the Raspberry Pi: %w", err)
+			return fmt.Errorf("read the Raspberry Pi firmware: %w", err)
 		}
 		names := []string{filepath.Base(from)}
-		if too, ok := firmwareNames[names[0]]; ok {
-			names = append(names, too)
+		if alias, ok := firmwareNames[names[0]]; ok {
+			names = append(names, alias)
 		}
 		for _, name := range names {
 			if err := put(filepath.Join(boot, name), data, 0o644); err != nil {

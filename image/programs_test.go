@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// DRBD may be loaded before antlerd has a say, and whoever loads it reads this file.
-func TestDRBDsHandlerIsInTheImage(t *testing.T) {
+// DRBD may be loaded before antlerd starts, so modprobe.d must name the fence-peer handler.
+func TestImageIncludesFencePeerHandler(t *testing.T) {
 	text, err := os.ReadFile("rootfs/etc/modprobe.d/antler.conf")
 	require.NoError(t, err)
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// packRelease packs the disk image for download, with the sum that `sha256sum -c`
-// checks. One thread: with several, the bytes depend on the machine.
+// packRelease compresses the disk image for download and writes a checksum file for `sha256sum -c`. xz uses one
+// thread, because its multi-threaded output depends on the machine.
 func (b build) packRelease(ctx context.Context, name string) error {
 	packed, err := os.Create(filepath.Join(b.out, name+".new"))
 	if err != nil {
@@ -19,10 +19,10 @@ func (b build) packRelease(ctx context.Context, name string) error {
 	xz := exec.CommandContext(ctx, "xz", "--threads=1", "-6", "--stdout", filepath.Join(b.out, "antler.img"))
 	xz.Stdout, xz.Stderr = packed, os.Stderr
 	if err := xz.Run(); err != nil {
-		return fmt.Errorf("pack %s: %w", name, err)
+		return fmt.Errorf("compress %s: %w", name, err)
 	}
 	if err := packed.Close(); err != nil {
-		return fmt.Errorf("pack %s: %w", name, err)
+		return fmt.Errorf("compress %s: %w", name, err)
 	}
 	sum, err := fileSHA256(packed.Name())
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 	"antler/image/skeleton"
 )
 
-// overlay is what we put over Debian's files, as it stands in the root.
+// overlay holds the files that are copied over Debian's, at their paths in the root.
 //
 //go:embed all:rootfs
 var overlay embed.FS
 
-// links are symbolic links of the root, name to target: enabled units, masked
-// units (/dev/null), and what Debian's maintainer scripts would have linked.
+// links maps the root's symbolic links to their targets: enabled units, masked units (/dev/null), and links that
+// Debian's maintainer scripts would have created.
 var links = map[string]string{
 	"etc/systemd/system/default.target":                                    "/usr/lib/systemd/system/multi-user.target",
 	"etc/systemd/system/multi-user.target.wants/antler-prepare.service":    "../antler-prepare.service",
@@ -34,7 +34,7 @@ var links = map[string]string{
 	"etc/systemd/system/multi-user.target.wants/k3s.service":               "../k3s.service",
 	"etc/systemd/system/sockets.target.wants/systemd-networkd.socket":      "/usr/lib/systemd/system/systemd-networkd.socket",
 
-	// Pulled in by units we keep, of no use here.
+	// Unneeded units that the enabled units would pull in.
 	"etc/systemd/system/systemd-networkd-wait-online.service":        "/dev/null",
 	"etc/systemd/system/systemd-networkd-persistent-storage.service": "/dev/null",
 	"etc/systemd/system/systemd-journal-flush.service":               "/dev/null",
@@ -44,7 +44,7 @@ var links = map[string]string{
 	"etc/systemd/system/systemd-fsck@.service":                       "/dev/null",
 	"etc/systemd/system/systemd-firstboot.service":                   "/dev/null",
 	"etc/systemd/system/systemd-udev-load-credentials.service":       "/dev/null",
-	// udev asks for these when a module shows up.
+	// udev requests these when a module is loaded.
 	"etc/systemd/system/sys-fs-fuse-connections.mount": "/dev/null",
 	"etc/systemd/system/sys-kernel-config.mount":       "/dev/null",
 	"etc/systemd/system/ctrl-alt-del.target":           "/usr/lib/systemd/system/reboot.target",
@@ -57,15 +57,15 @@ var links = map[string]string{
 	"usr/sbin/drbdsetup-84": "../lib/drbd/drbdsetup-84",
 }
 
-// busyboxApplets are for a person on the debug shell; nothing of ours calls them.
+// busyboxApplets are for the operator's debug shell. Antler does not call them.
 var busyboxApplets = []string{"awk", "clear", "find", "free", "grep", "hexdump", "hostname", "less", "ping", "ps",
 	"sed", "tar", "telnet", "top", "vi", "which", "xargs"}
 
 // dirs are mount points.
 var dirs = []string{"dev", "proc", "sys", "run", "tmp", "var", "root", "mnt", "etc/systemd/network"}
 
-// stageRoot makes the tree that becomes the squashfs. Files of the base are
-// hard links into the cache: every write here replaces a file, never changes it.
+// stageRoot builds the tree that becomes the squashfs. The base tree's files are hard links into the cache, so every
+// write must replace a file and never modify it in place.
 func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 	if err := os.RemoveAll(root); err != nil {
 		return "", err
@@ -80,7 +80,7 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 			return "", err
 		}
 	}
-	// Kernel and boot loaders are on the boot partition; the state's mount point stays empty.
+	// The kernel and boot loaders live on the boot partition. /var is the state's mount point and stays empty.
 	for _, dir := range []string{"boot", "var", firmwareDir, filepath.Dir(filepath.Dir(piLoader))} {
 		if err := os.RemoveAll(filepath.Join(root, dir)); err != nil {
 			return "", err
@@ -102,7 +102,7 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 	)
 }
 
-// programs are ours in the image, built for it.
+// programs are Antler's own binaries in the image.
 var programs = []string{"antlerctl", "antlerd", "antler-fence"}
 
 func installPrograms(bin, root string) error {
@@ -127,7 +127,7 @@ func installLibraries(ctx context.Context, root string) error {
 	return nil
 }
 
-// makeSkeleton makes the root in which MooseFS processes run.
+// makeSkeleton creates the root directory of the MooseFS containers.
 func makeSkeleton(root string) error {
 	for _, dir := range skeleton.Dirs() {
 		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
@@ -156,7 +156,7 @@ func copyOverlay(root string) error {
 	})
 }
 
-// modeOf stands in for what an embedded file cannot carry.
+// modeOf returns the mode of an overlay file, because embed.FS does not preserve modes.
 func modeOf(name string) fs.FileMode {
 	if name == "etc/shadow" {
 		return 0o600
@@ -173,7 +173,7 @@ func makeLinks(root string) error {
 	for _, applet := range busyboxApplets {
 		path := filepath.Join(root, "usr/bin", applet)
 		if _, err := os.Lstat(path); err == nil {
-			continue // a real one is there
+			continue // a package provides the full program
 		}
 		if err := link(path, "busybox"); err != nil {
 			return err
@@ -200,7 +200,7 @@ func install(from, to string) error {
 	return put(to, data, 0o755)
 }
 
-// put replaces a file; see stageRoot for why it must not write into one.
+// put replaces a file. It must not write in place; see stageRoot.
 func put(path string, data []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -214,9 +214,8 @@ func put(path string, data []byte, mode fs.FileMode) error {
 	return os.Chmod(path, mode)
 }
 
-// makeSquash packs the root. Owner and mode are the tree's; it must be root's.
-// Dates are the packages', and buildTime where they would be later: mksquashfs
-// takes that from SOURCE_DATE_EPOCH.
+// makeSquash packs the root, preserving owners and modes, so the tree must be owned by root. Timestamps come from the
+// packages; mksquashfs clamps them to buildTime through SOURCE_DATE_EPOCH.
 func makeSquash(ctx context.Context, root, out, compress string) (string, error) {
 	squash := filepath.Join(out, "root.squashfs")
 	args := []string{root, squash, "-noappend", "-quiet", "-no-progress", "-no-xattrs", "-comp", compress}

@@ -7,8 +7,7 @@ import (
 	"antler/image/sbom"
 )
 
-// writeSBOM says what is in the image: Debian's packages from the lock, our programs,
-// and k3s.
+// writeSBOM writes the image's SBOM: the locked Debian packages, Antler's programs and k3s.
 func (b build) writeSBOM(set lock) error {
 	doc := b.parts(set)
 	files := []string{filepath.Join(b.out, "init")}
@@ -27,7 +26,7 @@ func (b build) writeSBOM(set lock) error {
 	return os.WriteFile(filepath.Join(b.out, "antler.spdx.json"), text, 0o644)
 }
 
-// parts are those that others made.
+// thirdPartySBOM returns an SBOM with the third-party components.
 func (b build) parts(set lock) *sbom.Document {
 	doc := sbom.New("antler-image", b.version, "arm64", buildTime())
 	for _, p := range set.packages {

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheImagesPartsAreNamed(t *testing.T) {
+func TestSBOMListsThirdPartyComponents(t *testing.T) {
 	set, err := parseLock(variants[""].lockText())
 	require.NoError(t, err)
 	text := func(k k3s) string {
@@ -21,5 +21,5 @@ func TestTheImagesPartsAreNamed(t *testing.T) {
 
 	with := text(k3s{from: "/tmp/k3s", version: testK3s, sha256: hexSum(nil)})
 	require.Contains(t, with, testK3s)
-	require.NotContains(t, with, "/tmp/k3s", "the same k3s is the same document")
+	require.NotContains(t, with, "/tmp/k3s", "the SBOM must not depend on the path of k3s")
 }

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 )
 
-// unwanted programs are not in the image, whichever package may bring them: what has
-// another way in than the API and the console, and interpreters that nothing of ours needs.
+// forbiddenPrograms must not be in the image, whichever package provides them: remote access other than the API and
+// the console, and interpreters that Antler does not need.
 var unwanted = []string{"python*", "perl*", "ssh", "sshd", "ssh-*", "sftp", "dropbear*", "telnetd", "inetd*"}
 
-// refuseUnwanted names all that are in the root.
+// checkForbiddenPrograms returns an error for each forbidden program in the root.
 func refuseUnwanted(root string) error {
 	var errs []error
 	for _, dir := range []string{"bin", "sbin", "lib/openssh"} {
@@ -20,7 +20,7 @@ func refuseUnwanted(root string) error {
 				return err
 			}
 			for _, path := range found {
-				errs = append(errs, fmt.Errorf("%s must not be in the image: prune it (packages.go), or leave its package out", path[len(root):]))
+				errs = append(errs, fmt.Errorf("%s must not be in the image: prune it (packages.go), or omit its package", path[len(root):]))
 			}
 		}
 	}

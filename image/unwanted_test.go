@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestUnwantedProgramsAreRefused(t *testing.T) {
+func TestForbiddenProgramsAreRejected(t *testing.T) {
 	root := t.TempDir()
 	for _, name := range []string{"usr/bin/antlerd", "usr/bin/telnet", "usr/sbin/mfsmaster"} {
 		require.NoError(t, put(filepath.Join(root, name), nil, 0o755))

@@ -10,46 +10,46 @@ import (
 	"antler/image/debian"
 )
 
-// variant is one of the images. They differ in the kernel, and in what goes with it.
+// variant describes one build of the image. Variants differ in the kernel and the settings that depend on it.
 type variant struct {
-	// board is the one that needs the variant, as in "make image-release BOARD=pi5"; "" is the
-	// image for all others.
+	// board names the board that needs this variant, as in "make image-release BOARD=pi5". It is "" for the default
+	// image.
 	board string
-	// kernelSuite is where its kernel is taken from, "" the suite of all other packages.
+	// kernelSuite is the Debian suite that provides the kernel, or "" for the suite of all other packages.
 	kernelSuite string
-	// alongside are packages that this kernel's would otherwise choose others for.
+	// extraPackages satisfy dependencies of this kernel for which apt would otherwise choose other packages.
 	alongside []string
-	// trees are the boards' device trees, by which the build looks for their drivers.
+	// trees are the device trees of the boards whose drivers the build checks.
 	trees []string
-	// early are the modules that the initrd loads everywhere, and on a Raspberry Pi before those.
+	// early are the modules that the initrd loads on every machine. A Raspberry Pi loads earlyPi before them.
 	early, earlyPi []string
-	// latePi are those that a Raspberry Pi loads from the root.
+	// latePi are the modules that a Raspberry Pi loads from the root.
 	latePi []string
-	// bootSize is that of the boot partition, and bootBudget what a new image may have on it, in MiB.
+	// bootSize is the size of the boot partition, and bootBudget limits its contents in a new image. Both are in MiB.
 	bootSize   int64
 	bootBudget float64
 }
 
-// piTrees are the device trees of the boards that every variant is for.
+// piTrees are the device trees of the boards that every variant supports.
 var piTrees = []string{"bcm2711-rpi-4-b", "bcm2837-rpi-3-b", "bcm2837-rpi-3-b-plus"}
 
 var variants = map[string]variant{
 	"": {
 		trees: piTrees,
 		early: slices.Concat(hashModules, bootModules), earlyPi: piModules, latePi: piRootModules,
-		bootSize: 128, bootBudget: 52, // with one slot's entry of up to 46
+		bootSize: 128, bootBudget: 52, // includes one slot's entry of up to 46 MiB
 	},
-	// Debian's kernel for the release has no driver for the card of a Raspberry Pi 5. The
-	// other boards' are in this one too: a cluster of both needs one image.
+	// The kernel of the Debian release has no driver for the SD card of a Raspberry Pi 5. This variant also supports
+	// the other boards, because a mixed cluster needs a single image.
 	"pi5": {
 		board:       "pi5",
 		kernelSuite: suite + "-backports",
-		// It would have dracut make an initrd, which takes more room and isn't used either.
+		// apt would otherwise choose dracut as the initrd generator, which is larger and equally unused.
 		alongside: []string{"initramfs-tools"},
 		trees:     slices.Concat(piTrees, []string{"bcm2712-rpi-5-b", "bcm2712-d-rpi-5-b"}),
 		early:     bootModules, earlyPi: slices.Concat(piModules, pi5Modules), latePi: slices.Concat(piRootModules, pi5RootModules),
-		// A kernel of 50 MiB that grows with each version: there is room for two of the
-		// largest that can be started (services/node/upgrade).
+		// The kernel is 50 MiB and grows with each version. The partition fits two of the largest bootable kernels
+		// (package upgrade).
 		bootSize: 192, bootBudget: 70,
 	},
 }
@@ -58,12 +58,12 @@ func variantFor(board string) (variant, error) {
 	v, known := variants[board]
 	if !known {
 		names := slices.Sorted(maps.Keys(variants))
-		return variant{}, fmt.Errorf("there is no image for the board %q: use one of %s, or none for all other boards", board, strings.Join(names[1:], ", "))
+		return variant{}, fmt.Errorf("no image variant for board %q: use one of %s, or omit the board for the default image", board, strings.Join(names[1:], ", "))
 	}
 	return v, nil
 }
 
-// suffix tells the variant's files from those of the others.
+// suffix returns the suffix of the variant's file names.
 func (v variant) suffix() string {
 	if v.board == "" {
 		return ""
@@ -71,8 +71,8 @@ func (v variant) suffix() string {
 	return "-" + v.board
 }
 
-// packages are those of the common list, with the variant's kernel. All else is of our suite,
-// what the kernel depends on too where that will do.
+// packages returns the common package list with the variant's kernel. Everything else comes from the main suite,
+// including the kernel's dependencies where possible.
 func (v variant) packages() []string {
 	all := slices.Clone(packages)
 	at := slices.Index(all, kernelPackage)
@@ -82,7 +82,7 @@ func (v variant) packages() []string {
 	return slices.Insert(all, at+1, v.alongside...)
 }
 
-// debs are where its packages come from.
+// debs returns the package cache with the variant's apt sources.
 func (v variant) debs(cache string) debCache {
 	sources := debian.Sources(suite, components)
 	if v.kernelSuite != "" {

@@ -7,7 +7,7 @@ import (
 	"antler/image/verity"
 )
 
-// addVerity appends the tree of hashes to the file.
+// addVerity appends the dm-verity hash tree to the file.
 func addVerity(path string) (verity.Root, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

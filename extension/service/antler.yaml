@@ -1,23 +1,23 @@
-# What Talos runs as the service ext-antler. extension/validate says why it may
-# not be otherwise. It only starts antlerd as a container of the node, and stops
-# it: services/talos says why, and what that container is given.
+# Definition of the Talos service ext-antler. extension/validate explains the constraints on it. The
+# service only starts and stops antlerd as a container on the node; package talos explains why, and
+# defines that container.
 name: antler
 container:
   entrypoint: /usr/bin/antlerd
   args: [talos, --config, /etc/antler/config.yaml]
-  # A service gets no PATH of its own.
+  # Talos sets no PATH for a service.
   environment: ["PATH=/usr/sbin:/usr/bin", "LC_ALL=C"]
   mounts:
-    # The containerd that Kubernetes uses; Antler has namespaces of its own there.
+    # The containerd that Kubernetes uses. Antler has its own namespaces in it.
     - {source: /run/containerd, destination: /run/containerd, type: bind, options: [rbind, rw]}
     - {source: /run/antler, destination: /run/antler, type: bind, options: [rbind, rw]}
-    # Talos makes the directories that a mount names.
+    # Talos creates missing mount sources.
     - {source: /var/lib/antler, destination: /var/lib/antler, type: bind, options: [rbind, ro]}
-    # machined says there whether the node goes down, or only the service.
+    # machined reports whether the node is shutting down or only the service is stopping.
     - {source: /system/run/machined, destination: /system/run/machined, type: bind, options: [rbind, ro]}
 depends:
-  # antlerd is a container of its, and /var is there when it is.
+  # antlerd runs in this containerd, and /var is available once it is up.
   - service: cri
-# Without a configuration it ends in order, and Talos starts it with the first one. One
-# that is started again in any case would never see that.
+# Without a configuration the service exits successfully, and Talos starts it again when the first
+# one arrives. With "always" it would never receive that configuration.
 restart: untilSuccess

@@ -1,14 +1,11 @@
-// Package validate refuses a Talos system extension that Talos would take and
-// that would fail on a node.
+// Package validate rejects Talos system extensions that Talos would accept but that would fail on a node.
 //
-// Talos's own checks (machinery's extensions.Extension.Validate and
-// services.Spec.Validate) accept world-writable files, a path like
-// /usr/localfoo, a manifest without a name, keys that nobody knows, and service
-// dependencies that never come true. A node that has such an image boots late,
-// or never. So what is checked here is the image's content as it is shipped (a
-// tar stream), by a list of what is allowed, and everything else is refused.
+// Talos's own checks (machinery's extensions.Extension.Validate and services.Spec.Validate) accept world-writable
+// files, paths such as /usr/localfoo, a manifest without a name, unknown keys, and service dependencies that are never
+// satisfied. A node with such an image boots late or never. This package therefore checks the image's contents as
+// shipped (a tar stream) against an allowlist, and rejects everything else.
 //
-// It knows nothing of Antler: Want says what the extension is to be.
+// The checks are not specific to Antler: Requirements describes the expected extension.
 package validate
 
 import (
@@ -17,20 +14,19 @@ import (
 	"antler/services/node/config"
 )
 
-// Want is what the extension has to be.
+// Requirements describes the expected extension.
 type Want struct {
-	// Name of the extension, of its service, and of the service's directory.
+	// Name is the name of the extension, its service and the service's directory.
 	Name string
-	// Arch of every program: arm64 or amd64.
+	// Arch is the architecture of every program: arm64 or amd64.
 	Arch string
-	// Kernel is the release of the kernel whose modules it carries, "" for none.
+	// Kernel is the kernel release of the included modules, or "" if there are none.
 	Kernel string
-	// Budget is the most bytes that the unpacked root may take.
+	// Budget is the maximum size of the unpacked root, in bytes.
 	Budget int64
 }
 
-// Check returns everything that is wrong with the extension, as
-// config.Problems, or nil.
+// Check returns all of the extension's problems as config.Problems, or nil if there are none.
 func Check(content []Entry, want Want) error {
 	c := &checker{Want: want, files: map[string]Entry{}}
 	for _, entry := range content {
@@ -62,13 +58,13 @@ func (c *checker) refuse(path, hint, reason string, args ...any) {
 	c.problems = append(c.problems, config.Problem{Path: path, Reason: fmt.Sprintf(reason, args...), Hint: hint})
 }
 
-// Places in the image.
+// Paths in the image.
 const (
 	manifestFile = "manifest.yaml"
 	rootfs       = "rootfs"
 )
 
-// root is the root of the service's container, specFile what describes it.
+// root returns the service container's root, and specFile its service definition.
 func (c *checker) root() string     { return rootfs + "/usr/local/lib/containers/" + c.Name }
 func (c *checker) specFile() string { return rootfs + "/usr/local/etc/containers/" + c.Name + ".yaml" }
 func (c *checker) extras() string   { return rootfs + "/usr/lib/modules/" + c.Kernel + "/extras" }

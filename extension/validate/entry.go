@@ -14,9 +14,9 @@ import (
 
 // Entry is a file, directory or link of the image.
 type Entry struct {
-	// Path as the archive has it.
+	// Path is the name in the archive.
 	Path string
-	// Type is one of archive/tar's.
+	// Type is an archive/tar type flag.
 	Type     byte
 	Mode     fs.FileMode
 	UID, GID int
@@ -25,7 +25,7 @@ type Entry struct {
 	Data []byte
 }
 
-// Read reads the content of an image, uncompressed.
+// Read reads the entries of an uncompressed tar stream.
 func Read(r io.Reader) ([]Entry, error) {
 	var out []Entry
 	for archive := tar.NewReader(r); ; {
@@ -47,7 +47,7 @@ func Read(r io.Reader) ([]Entry, error) {
 	}
 }
 
-// entry checks what can be said of an entry by itself.
+// entry runs the checks that need only the entry itself.
 func (c *checker) entry(e Entry) {
 	name := strings.TrimSuffix(e.Path, "/")
 	if reason := badName(name); reason != "" {
@@ -55,7 +55,7 @@ func (c *checker) entry(e Entry) {
 		return
 	}
 	if _, twice := c.files[name]; twice {
-		c.refuse(name, "keep one", "it is there twice")
+		c.refuse(name, "keep one", "duplicate entry")
 		return
 	}
 	e.Path = name
@@ -64,18 +64,18 @@ func (c *checker) entry(e Entry) {
 	c.permissions(e)
 }
 
-// badName says why a path can't be one. Its parts are held to what every file
-// system and every tool on the way can carry.
+// badName returns the reason why a path is invalid, or "". It allows only names that every file system and tool can
+// handle.
 func badName(name string) string {
 	if name != path.Clean(name) || path.IsAbs(name) || name == "." {
-		return "it is no clean relative path"
+		return "not a clean relative path"
 	}
 	for part := range strings.SplitSeq(name, "/") {
 		switch {
 		case part == "..":
-			return "it leads out of the image"
+			return "the path escapes the image"
 		case strings.HasPrefix(part, ".wh."):
-			return "a layer's whiteout would remove a file"
+			return "a whiteout entry would remove a file"
 		case len(part) > 255:
 			return "a name has more than 255 bytes"
 		case strings.ContainsFunc(part, odd):
@@ -87,7 +87,7 @@ func badName(name string) string {
 
 func odd(r rune) bool { return r > unicode.MaxASCII || !unicode.IsGraphic(r) || unicode.IsSpace(r) }
 
-// place checks that an entry is where an extension of this kind may have one.
+// location checks that the entry's path is allowed for this kind of extension.
 func (c *checker) place(e Entry) {
 	if e.Path == manifestFile || e.Path == c.specFile() || e.Path == c.sbomFile() {
 		return
@@ -101,7 +101,7 @@ func (c *checker) place(e Entry) {
 	}
 	inside := within(c.root(), e.Path) || c.ruleFile(e.Path) || c.Kernel != "" && within(c.extras(), e.Path)
 	if !inside {
-		c.refuse(e.Path, "put it below "+c.root(), "an extension may not have it there")
+		c.refuse(e.Path, "put it below "+c.root(), "path not allowed in an extension")
 	}
 }
 
@@ -109,10 +109,10 @@ func (c *checker) place(e Entry) {
 // /usr/local.
 func within(dir, name string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
 
-// permissions: nobody but root may change anything, everybody may read.
+// permissions checks that the entry is world-readable and writable only by root.
 func (c *checker) permissions(e Entry) {
 	if e.UID != 0 || e.GID != 0 {
-		c.refuse(e.Path, "make it root's", "it belongs to %d:%d", e.UID, e.GID)
+		c.refuse(e.Path, "change the owner to root", "owned by %d:%d", e.UID, e.GID)
 	}
 	switch e.Type {
 	case tar.TypeDir:
@@ -125,13 +125,12 @@ func (c *checker) permissions(e Entry) {
 		}
 	case tar.TypeSymlink:
 	default:
-		c.refuse(e.Path, "use files, directories and symbolic links", "it is of another type (%q)", e.Type)
+		c.refuse(e.Path, "use files, directories and symbolic links", "unsupported file type %q", e.Type)
 	}
 }
 
-// layout: the image holds exactly the manifest and rootfs, every directory with
-// its own entry, since Talos would make up a mode for it, and every file below
-// directories.
+// layout checks that the required files and directories exist, and that every entry's parent is a directory with its
+// own entry. Talos would otherwise choose the directory's mode.
 func (c *checker) layout() {
 	for _, path := range []string{manifestFile, c.specFile(), c.sbomFile()} {
 		if e, found := c.files[path]; !found || e.Type != tar.TypeReg {
@@ -149,7 +148,7 @@ func (c *checker) layout() {
 			continue
 		}
 		if e, found := c.files[parent]; !found || e.Type != tar.TypeDir {
-			c.refuse(name, "give "+parent+" an entry of its own", "its directory is none, or not in the image")
+			c.refuse(name, "add a directory entry for "+parent, "the parent is missing or not a directory")
 		}
 	}
 }

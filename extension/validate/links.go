@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// maxLinks on the way to a file: what the kernel follows.
+// maxLinks is the kernel's limit on symbolic links in one path lookup.
 const maxLinks = 40
 
-// links: each leads to something in the same root, as the service sees it.
+// links checks that every symbolic link resolves within the service root.
 func (c *checker) links() {
 	for _, name := range c.sorted() {
 		e := c.files[name]
@@ -18,25 +18,24 @@ func (c *checker) links() {
 		}
 		inner, found := strings.CutPrefix(name, c.root()+"/")
 		if !found {
-			c.refuse(name, "put the file itself there", "a link outside of the service's root")
+			c.refuse(name, "replace it with the file", "symbolic link outside the service's root")
 			continue
 		}
-		// In the root that the service has for its own containers /usr is an
-		// empty directory here, and the service's own when it is used.
+		// In the root for the service's own containers, /usr is empty in the image. At run time it is the service's
+		// /usr.
 		inner = strings.TrimPrefix(inner, "usr/lib/"+c.Name+"/rootfs/")
 		target := e.Link
 		if !path.IsAbs(target) {
 			target = path.Dir(inner) + "/" + target
 		}
 		if _, found := c.resolve(c.root(), target); !found {
-			c.refuse(name, "add what it leads to, or drop it", "the link leads nowhere in the service's root: %s", e.Link)
+			c.refuse(name, "add the target or remove the link", "dangling link in the service's root: %s", e.Link)
 		}
 	}
 }
 
-// resolve follows the links on the way to a path below root. The result is the
-// path in the image. A link that would climb out of the root stays in it, as
-// with chroot(2); that is a mistake nevertheless, and not found.
+// resolve follows the symbolic links in a path below root and returns the resulting path in the image. A link that
+// climbs above the root would stay inside it under chroot(2), but it is a mistake, so resolve reports it as not found.
 func (c *checker) resolve(root, name string) (string, bool) {
 	todo, at := strings.Split(name, "/"), ""
 	for budget := maxLinks; len(todo) > 0; {

@@ -14,14 +14,13 @@ import (
 )
 
 var (
-	// names are those of DNS labels: they become those of files, of a service,
-	// and of a resource.
+	// names matches DNS labels, because the name is used for files, a service and a resource.
 	names = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
-	// versions are those that image tags can have.
+	// versions matches valid image tags.
 	versions = regexp.MustCompile(`^[A-Za-z0-9_][-A-Za-z0-9._]{0,127}$`)
 )
 
-// manifest: all of it is there, and nothing else.
+// manifest checks that the manifest has all required fields and no unknown ones.
 func (c *checker) manifest() {
 	e, found := c.files[manifestFile]
 	if !found {
@@ -34,38 +33,38 @@ func (c *checker) manifest() {
 	}
 	data := m.Metadata
 	if m.Version != "v1alpha1" {
-		c.refuse("manifest.version", "write v1alpha1", "%q is not known", m.Version)
+		c.refuse("manifest.version", "write v1alpha1", "unknown version %q", m.Version)
 	}
 	if !names.MatchString(data.Name) || data.Name != c.Name {
 		c.refuse("manifest.metadata.name", "write "+c.Name, "%q is not the extension's name", data.Name)
 	}
 	if !versions.MatchString(data.Version) {
-		c.refuse("manifest.metadata.version", "write one that can be an image's tag", "%q is no version", data.Version)
+		c.refuse("manifest.metadata.version", "use a valid image tag", "invalid version %q", data.Version)
 	}
 	if strings.TrimSpace(data.Author) == "" {
-		c.refuse("manifest.metadata.author", "say who made it", "it is empty")
+		c.refuse("manifest.metadata.author", "name the author", "must not be empty")
 	}
 	if strings.TrimSpace(data.Description) == "" {
-		c.refuse("manifest.metadata.description", "say what it is", "it is empty")
+		c.refuse("manifest.metadata.description", "describe the extension", "must not be empty")
 	}
 	c.compatibility(data.Compatibility.Talos.Version)
 }
 
-// compatibility: without a constraint a Talos that lacks what the service needs
-// would take the extension.
+// compatibility requires a version constraint. Without one, a Talos version that lacks features the service needs
+// would accept the extension.
 func (c *checker) compatibility(constraint string) {
 	const path = "manifest.metadata.compatibility.talos.version"
 	if strings.TrimSpace(constraint) == "" {
-		c.refuse(path, `write ">= v1.13.0", for example`, "it is empty")
+		c.refuse(path, `write ">= v1.13.0", for example`, "must not be empty")
 		return
 	}
 	_, err := semver.ParseRange(strings.ReplaceAll(constraint, "v", ""))
 	if err != nil {
-		c.refuse(path, `write ">= v1.13.0", for example`, "%q is no constraint: %v", constraint, err)
+		c.refuse(path, `write ">= v1.13.0", for example`, "invalid constraint %q: %v", constraint, err)
 	}
 }
 
-// decode one document, strictly.
+// decode parses exactly one YAML document and rejects unknown keys.
 func decode(raw []byte, into any) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(raw))
 	decoder.KnownFields(true)
@@ -73,7 +72,7 @@ func decode(raw []byte, into any) error {
 		return err
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return errors.New("there is more than one document in it")
+		return errors.New("the file has more than one YAML document")
 	}
 	return nil
 }

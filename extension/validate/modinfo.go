@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// ModuleInfo is what a kernel module says about itself: the keys of modinfo(8),
-// of which a key may have several values.
+// ModuleInfo returns a kernel module's modinfo(8) fields. A key may have several values.
 func ModuleInfo(module []byte) (map[string][]string, error) {
 	file, err := elf.NewFile(bytes.NewReader(module))
 	if err != nil {
@@ -17,7 +16,7 @@ func ModuleInfo(module []byte) (map[string][]string, error) {
 	}
 	section := file.Section(".modinfo")
 	if section == nil {
-		return nil, errors.New("read the module: it has no .modinfo: it is no kernel module")
+		return nil, errors.New("read the module: no .modinfo section: not a kernel module")
 	}
 	data, err := section.Data()
 	if err != nil {

@@ -8,16 +8,14 @@ import (
 	"strings"
 )
 
-// program returns the file that an absolute path of the service leads to, if it
-// can be executed.
+// program resolves an absolute path in the service root and reports whether it is an executable file.
 func (c *checker) program(name string) (Entry, bool) {
 	at, found := c.resolve(c.root(), strings.TrimPrefix(name, "/"))
 	e := c.files[at]
 	return e, found && e.Type == tar.TypeReg && e.Mode&0o111 != 0
 }
 
-// programs: each is for the image's architecture, and what the kernel starts it
-// with is there.
+// programs checks that every program matches the image's architecture and that its interpreter exists.
 func (c *checker) programs() {
 	for _, name := range c.sorted() {
 		e := c.files[name]
@@ -34,28 +32,28 @@ func (c *checker) programs() {
 func (c *checker) binary(e Entry) {
 	file, err := elf.NewFile(bytes.NewReader(e.Data))
 	if err != nil {
-		c.refuse(e.Path, "build it again", "it is a broken ELF file: %v", err)
+		c.refuse(e.Path, "rebuild it", "invalid ELF file: %v", err)
 		return
 	}
 	if want := machines()[c.Arch]; file.Machine != want {
-		c.refuse(e.Path, "take the one for "+c.Arch, "it is for %s", file.Machine)
+		c.refuse(e.Path, "use the build for "+c.Arch, "built for %s", file.Machine)
 	}
 	if loader := interpreter(file); loader != "" {
 		c.startedBy(e, loader)
 	}
 }
 
-// script: what can be executed and is no binary.
+// script checks an executable file that is not an ELF binary.
 func (c *checker) script(e Entry) {
 	line, found := bytes.CutPrefix(e.Data, []byte("#!"))
 	line, _, _ = bytes.Cut(line, []byte("\n"))
 	words := strings.Fields(string(line))
 	if !found || len(words) == 0 {
-		c.refuse(e.Path, "use 0644", "it can be executed, and is no program")
+		c.refuse(e.Path, "use 0644", "executable, but neither a binary nor a script")
 		return
 	}
 	if path.Base(words[0]) == "env" && len(words) > 1 {
-		c.refuse(e.Path, "name the program by its path", "what starts it is looked for in PATH: %s", words[1])
+		c.refuse(e.Path, "use the interpreter's absolute path", "the interpreter is looked up in PATH: %s", words[1])
 		return
 	}
 	c.startedBy(e, words[0])
@@ -63,7 +61,7 @@ func (c *checker) script(e Entry) {
 
 func (c *checker) startedBy(e Entry, program string) {
 	if _, found := c.program(program); !found {
-		c.refuse(e.Path, "add "+program, "it needs %s, which is not in the service's root", program)
+		c.refuse(e.Path, "add "+program, "needs %s, which is not in the service's root", program)
 	}
 }
 
@@ -84,7 +82,7 @@ func interpreter(file *elf.File) string {
 	return ""
 }
 
-// modules: each is one that the kernel would take.
+// modules checks that the target kernel can load every module.
 func (c *checker) modules() {
 	if c.Kernel == "" {
 		return
@@ -97,7 +95,7 @@ func (c *checker) modules() {
 		}
 		count++
 		if path.Ext(name) != ".ko" {
-			c.refuse(name, "unpack it to a .ko", "Talos loads modules that are not compressed, and nothing else belongs here")
+			c.refuse(name, "decompress it to a .ko", "only uncompressed modules are allowed here, because Talos loads no others")
 			continue
 		}
 		if release, err := KernelOf(e.Data); err != nil || release != c.Kernel {
@@ -109,18 +107,18 @@ func (c *checker) modules() {
 	}
 }
 
-// budget: the root lies in the initramfs, and so in memory while a node boots.
+// budget checks the size of the root, which is part of the initramfs and so occupies memory during boot.
 func (c *checker) budget() {
 	var total int64
 	for _, e := range c.files {
 		total += int64(len(e.Data))
 	}
 	if total > c.Budget {
-		c.refuse(rootfs, "see the table of what takes the room", "it takes %d bytes of the %d it may", total, c.Budget)
+		c.refuse(rootfs, "see the size table", "%d bytes exceed the budget of %d", total, c.Budget)
 	}
 }
 
-// Sizes adds up the files by what name makes of their paths.
+// Sizes sums the file sizes, grouped by name(path).
 func Sizes(content []Entry, name func(path string) string) map[string]int64 {
 	out := map[string]int64{}
 	for _, e := range content {

@@ -2,10 +2,11 @@ package validate
 
 import "encoding/json"
 
-// sbomFile is where Talos reads what an extension is made of.
+// sbomFile returns the path at which Talos reads the extension's SBOM.
 func (c *checker) sbomFile() string { return rootfs + "/usr/local/share/spdx/" + c.Name + ".spdx.json" }
 
-// sbom: Talos reads those of all extensions in turn, and none after one that it can't read.
+// sbom checks that the SBOM is readable. Talos reads the SBOMs of all extensions in turn, and stops at the first one
+// that it cannot parse.
 func (c *checker) sbom() {
 	e, found := c.files[c.sbomFile()]
 	if !found {
@@ -23,5 +24,5 @@ func (c *checker) sbom() {
 			return
 		}
 	}
-	c.refuse(c.sbomFile(), "name what the extension is made of", "it names no package")
+	c.refuse(c.sbomFile(), "list the extension's packages", "the SBOM lists no packages")
 }

@@ -11,52 +11,52 @@ import (
 func TestService(t *testing.T) {
 	s := func(old, replacement string) func([]Entry) []Entry { return text(spec, old, replacement) }
 	refuses(t, want(), []refusal{
-		{"another name", s("name: demo", "name: other"), "service.name"},
-		{"not started again", s("restart: untilSuccess", "restart: never"), "service.restart"},
-		{"always started again", s("restart: untilSuccess", "restart: always"), "service.restart"},
+		{"wrong name", s("name: demo", "name: other"), "service.name"},
+		{"restart never", s("restart: untilSuccess", "restart: never"), "service.restart"},
+		{"restart always", s("restart: untilSuccess", "restart: always"), "service.restart"},
 		{"no restart", s("restart: untilSuccess", ""), "service.restart"},
-		{"an unknown key", s("restart:", "user: me\nrestart:"), "user"},
-		{"a relative program", s("/usr/bin/demo", "demo"), `entrypoint: "demo" would be looked for`},
-		{"a program that isn't there", s("/usr/bin/demo", "/usr/bin/gone"), "/usr/bin/gone is not in the service's root"},
-		{"a program that is none", change(root+"/usr/bin/demo", func(e *Entry) { e.Mode = 0o644 }), "can't be executed"},
+		{"unknown key", s("restart:", "user: me\nrestart:"), "user"},
+		{"relative entrypoint", s("/usr/bin/demo", "demo"), `entrypoint: "demo" would be looked up`},
+		{"missing entrypoint", s("/usr/bin/demo", "/usr/bin/gone"), "/usr/bin/gone is not in the service's root"},
+		{"non-executable entrypoint", change(root+"/usr/bin/demo", func(e *Entry) { e.Mode = 0o644 }), "is not executable"},
 		{"no PATH", s(`environment: ["PATH=/usr/bin"]`, ""), "a service gets no PATH"},
-		{"a variable without a value", s(`"PATH=/usr/bin"`, `"PATH=/usr/bin", "X"`), `environment[1]: "X" is no variable`},
-		{"a file of variables", s("  environment:", "  environmentFile: /var/env\n  environment:"), "waits for it at every boot"},
-		{"a root to write to", s("{rootfsPropagation: shared}", "{rootfsPropagation: shared, writeableRootfs: true}"), "writeableRootfs"},
+		{"variable without a value", s(`"PATH=/usr/bin"`, `"PATH=/usr/bin", "X"`), `environment[1]: invalid variable "X"`},
+		{"environment file", s("  environment:", "  environmentFile: /var/env\n  environment:"), "waits for it at every boot"},
+		{"writable root", s("{rootfsPropagation: shared}", "{rootfsPropagation: shared, writeableRootfs: true}"), "writeableRootfs"},
 	})
 }
 
 func TestMounts(t *testing.T) {
 	s := func(old, replacement string) func([]Entry) []Entry { return text(spec, old, replacement) }
 	refuses(t, want(), []refusal{
-		{"at the root", s("destination: /var/lib/demo", "destination: /"), `"/" can't be mounted at`},
-		{"at a relative path", s("destination: /var/lib/demo", "destination: var"), `"var" can't be mounted at`},
-		{"at an unclean path", s("destination: /var/lib/demo", "destination: /var/../etc"), "can't be mounted at"},
-		{"of the root", s("source: /var/lib/demo", "source: /"), `type "bind" with source "/"`},
-		{"of another type", s("type: bind", "type: tmpfs"), `type "tmpfs"`},
+		{"destination is the root", s("destination: /var/lib/demo", "destination: /"), `invalid mount point "/"`},
+		{"relative destination", s("destination: /var/lib/demo", "destination: var"), `invalid mount point "var"`},
+		{"unclean destination", s("destination: /var/lib/demo", "destination: /var/../etc"), "invalid mount point"},
+		{"source is the root", s("source: /var/lib/demo", "source: /"), `type "bind" with source "/"`},
+		{"wrong type", s("type: bind", "type: tmpfs"), `type "tmpfs"`},
 		{"without bind", s("[rbind, rshared, rw]", "[rshared, rw]"), "without it runc mounts nothing"},
-		{"shared, but not what is below", s("[rbind, rshared, rw]", "[rbind, shared, rw]"), "write rshared"},
-		{"shared, but not the root", s("rootfsPropagation: shared", "rootfsPropagation: slave"), `"slave": a mount of the service would not reach the node`},
-		{"shared, and nothing of the root", s("  security: {rootfsPropagation: shared}", ""), `rootfsPropagation: ""`},
-		{"only the root shared", s("[rbind, rshared, rw]", "[rbind, rw]"), "would not reach the node"},
-		{"twice", s("  security:", "    - {source: /run/x, destination: /var/lib/demo, type: bind, options: [rbind]}\n  security:"), "mounts[1].destination"},
+		{"shared instead of rshared", s("[rbind, rshared, rw]", "[rbind, shared, rw]"), "write rshared"},
+		{"shared mount with slave root", s("rootfsPropagation: shared", "rootfsPropagation: slave"), `"slave": a mount of the service would not propagate to the node`},
+		{"shared mount without root propagation", s("  security: {rootfsPropagation: shared}", ""), `rootfsPropagation: ""`},
+		{"only the root shared", s("[rbind, rshared, rw]", "[rbind, rw]"), "would not propagate to the node"},
+		{"duplicate destination", s("  security:", "    - {source: /run/x, destination: /var/lib/demo, type: bind, options: [rbind]}\n  security:"), "mounts[1].destination"},
 	})
 }
 
-// TestDependencies refuses what a node's boot would wait for in vain.
+// TestDependencies covers dependencies that could block a node's boot forever.
 func TestDependencies(t *testing.T) {
 	d := func(replacement string) func([]Entry) []Entry { return text(spec, "- service: cri", replacement) }
 	refuses(t, want(), []refusal{
-		{"/var without cri", d("- service: containerd"), "a mount from /var"},
-		{"a configuration", d("- service: cri\n  - configuration: true"), "depends[1].configuration: a node without the document"},
-		{"the time", d("- service: cri\n  - time: true"), "depends[1].time"},
-		{"a path", d("- service: cri\n  - path: /dev/disk/by-id/x"), "a node on which /dev/disk/by-id/x doesn't come"},
-		{"the kubelet", d("- service: cri\n  - service: kubelet"), "kubelet isn't there on every node"},
-		{"a service nobody knows", d("- service: crii"), "crii isn't there on every node"},
-		{"the way to the outside", d("- service: cri\n  - network: [hostname, connectivity]"), "remove connectivity"},
-		{"a cable", d("- service: cri\n  - network: [addresses]"), "remove addresses"},
-		{"nothing", d("- service: cri\n  - {}"), "Talos refuses it"},
-		{"two in one", d("- {service: cri, time: true}"), "Talos refuses it"},
+		{"/var without cri", d("- service: containerd"), "mounts from /var"},
+		{"configuration", d("- service: cri\n  - configuration: true"), "depends[1].configuration: a node without the document"},
+		{"time", d("- service: cri\n  - time: true"), "depends[1].time"},
+		{"path", d("- service: cri\n  - path: /dev/disk/by-id/x"), "a node on which /dev/disk/by-id/x does not appear"},
+		{"kubelet", d("- service: cri\n  - service: kubelet"), "kubelet does not run on every node"},
+		{"unknown service", d("- service: crii"), "crii does not run on every node"},
+		{"network connectivity", d("- service: cri\n  - network: [hostname, connectivity]"), "remove connectivity"},
+		{"network addresses", d("- service: cri\n  - network: [addresses]"), "remove addresses"},
+		{"empty dependency", d("- service: cri\n  - {}"), "rejected by Talos"},
+		{"two conditions in one dependency", d("- {service: cri, time: true}"), "rejected by Talos"},
 	})
 	fine := d("- service: cri\n  - service: udevd\n  - network: [hostname, etcfiles]")
 	require.NoError(t, Check(fine(good()), want()))
@@ -68,18 +68,18 @@ func TestPrograms(t *testing.T) {
 		return change(demo, func(e *Entry) { e.Data = content })
 	}
 	refuses(t, want(), []refusal{
-		{"of another architecture", data(header(62)), "demo: it is for EM_X86_64: take the one for arm64"},
-		{"broken", data([]byte("\x7fELF")), "broken ELF file"},
-		{"without its loader", data(loadedBy("/lib/ld.so")), "demo: it needs /lib/ld.so, which is not in the service's root"},
-		{"a script without its shell", data([]byte("#!/bin/sh -e\n")), "it needs /bin/sh"},
-		{"a script that looks for its shell", data([]byte("#!/usr/bin/env bash\n")), "looked for in PATH: bash"},
-		{"neither", data([]byte("hello")), "it can be executed, and is no program"},
+		{"wrong architecture", data(header(62)), "demo: built for EM_X86_64: use the build for arm64"},
+		{"invalid ELF", data([]byte("\x7fELF")), "invalid ELF file"},
+		{"missing loader", data(loadedBy("/lib/ld.so")), "demo: needs /lib/ld.so, which is not in the service's root"},
+		{"missing interpreter", data([]byte("#!/bin/sh -e\n")), "needs /bin/sh"},
+		{"interpreter from PATH", data([]byte("#!/usr/bin/env bash\n")), "looked up in PATH: bash"},
+		{"not a program", data([]byte("hello")), "executable, but neither a binary nor a script"},
 	})
 	both := add(program(root+"/usr/bin/script", []byte("#!/bin/demo\n")), program(root+"/usr/bin/loaded", loadedBy("/bin/other")))
-	require.NoError(t, Check(both(good()), want()), "a loader may be behind links")
+	require.NoError(t, Check(both(good()), want()), "a loader may be reached through links")
 }
 
-// loadedBy is a program with nothing in it but the name of its loader.
+// loadedBy returns a minimal ELF program that names loader as its interpreter.
 func loadedBy(loader string) []byte {
 	out := append(header(183), make([]byte, 56)...)
 	binary.LittleEndian.PutUint64(out[32:], 64) // program headers follow
@@ -104,9 +104,9 @@ func TestModules(t *testing.T) {
 	refuses(t, kernel, []refusal{
 		{"none", with(), "extras: the modules are missing"},
 		{"for another kernel", with(file(extras+"/drbd.ko", built("6.1.0"))), `drbd.ko: the module is for kernel "6.1.0": build it for 6.18.1-talos`},
-		{"packed", with(file(extras+"/drbd.ko.xz", "")), "unpack it to a .ko"},
-		{"no module", with(program(extras+"/drbd.ko", armProgram)), "drbd.ko: the module is for kernel"},
-		{"beside extras", with(file("rootfs/usr/lib/modules/6.18.1-talos/drbd.ko", "")), "6.18.1-talos/drbd.ko: an extension may not"},
+		{"compressed", with(file(extras+"/drbd.ko.xz", "")), "decompress it to a .ko"},
+		{"not a module", with(program(extras+"/drbd.ko", armProgram)), "drbd.ko: the module is for kernel"},
+		{"outside extras", with(file("rootfs/usr/lib/modules/6.18.1-talos/drbd.ko", "")), "6.18.1-talos/drbd.ko: path not allowed"},
 	})
 }
 
@@ -123,7 +123,7 @@ func TestModuleInfo(t *testing.T) {
 	require.ErrorContains(t, err, "no vermagic")
 }
 
-// module is an ELF file with the sections that say what a kernel module is.
+// module returns an ELF file with the given .modinfo lines.
 func module(lines ...string) []byte {
 	var info bytes.Buffer
 	for _, line := range lines {

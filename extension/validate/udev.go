@@ -7,28 +7,26 @@ import (
 	"strings"
 )
 
-// udevRules is where the node's udev reads its rules. An extension's files lie over
-// Talos's own.
+// udevRules is the host's udev rules directory. An extension's files are overlaid on Talos's own.
 const udevRules = rootfs + "/usr/lib/udev/rules.d"
 
-// A rule is a list of KEY{attribute}=="value". udev passes over what it doesn't
-// understand, and says so in its log alone.
+// A rule is a list of KEY{attribute}=="value" items. udev ignores invalid rules, and reports them only in its log.
 var (
 	ruleLine = regexp.MustCompile(`^` + ruleItem + `(\s*,\s*` + ruleItem + `)*\s*,?$`)
-	// runs are the keys that have udev run a program.
+	// runs matches the keys that make udev run a program.
 	runs = regexp.MustCompile(`\b(PROGRAM|RUN|IMPORT\{program\})`)
 )
 
 const ruleItem = `[A-Z]+(\{[^}]+\})?\s*(==|!=|\+=|-=|:=|=)\s*"[^"]*"`
 
-// ruleFile reports whether the file is one of rules, with a name of the extension's
-// own (61-NAME-WHAT.rules), so that it can't take the place of one of Talos's.
+// ruleFile reports whether name is a rules file named after the extension (61-NAME-WHAT.rules), which cannot shadow
+// one of Talos's.
 func (c *checker) ruleFile(name string) bool {
 	own := regexp.MustCompile(`^[0-9]{2}-` + regexp.QuoteMeta(c.Name) + `(-[a-z0-9-]+)?\.rules$`)
 	return path.Dir(name) == udevRules && own.MatchString(path.Base(name))
 }
 
-// udev: each file has rules, and none needs what the node doesn't have.
+// udev checks that each rules file has valid rules and runs no programs, which the host would lack.
 func (c *checker) udev() {
 	for _, name := range c.sorted() {
 		if !c.ruleFile(name) {
@@ -36,7 +34,7 @@ func (c *checker) udev() {
 		}
 		e := c.files[name]
 		if e.Type != tar.TypeReg || e.Mode != 0o644 {
-			c.refuse(name, "use a file with mode 0644", "rules are no program")
+			c.refuse(name, "use a file with mode 0644", "rules must be a regular, non-executable file")
 			continue
 		}
 		c.rules(e)
@@ -51,13 +49,13 @@ func (c *checker) rules(e Entry) {
 		case line == "" || strings.HasPrefix(line, "#"):
 			continue
 		case !ruleLine.MatchString(line):
-			c.refuse(e.Path, "see udev(7)", "udev would pass over what is no rule: %s", line)
+			c.refuse(e.Path, "see udev(7)", "udev would ignore this invalid rule: %s", line)
 		case runs.MatchString(line):
-			c.refuse(e.Path, "remove it", "udev has none of the service's programs to run: %s", line)
+			c.refuse(e.Path, "remove it", "udev cannot run the service's programs: %s", line)
 		}
 		found = true
 	}
 	if !found {
-		c.refuse(e.Path, "remove the file", "it has no rule")
+		c.refuse(e.Path, "remove the file", "the file has no rules")
 	}
 }

@@ -20,7 +20,7 @@ const (
 
 func want() Want { return Want{Name: "demo", Arch: "arm64", Budget: 1 << 20} }
 
-// good is an extension that nothing is wrong with.
+// good returns a valid extension.
 func good() []Entry {
 	return []Entry{
 		file("manifest.yaml", goodManifest),
@@ -69,7 +69,7 @@ func link(path, target string) Entry {
 	return Entry{Path: path, Type: tar.TypeSymlink, Mode: fs.ModeSymlink | 0o777, Link: target}
 }
 
-// armProgram is the header of an ELF file for arm64, with nothing in it.
+// armProgram is a bare ELF header for arm64.
 var armProgram = header(183)
 
 func header(machine uint16) []byte {
@@ -82,9 +82,9 @@ func header(machine uint16) []byte {
 	return out
 }
 
-func TestGood(t *testing.T) { require.NoError(t, Check(good(), want())) }
+func TestCheckAcceptsValidExtension(t *testing.T) { require.NoError(t, Check(good(), want())) }
 
-// change replaces what the entry at path is.
+// change modifies the entry at path.
 func change(path string, by func(*Entry)) func([]Entry) []Entry {
 	return func(content []Entry) []Entry {
 		i := slices.IndexFunc(content, func(e Entry) bool { return strings.TrimSuffix(e.Path, "/") == path })
@@ -103,11 +103,11 @@ func remove(path string) func([]Entry) []Entry {
 	}
 }
 
-// text replaces a part of a file, which has to be there.
+// text replaces a substring of a file, and panics if the file does not contain it.
 func text(path, old, replacement string) func([]Entry) []Entry {
 	return change(path, func(e *Entry) {
 		if !bytes.Contains(e.Data, []byte(old)) {
-			panic("the test replaces what isn't there: " + old)
+			panic("text to replace not found: " + old)
 		}
 		e.Data = bytes.Replace(e.Data, []byte(old), []byte(replacement), 1)
 	})
@@ -132,30 +132,30 @@ func TestLayoutAndPaths(t *testing.T) {
 		{"no rootfs", remove("rootfs"), "rootfs: the directory is missing"},
 		{"no service", remove(spec), "demo.yaml: the file is missing"},
 		{"no SBOM", remove(sbom), "demo.spdx.json: the file is missing"},
-		{"an SBOM that can't be read", text(sbom, "{", ""), "demo.spdx.json: invalid character"},
-		{"an SBOM without packages", text(sbom, `{"name": "demo"}`, ""), "demo.spdx.json: it names no package"},
-		{"the SBOM of another", add(file("rootfs/usr/local/share/spdx/talos.spdx.json", "{}")), "talos.spdx.json: an extension may not"},
+		{"unparsable SBOM", text(sbom, "{", ""), "demo.spdx.json: invalid character"},
+		{"SBOM without packages", text(sbom, `{"name": "demo"}`, ""), "demo.spdx.json: the SBOM lists no packages"},
+		{"foreign SBOM", add(file("rootfs/usr/local/share/spdx/talos.spdx.json", "{}")), "talos.spdx.json: path not allowed"},
 		{"no root", remove(root), root + ": the directory is missing"},
-		{"a file beside the manifest", add(file("README", "")), "README: an extension may not have it there"},
-		{"a directory beside rootfs", add(dir("boot")), "boot: an extension may not have it there"},
-		{"a program of the node", add(dir("rootfs/usr/bin")), "rootfs/usr/bin: an extension may not"},
-		{"what only begins alike", add(dir("rootfs/usr/localfoo"), file("rootfs/usr/localfoo/x", "")), "rootfs/usr/localfoo/x: an extension may not"},
-		{"the root of another service", add(dir("rootfs/usr/local/lib/containers/demo2")), "demo2: an extension may not"},
-		{"another service", add(file("rootfs/usr/local/etc/containers/x.yaml", "")), "x.yaml: an extension may not"},
-		{"modules that were not asked for", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/modules")), "rootfs/usr/lib/modules: an extension may not"},
-		{"a rule of Talos's", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/udev"), dir(udevRules), file(udevRules+"/60-block.rules", "")), "60-block.rules: an extension may not"},
-		{"something else of udev's", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/udev"), dir("rootfs/usr/lib/udev/hwdb.d")), "hwdb.d: an extension may not"},
-		{"a directory without an entry", add(file(root+"/opt/x", "")), "opt/x: its directory is none"},
-		{"a file as a directory", add(file(root+"/usr/bin/demo/x", "")), "its directory is none"},
-		{"twice", add(file(root+"/usr/x", ""), file(root+"/usr/x", "")), "usr/x: it is there twice"},
-		{"absolute", add(file("/etc/passwd", "")), `"/etc/passwd": it is no clean relative path`},
-		{"climbing", add(file("../x", "")), `"../x": it leads out of the image`},
-		{"climbing inside", add(file("rootfs/../x", "")), "no clean relative path"},
-		{"a whiteout", add(file(root+"/.wh.usr", "")), "whiteout"},
-		{"a space", add(file(root+"/a b", "")), "printable ASCII"},
-		{"a newline", add(file(root+"/a\nb", "")), "printable ASCII"},
-		{"a letter of another alphabet", add(file(root+"/ä", "")), "printable ASCII"},
-		{"a long name", add(file(root+"/"+strings.Repeat("x", 256), "")), "more than 255"},
+		{"file next to the manifest", add(file("README", "")), "README: path not allowed in an extension"},
+		{"directory next to rootfs", add(dir("boot")), "boot: path not allowed in an extension"},
+		{"host program directory", add(dir("rootfs/usr/bin")), "rootfs/usr/bin: path not allowed"},
+		{"path with an allowed prefix", add(dir("rootfs/usr/localfoo"), file("rootfs/usr/localfoo/x", "")), "rootfs/usr/localfoo/x: path not allowed"},
+		{"root of another service", add(dir("rootfs/usr/local/lib/containers/demo2")), "demo2: path not allowed"},
+		{"another service", add(file("rootfs/usr/local/etc/containers/x.yaml", "")), "x.yaml: path not allowed"},
+		{"unexpected modules", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/modules")), "rootfs/usr/lib/modules: path not allowed"},
+		{"Talos udev rule", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/udev"), dir(udevRules), file(udevRules+"/60-block.rules", "")), "60-block.rules: path not allowed"},
+		{"other udev directory", add(dir("rootfs/usr/lib"), dir("rootfs/usr/lib/udev"), dir("rootfs/usr/lib/udev/hwdb.d")), "hwdb.d: path not allowed"},
+		{"parent without an entry", add(file(root+"/opt/x", "")), "opt/x: the parent is missing or not a directory"},
+		{"parent is a file", add(file(root+"/usr/bin/demo/x", "")), "the parent is missing or not a directory"},
+		{"duplicate", add(file(root+"/usr/x", ""), file(root+"/usr/x", "")), "usr/x: duplicate entry"},
+		{"absolute", add(file("/etc/passwd", "")), `"/etc/passwd": not a clean relative path`},
+		{"leading dot-dot", add(file("../x", "")), `"../x": the path escapes the image`},
+		{"inner dot-dot", add(file("rootfs/../x", "")), "not a clean relative path"},
+		{"whiteout", add(file(root+"/.wh.usr", "")), "whiteout"},
+		{"space", add(file(root+"/a b", "")), "printable ASCII"},
+		{"newline", add(file(root+"/a\nb", "")), "printable ASCII"},
+		{"non-ASCII", add(file(root+"/ä", "")), "printable ASCII"},
+		{"long name", add(file(root+"/"+strings.Repeat("x", 256), "")), "more than 255"},
 	})
 }
 
@@ -165,48 +165,48 @@ func TestPermissions(t *testing.T) {
 	}
 	demo := root + "/usr/bin/demo"
 	refuses(t, want(), []refusal{
-		{"all may write", mode(demo, 0o757), "demo: a file has mode -rwxr-xrwx"},
-		{"the group may write", mode(demo, 0o775), "a file has mode"},
-		{"set-user-id", mode(demo, fs.ModeSetuid|0o755), "a file has mode u"},
-		{"nobody may read", mode(spec, 0o600), "demo.yaml: a file has mode"},
-		{"all may write to a directory", mode(root+"/usr", fs.ModeDir|0o777), "usr: a directory has mode"},
+		{"world-writable", mode(demo, 0o757), "demo: a file has mode -rwxr-xrwx"},
+		{"group-writable", mode(demo, 0o775), "a file has mode"},
+		{"setuid", mode(demo, fs.ModeSetuid|0o755), "a file has mode u"},
+		{"not world-readable", mode(spec, 0o600), "demo.yaml: a file has mode"},
+		{"world-writable directory", mode(root+"/usr", fs.ModeDir|0o777), "usr: a directory has mode"},
 		{"sticky", mode(root+"/usr", fs.ModeDir|fs.ModeSticky|0o755), "usr: a directory has mode"},
-		{"somebody's", change(demo, func(e *Entry) { e.UID = 1000 }), "demo: it belongs to 1000:0"},
-		{"some group's", change(demo, func(e *Entry) { e.GID = 5 }), "it belongs to 0:5"},
-		{"a device", add(Entry{Path: root + "/null", Type: tar.TypeChar, Mode: 0o644}), "null: it is of another type"},
-		{"a hard link", add(Entry{Path: root + "/hard", Type: tar.TypeLink, Link: demo}), "hard: it is of another type"},
-		{"a pipe", add(Entry{Path: root + "/pipe", Type: tar.TypeFifo, Mode: 0o644}), "pipe: it is of another type"},
+		{"non-root owner", change(demo, func(e *Entry) { e.UID = 1000 }), "demo: owned by 1000:0"},
+		{"non-root group", change(demo, func(e *Entry) { e.GID = 5 }), "owned by 0:5"},
+		{"device", add(Entry{Path: root + "/null", Type: tar.TypeChar, Mode: 0o644}), "null: unsupported file type"},
+		{"hard link", add(Entry{Path: root + "/hard", Type: tar.TypeLink, Link: demo}), "hard: unsupported file type"},
+		{"FIFO", add(Entry{Path: root + "/pipe", Type: tar.TypeFifo, Mode: 0o644}), "pipe: unsupported file type"},
 	})
 }
 
 func TestLinks(t *testing.T) {
 	refuses(t, want(), []refusal{
-		{"dangling", add(link(root+"/x", "nowhere")), "x: the link leads nowhere in the service's root: nowhere"},
-		{"out of the root", add(link(root+"/x", "../../../../../../../etc/passwd")), "x: the link leads nowhere"},
-		{"to the node", add(link(root+"/x", "/usr/lib/modules")), "x: the link leads nowhere"},
-		{"in a circle", add(link(root+"/x", "y"), link(root+"/y", "x")), "x: the link leads nowhere"},
-		{"in the place of the service", change(spec, func(e *Entry) { *e = link(spec, "x") }), "demo.yaml: a link outside"},
+		{"dangling", add(link(root+"/x", "nowhere")), "x: dangling link in the service's root: nowhere"},
+		{"escapes the root", add(link(root+"/x", "../../../../../../../etc/passwd")), "x: dangling link"},
+		{"host path", add(link(root+"/x", "/usr/lib/modules")), "x: dangling link"},
+		{"loop", add(link(root+"/x", "y"), link(root+"/y", "x")), "x: dangling link"},
+		{"service definition is a link", change(spec, func(e *Entry) { *e = link(spec, "x") }), "demo.yaml: symbolic link outside"},
 	})
 	inner := root + "/usr/lib/demo/rootfs"
 	more := add(dir(root+"/usr/lib"), dir(root+"/usr/lib/demo"), dir(inner), dir(inner+"/usr"), link(inner+"/bin", "usr/bin"))
-	require.NoError(t, Check(more(good()), want()), "the service's own containers have its /usr")
+	require.NoError(t, Check(more(good()), want()), "the service's containers use its /usr")
 }
 
 func TestManifest(t *testing.T) {
 	m := func(old, replacement string) func([]Entry) []Entry { return text("manifest.yaml", old, replacement) }
 	refuses(t, want(), []refusal{
 		{"no name", m("name: demo", "name: ''"), "manifest.metadata.name"},
-		{"another name", m("name: demo", "name: other"), `"other" is not the extension's name`},
-		{"an unknown version of the format", m("v1alpha1", "v1"), `manifest.version: "v1" is not known`},
+		{"wrong name", m("name: demo", "name: other"), `"other" is not the extension's name`},
+		{"unknown format version", m("v1alpha1", "v1"), `manifest.version: unknown version "v1"`},
 		{"no version", m("version: v1.0-dirty", "version: ''"), "manifest.metadata.version"},
-		{"a version that is no tag", m("v1.0-dirty", "v1.0+x y"), "is no version"},
-		{"no author", m("Somebody", "' '"), "author: it is empty"},
-		{"no description", m("Something.", "''"), "description: it is empty"},
-		{"for any Talos", m(">= v1.13.0", ""), "talos.version: it is empty"},
-		{"for no Talos", m(">= v1.13.0", "new"), "is no constraint"},
-		{"an unknown key", m("  author", "  license: x\n  author"), "license"},
+		{"version is not a valid tag", m("v1.0-dirty", "v1.0+x y"), "invalid version"},
+		{"no author", m("Somebody", "' '"), "author: must not be empty"},
+		{"no description", m("Something.", "''"), "description: must not be empty"},
+		{"no Talos constraint", m(">= v1.13.0", ""), "talos.version: must not be empty"},
+		{"invalid Talos constraint", m(">= v1.13.0", "new"), "invalid constraint"},
+		{"unknown key", m("  author", "  license: x\n  author"), "license"},
 		{"two documents", m("version: v1alpha1", "a: b\n---\nversion: v1alpha1"), "manifest.yaml"},
-		{"no YAML", m("version: v1alpha1", "{"), "manifest.yaml"},
+		{"invalid YAML", m("version: v1alpha1", "{"), "manifest.yaml"},
 	})
 	upper := want()
 	upper.Name = "Demo"
@@ -216,10 +216,10 @@ func TestManifest(t *testing.T) {
 func TestBudget(t *testing.T) {
 	small := want()
 	small.Budget = 100
-	require.ErrorContains(t, Check(good(), small), "bytes of the 100 it may")
+	require.ErrorContains(t, Check(good(), small), "bytes exceed the budget of 100")
 }
 
-func TestReadGivesWhatWasWritten(t *testing.T) {
+func TestReadRoundTrip(t *testing.T) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	for _, h := range []tar.Header{

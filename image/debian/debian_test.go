@@ -15,7 +15,7 @@ func TestSuiteSources(t *testing.T) {
 		targets string
 		want    []string
 	}{
-		"a Debian machine, whatever its release": {
+		"Debian host of another release": {
 			mirror + " bookworm-updates Debian Debian\n" + mirror + " bookworm Debian Debian\n" +
 				security + " bookworm-security Debian Debian-Security\n" +
 				"http://mirror.example/debian/ bookworm-backports Debian Debian Backports\n" +
@@ -27,19 +27,19 @@ func TestSuiteSources(t *testing.T) {
 			mirror + " bookworm Debian Debian\n",
 			[]string{"deb " + mirror + " trixie main contrib", "deb " + mirror + " trixie-updates main contrib"},
 		},
-		"Ubuntu leaves it to mmdebstrap": {"http://ubuntu.example/ noble Ubuntu Ubuntu\n", nil},
-		"no lists yet":                   {"", nil},
+		"Ubuntu uses the mmdebstrap default": {"http://ubuntu.example/ noble Ubuntu Ubuntu\n", nil},
+		"no package lists":                   {"", nil},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, suiteSources(c.targets, "trixie", "main contrib")) })
 	}
 }
 
-func TestSidIsAllThereIs(t *testing.T) {
+func TestSidHasNoUpdateSources(t *testing.T) {
 	targets := "http://mirror.example/debian/ bookworm Debian Debian\nhttp://mirror.example/security/ bookworm-security Debian Debian-Security\n"
 	require.Equal(t, []string{"deb http://mirror.example/debian/ sid main"}, suiteSources(targets, "sid", "main"))
 }
 
-func TestBackportsAreAtTheSamePlace(t *testing.T) {
+func TestBackportsUseSameMirror(t *testing.T) {
 	const security = "deb http://mirror.example/debian-security/ trixie-security main"
 	sources := []string{"deb http://mirror.example/debian/ trixie main", security}
 	require.Equal(t, append(sources, "deb http://mirror.example/debian/ trixie-backports main"), Backports(sources, "trixie", "main"))
@@ -58,13 +58,13 @@ func TestManifestOf(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestWhatTheMachineLacks(t *testing.T) {
+func TestCheckHost(t *testing.T) {
 	require.NoError(t, CheckMachine(0, []string{"cp", "sh"}))
 	require.ErrorContains(t, CheckMachine(1000, nil), "run this as root")
 	require.EqualError(t, CheckMachine(0, []string{"cp", "antler-no-such-program"}), "antler-no-such-program is not installed: run scripts/install-packages")
 }
 
-func TestWhatIsKeptIsWhole(t *testing.T) {
+func TestCacheDirIsAtomic(t *testing.T) {
 	dir, filled := filepath.Join(t.TempDir(), "tree-1"), 0
 	fill := func(end error) func(string) error {
 		return func(dir string) error {
@@ -74,10 +74,10 @@ func TestWhatIsKeptIsWhole(t *testing.T) {
 		}
 	}
 
-	require.Error(t, Kept(dir, fill(errors.New("the network is gone"))))
+	require.Error(t, Kept(dir, fill(errors.New("network is unreachable"))))
 	require.NoDirExists(t, dir)
 
-	// What the failed one left is in nobody's way, and what is there stays.
+	// The failed attempt's files do not block a retry, and an existing directory is reused.
 	require.NoError(t, Kept(dir, fill(nil)))
 	require.NoError(t, Kept(dir, fill(nil)))
 	require.FileExists(t, filepath.Join(dir, "file"))

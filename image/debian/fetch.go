@@ -1,6 +1,5 @@
-// Package debian gets Debian's packages for an image: it unpacks them into a
-// directory for any architecture, with no emulation, and runs none of their
-// scripts.
+// Package debian downloads Debian packages for any architecture and unpacks them into a directory. It needs no
+// emulation, because it runs no maintainer scripts.
 package debian
 
 import (
@@ -14,22 +13,19 @@ import (
 	"strings"
 )
 
-// Tree is a set of packages with all that they depend on.
+// Tree is a set of packages with their dependencies.
 type Tree struct {
-	// Suite is a release, "trixie" for example; Arch an architecture in
-	// Debian's words (and Go's): arm64 or amd64.
+	// Suite is a release such as "trixie". Arch is arm64 or amd64, which Debian and Go name alike.
 	Suite, Arch string
 	Packages    []string
-	// Sources are the lines of sources.list; none means mmdebstrap's default.
+	// Sources are sources.list lines. If empty, mmdebstrap uses its default.
 	Sources []string
-	// AllowExpired takes lists that the archive says are too old: those of a mirror
-	// that stands still. Their signatures are checked all the same. What it gives
-	// up is that nobody can pass old packages off as today's.
+	// AllowExpired accepts expired package lists, as served by a frozen mirror. Signatures are still verified, but the
+	// protection against replay of old packages is lost.
 	AllowExpired bool
 }
 
-// Fetch unpacks the packages into root, which it makes, and writes the list of
-// what was unpacked, a line "name version" for each package.
+// Fetch creates root and unpacks the packages into it. It writes one "name version" line per package to the file list.
 func (t Tree) Fetch(ctx context.Context, root, list string) error {
 	debs, err := filepath.Abs(root + ".debs")
 	if err != nil {
@@ -39,8 +35,7 @@ func (t Tree) Fetch(ctx context.Context, root, list string) error {
 		"--variant=extract", "--architectures=" + t.Arch, "--format=directory", "--mode=root",
 		"--aptopt=APT::Install-Recommends \"false\"",
 		"--include=" + strings.Join(t.Packages, ","),
-		// The archives' names are the only record of versions: with this
-		// variant dpkg's database stays empty.
+		// The archive names are the only record of versions, because this variant leaves dpkg's database empty.
 		`--extract-hook=ls "$1/var/cache/apt/archives" > "` + debs + `"`,
 		t.Suite, root,
 	}
@@ -48,7 +43,7 @@ func (t Tree) Fetch(ctx context.Context, root, list string) error {
 		args = append([]string{`--aptopt=Acquire::Check-Valid-Until "false"`}, args...)
 	}
 	if err := Run(ctx, "mmdebstrap", append(args, t.Sources...)...); err != nil {
-		return fmt.Errorf("%w\nif the mirror's lists are missing or old, run \"apt-get update\" and try again", err)
+		return fmt.Errorf("%w\nif the mirror's package lists are missing or stale, run \"apt-get update\" and retry", err)
 	}
 	names, err := os.ReadFile(debs)
 	if err != nil {
@@ -61,8 +56,7 @@ func (t Tree) Fetch(ctx context.Context, root, list string) error {
 	return errors.Join(os.WriteFile(list, []byte(manifest), 0o644), os.Remove(debs))
 }
 
-// manifestOf turns archive names (name_version_arch.deb, ":" written %3a)
-// into "name version" lines.
+// manifestOf converts archive names (name_version_arch.deb, with ":" encoded as %3a) to "name version" lines.
 func manifestOf(archives string) (string, error) {
 	var out strings.Builder
 	for _, name := range strings.Fields(archives) {
@@ -82,8 +76,7 @@ func manifestOf(archives string) (string, error) {
 	return out.String(), nil
 }
 
-// Run runs a program of the build machine; what it printed is part of the
-// error when it fails, and of no interest otherwise.
+// Run runs a program on the build host. If it fails, the error includes its output.
 func Run(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")

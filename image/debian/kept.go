@@ -8,9 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Kept returns a directory below cache with root/, the packages as they are, and
-// packages.txt, the list of them. It is made anew only when what it is made of
-// changes; packages are those of the day it was made.
+// Cached returns a directory below cache that holds the unmodified packages in root/ and their list in packages.txt.
+// The directory is rebuilt only when the Tree changes, so it keeps the versions that were current when it was built.
 func (t Tree) Kept(ctx context.Context, cache, name string) (string, error) {
 	key := sha256.Sum256(fmt.Appendf(nil, "%q", struct {
 		Suite, Arch       string
@@ -22,9 +21,9 @@ func (t Tree) Kept(ctx context.Context, cache, name string) (string, error) {
 	})
 }
 
-// Kept has fill make the directory, unless it is there. Its name must say what it is
-// made of. fill gets an empty one that is renamed when it has returned: a build that
-// fails or is interrupted leaves only that, a ".new", which the next one removes.
+// CacheDir creates dir by calling fill, unless dir exists. The name of dir must identify its inputs. fill populates an
+// empty temporary directory, which is renamed on success. A failed or interrupted build leaves only that ".new"
+// directory, which the next build removes.
 func Kept(dir string, fill func(dir string) error) error {
 	if _, err := os.Stat(dir); err == nil {
 		return nil

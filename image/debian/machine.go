@@ -6,11 +6,11 @@ import (
 	"os/exec"
 )
 
-// CheckMachine says what the machine lacks to put a root filesystem together, before
-// minutes are spent on it: uid is that of the user, tools are the programs to be called.
+// CheckHost verifies that the host can build a root file system, before minutes are spent on the build. uid is the
+// user's ID, and tools are the required programs.
 func CheckMachine(uid int, tools []string) error {
 	if uid != 0 {
-		return errors.New("the root file system holds files of several users: run this as root")
+		return errors.New("the root file system has files owned by several users: run this as root")
 	}
 	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {

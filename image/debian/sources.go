@@ -8,16 +8,12 @@ import (
 	"strings"
 )
 
-// unreleased is where Debian's packages go first: it is not a release, and has
-// neither updates nor a security archive.
+// unstableSuite is Debian's development suite. It has neither updates nor a security archive.
 const unreleased = "sid"
 
-// Sources asks the build machine's own apt where its Debian packages come
-// from and returns the sources.list lines for the suite's components ("main",
-// or several with blanks between) at the same place, so
-// that a machine with a local mirror uses it. No lines means mmdebstrap's own
-// default: that is what a machine without Debian sources gets (Ubuntu, or one
-// that never ran "apt-get update").
+// Sources returns sources.list lines for the suite's components ("main", or a space-separated list) on the Debian
+// mirror that the host's apt uses, so that a local mirror is honored. It returns nil, which selects mmdebstrap's
+// default, on a host without Debian sources: Ubuntu, or a host that never ran "apt-get update".
 func Sources(suite, components string) []string {
 	out, err := exec.Command("apt-get", "indextargets",
 		"--format", "$(REPO_URI) $(RELEASE) $(ORIGIN) $(LABEL)", "Created-By: Packages").Output()
@@ -27,9 +23,8 @@ func Sources(suite, components string) []string {
 	return suiteSources(string(out), suite, components)
 }
 
-// suiteSources turns "URI release origin label" lines into the sources of one
-// suite, its updates and its security updates. Releases of third parties and
-// backports are left out: the image is made of one release.
+// suiteSources converts "URI release origin label" lines to the sources of one suite, its updates and its security
+// updates. It omits third-party repositories and backports, because the image is based on one release.
 func suiteSources(targets, suite, components string) []string {
 	var archive, security string
 	lines := bufio.NewScanner(strings.NewReader(targets))
@@ -59,11 +54,11 @@ func suiteSources(targets, suite, components string) []string {
 	return sources
 }
 
-// Backports adds to the Sources of a suite the newer packages that Debian builds for it.
-// apt takes from there only what is asked for: "linux-image-arm64/trixie-backports".
+// Backports adds the suite's backports to its Sources. apt installs from backports only on request, as in
+// "linux-image-arm64/trixie-backports".
 func Backports(sources []string, suite, components string) []string {
 	if len(sources) == 0 {
-		// mmdebstrap's own default, written out: it adds none to lines that it is given.
+		// Spell out mmdebstrap's default sources, because it omits them when it is given any.
 		const key = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian"
 		sources = []string{
 			fmt.Sprintf("%s %s %s", key, suite, components),

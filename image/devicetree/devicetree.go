@@ -1,4 +1,4 @@
-// Package devicetree reads what a kernel is told of a board: the flattened device tree,
+// Package devicetree parses the flattened device tree that describes a board to the kernel. See
 // https://github.com/devicetree-org/devicetree-specification, chapter 5.
 package devicetree
 
@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// Tree is all nodes of a board, each after its parent.
+// Tree lists all nodes of a board, each after its parent.
 type Tree []*Node
 
 // Node is a device, or a part of one.
 type Node struct {
 	Name       string
-	Parent     *Node // nil for the whole board
+	Parent     *Node // nil for the root node
 	Properties map[string][]byte
 }
 
 const magic = 0xd00dfeed
 
-// Tokens of the structure.
+// Tokens of the structure block.
 const (
 	beginNode = 1
 	endNode   = 2
@@ -32,12 +32,12 @@ const (
 
 // Parse reads a .dtb file.
 func Parse(data []byte) (Tree, error) {
-	damaged := errors.New("this is no whole device tree")
+	damaged := errors.New("invalid or truncated device tree")
 	header := reader{rest: data}
 	if header.cell() != magic {
 		return nil, damaged
 	}
-	header.cell() // the size of it all
+	header.cell() // total size
 	structure, names := int(header.cell()), int(header.cell())
 	if header.short || structure > len(data) || names > len(data) {
 		return nil, damaged
@@ -68,8 +68,7 @@ func Parse(data []byte) (Tree, error) {
 	return nil, damaged
 }
 
-// reader takes one thing after the other. Where there is too little left it is short, and
-// gives zeros.
+// reader consumes a byte slice. If the data runs out, it sets short and returns zero values.
 type reader struct {
 	rest  []byte
 	short bool
@@ -85,7 +84,7 @@ func (r *reader) skip(size int) []byte {
 	return taken
 }
 
-// take also skips what fills up the last four bytes.
+// take returns size bytes and skips the padding to the next 4-byte boundary.
 func (r *reader) take(size int) []byte {
 	taken := r.skip(size)
 	r.skip(-size & 3)
@@ -98,14 +97,14 @@ func (r *reader) cell() uint32 {
 	return binary.BigEndian.Uint32(cell[:])
 }
 
-// text ends with a zero.
+// text reads a NUL-terminated string.
 func (r *reader) text() string {
 	text, _, _ := bytes.Cut(r.rest, []byte{0})
 	r.skip(len(text) + 1)
 	return string(text)
 }
 
-// Strings are the words of a property.
+// Strings returns the value of a string list property.
 func (n *Node) Strings(name string) []string {
 	text := strings.TrimSuffix(string(n.Properties[name]), "\x00")
 	if text == "" {
@@ -114,13 +113,13 @@ func (n *Node) Strings(name string) []string {
 	return strings.Split(text, "\x00")
 }
 
-// Off tells whether this board makes no use of the device.
+// Disabled reports whether the device is disabled on this board.
 func (n *Node) Off() bool {
 	status := n.Strings("status")
 	return len(status) == 1 && status[0] != "okay" && status[0] != "ok"
 }
 
-// cells are the numbers of a property.
+// cells returns the 32-bit cells of a property.
 func (n *Node) cells(name string) []uint32 {
 	r := reader{rest: n.Properties[name]}
 	var cells []uint32

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// flat is a tree as a file: a node is a name, what is in it, and nil; a property its name and value.
+// flat encodes a flattened device tree. A string begins a node, nil ends it, and a [2]string is a property's name and
+// value.
 func flat(parts ...any) []byte {
 	var structure, names []byte
 	cell := func(n int) { structure = binary.BigEndian.AppendUint32(structure, uint32(n)) }
@@ -59,17 +60,17 @@ func TestParse(t *testing.T) {
 	require.False(t, tree[2].Off())
 }
 
-func TestWhatADeviceNeeds(t *testing.T) {
+func TestDependencies(t *testing.T) {
 	tree, err := Parse(board)
 	require.NoError(t, err)
 	var names []string
 	for _, n := range tree.Needs(tree[2]) {
 		names = append(names, n.Name)
 	}
-	require.Equal(t, []string{"mmc@1", "clock", "power", "soc", "", "pins"}, names, "not the number after the clock's name, nor what is off")
+	require.Equal(t, []string{"mmc@1", "clock", "power", "soc", "", "pins"}, names, "specifier cells and disabled devices are not dependencies")
 }
 
-func TestADamagedTreeIsRefused(t *testing.T) {
+func TestParseRejectsCorruptTree(t *testing.T) {
 	for size := range len(board) {
 		_, err := Parse(board[:size])
 		require.Error(t, err, size)

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// references are the properties in which a device names others that it can't work
-// without, and the property in which each of those says how many numbers follow its name.
+// references maps each property that refers to required devices to the provider's property that gives the number of
+// specifier cells after the phandle.
 var references = map[string]string{
 	"clocks": "#clock-cells", "dmas": "#dma-cells", "power-domains": "#power-domain-cells", "resets": "#reset-cells",
 	"mboxes": "#mbox-cells", "phys": "#phy-cells", "gpio": "#gpio-cells", "gpios": "#gpio-cells",
 	"msi-parent": "#msi-cells", "interrupt-parent": "", "mmc-pwrseq": "", "phy-handle": "", "firmware": "",
 }
 
-// reference tells whether a property is one of those.
+// reference reports whether a property refers to required devices, and returns the name of its cell count property.
 func reference(property string) (cells string, is bool) {
 	switch {
 	case strings.HasSuffix(property, "-supply"):
@@ -28,8 +28,8 @@ func reference(property string) (cells string, is bool) {
 	return cells, is
 }
 
-// Needs are a device and all that must work before it does, each once: what it names, the
-// bus or device it is a part of, and what those need. The kernel waits for none that is off.
+// Dependencies returns the device and its transitive dependencies, each once: the devices that it references, and its
+// parent bus or device. It omits disabled devices, for which the kernel does not wait.
 func (t Tree) Needs(device *Node) []*Node {
 	byHandle := map[uint32]*Node{}
 	for _, n := range t {
@@ -50,7 +50,7 @@ func (t Tree) Needs(device *Node) []*Node {
 	return needs
 }
 
-// named are the nodes that the properties of a device name.
+// referenced returns the nodes that the device's properties refer to.
 func (n *Node) named(byHandle map[uint32]*Node) []*Node {
 	var named []*Node
 	for _, property := range slices.Sorted(maps.Keys(n.Properties)) {
@@ -62,7 +62,7 @@ func (n *Node) named(byHandle map[uint32]*Node) []*Node {
 			to := byHandle[cells[0]]
 			cells = cells[1:]
 			if to == nil {
-				continue // an empty place in the list
+				continue // an empty entry in the list
 			}
 			named = append(named, to)
 			if follow := to.cells(size); len(follow) == 1 {

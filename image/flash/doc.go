@@ -1,8 +1,7 @@
-// Package flash writes the image and a node's configuration to a card, or to a
-// file that a virtual machine starts from, and reads back what it wrote.
+// Package flash writes the image and a node configuration to a card or to a virtual machine's disk file, and verifies
+// the result by reading it back.
 //
-// A wrong device costs somebody their disk. So all questions are asked before
-// the first byte is written: the image is Antler's, the configuration is right,
-// the device is a whole disk that nothing uses and large enough, and it is empty
-// or the person said that it may be erased.
+// Writing to the wrong device destroys its data, so every check runs before the first write: the image is an Antler
+// image, the configuration is valid, the device is a whole, unused disk of sufficient size, and it is blank or the
+// operator has allowed erasing it.
 package flash

@@ -15,40 +15,41 @@ import (
 	"antler/services/node/config"
 )
 
-// Options say what to write and where.
+// Options configures Write.
 type Options struct {
-	// Image is the path of the image, packed (.img.xz) or not.
+	// Image is the path of the image, either raw or compressed (.img.xz).
 	Image string
-	// Config is the path of the node's configuration; without one the person puts
-	// antler.yaml on the boot partition later.
+	// Config is the path of the node configuration. If it is empty, the operator copies antler.yaml to the boot
+	// partition later.
 	Config string
-	// Target is a disk, or a file to make.
+	// Target is a disk, or a file to create.
 	Target string
-	// Size of a file, in bytes; 0 for what a file that is there has, or the image's own.
+	// Size is the size of a file target in bytes. With 0, an existing file keeps its size, and a new one gets the
+	// image's.
 	Size int64
-	// Erase what is on the target.
+	// Erase allows overwriting existing data on the target.
 	Erase bool
 	// Now is the time at which the configuration's certificates must be valid.
 	Now time.Time
-	// Progress is told how far writing and reading back have come, in bytes.
+	// Progress reports the progress of each step, in bytes.
 	Progress func(step string, done, total int64)
 }
 
-// Steps that Progress is told of.
+// Steps reported to Progress.
 const (
 	Writing   = "writing"
 	Verifying = "verifying"
 )
 
-// Result is what was written.
+// Result describes a completed write.
 type Result struct {
-	// Node of the configuration, "" without one.
+	// Node is the node name in the configuration, or "" without a configuration.
 	Node string
-	// Bytes of the image.
+	// Bytes is the size of the image.
 	Bytes int64
 }
 
-// Write checks everything, writes, and reads back.
+// Write validates the inputs and the target, writes the image, and verifies it.
 func Write(ctx context.Context, options Options) (Result, error) { return write(ctx, "/", options) }
 
 func write(ctx context.Context, root string, o Options) (Result, error) {
@@ -73,7 +74,7 @@ func write(ctx context.Context, root string, o Options) (Result, error) {
 		return Result{}, err
 	}
 
-	// It holds the node's keys: it has no name from here on.
+	// Unlink the file at once, because it will hold the node's keys.
 	defer scratch.Close()
 
 	err = os.Remove(scratch.Name())
@@ -107,7 +108,7 @@ func readConfig(path string, now time.Time) (raw []byte, node string, err error)
 	return raw, cfg.Node.Name, err
 }
 
-// job is one image on its way.
+// job is one write of an image to a target.
 type job struct {
 	ctx      context.Context
 	target   *target
@@ -118,8 +119,7 @@ type job struct {
 func (j job) run(from io.Reader) error {
 	flags := os.O_RDWR
 	if j.target.disk {
-		// The kernel refuses this for a disk that somebody has begun to use since
-		// it was looked at.
+		// With O_EXCL, the open fails if the disk has come into use since it was inspected.
 		flags |= unix.O_EXCL
 	} else {
 		flags |= os.O_CREATE | os.O_TRUNC
@@ -127,7 +127,7 @@ func (j job) run(from io.Reader) error {
 
 	f, err := os.OpenFile(j.target.path, flags, 0o600)
 	if errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("%s is in use: unmount it first, if it is the right disk", j.target.path)
+		return fmt.Errorf("%s is in use: check that it is the right disk, then unmount it", j.target.path)
 	}
 
 	if err != nil {
@@ -137,7 +137,7 @@ func (j job) run(from io.Reader) error {
 
 	sum, err := j.write(f, from)
 	if err != nil {
-		return fmt.Errorf("write to %s: %w: what is on it now does not start: write it again", j.target.path, err)
+		return fmt.Errorf("write to %s: %w: the target is not bootable; flash it again", j.target.path, err)
 	}
 
 	return j.verify(f, sum)
@@ -145,8 +145,8 @@ func (j job) run(from io.Reader) error {
 
 const block = 4 << 20
 
-// write copies the image and returns the sum of what was to be written. In a new
-// file zeros are left out: they are there already.
+// write copies the image and returns the checksum of the source data. It skips zero blocks in a new file, which is
+// sparse.
 func (j job) write(f *os.File, from io.Reader) ([]byte, error) {
 	sum, buffer := sha256.New(), make([]byte, block)
 
@@ -179,11 +179,11 @@ func (j job) write(f *os.File, from io.Reader) ([]byte, error) {
 		}
 	}
 
-	// All that a card says before this is what it means to do.
+	// Writes are not durable until the sync returns.
 	return sum.Sum(nil), f.Sync()
 }
 
-// verify reads back from the card, and not from memory.
+// verify reads the data back from the device, bypassing the page cache, and compares the checksum.
 func (j job) verify(f *os.File, want []byte) error {
 	forget(f, j.target.disk)
 
@@ -205,14 +205,13 @@ func (j job) verify(f *os.File, want []byte) error {
 	}
 
 	if !bytes.Equal(sum.Sum(nil), want) {
-		return fmt.Errorf("%s does not hold what was written to it: the card is damaged, or has less room than it says", j.target.path)
+		return fmt.Errorf("verify %s: the data read back differs from the data written: the card is damaged, or smaller than it reports", j.target.path)
 	}
 
 	return nil
 }
 
-// forget drops what the kernel remembers of a file. Where it can't, the check is
-// worth less, and that is all.
+// dropCaches evicts the file from the kernel's caches. It ignores errors, which only weaken the verification.
 func forget(f *os.File, disk bool) {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 
@@ -221,5 +220,5 @@ func forget(f *os.File, disk bool) {
 	}
 }
 
-// zero compares the block with itself, one byte on: as quick as the memory is.
+// allZero reports whether b is all zeros. Comparing b with itself at an offset of one byte runs at memory speed.
 func zero(b []byte) bool { return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]) }

@@ -29,7 +29,7 @@ const (
 	imgSize  = mib + bootSize + 3*mib
 )
 
-// makeImage writes an image with a FAT and noise as its root.
+// makeImage writes an image with a FAT boot partition and random data as its root.
 func makeImage(t *testing.T, labels ...string) string {
 	t.Helper()
 
@@ -71,7 +71,7 @@ func makeImage(t *testing.T, labels ...string) string {
 	return path
 }
 
-// pack packs a file as a release is packed.
+// pack compresses a file with xz, like a release.
 func pack(t *testing.T, path string) string {
 	t.Helper()
 
@@ -81,7 +81,7 @@ func pack(t *testing.T, path string) string {
 	return path + ".xz"
 }
 
-// nodeConfig is a file that `antlerctl gen config` made.
+// nodeConfig generates a node configuration as `antlerctl gen config` does, and returns its path.
 func nodeConfig(t *testing.T) string {
 	t.Helper()
 
@@ -140,13 +140,13 @@ func TestWriteToAFile(t *testing.T) {
 
 			_, err = Write(context.Background(), again)
 			require.NoError(t, err)
-			requireCard(t, o, plain) // It keeps its size.
+			requireCard(t, o, plain) // The file keeps its size.
 		})
 	}
 }
 
-// requireCard compares a written card with the image: all but the boot partition
-// is the same, and that holds the configuration.
+// requireCard checks that a written card equals the image outside the boot partition, and that the boot partition
+// holds the configuration.
 func requireCard(t *testing.T, o Options, image string) {
 	t.Helper()
 
@@ -173,14 +173,14 @@ func requireCard(t *testing.T, o Options, image string) {
 	require.NoError(t, err)
 	require.Equal(t, int64(len(given)), info.Size())
 
-	// The library's Read doesn't stop at the file's end, so it is given no more room.
+	// The library's Read does not stop at the end of the file, so the buffer has the exact size.
 	text := make([]byte, info.Size())
 	_, err = io.ReadFull(f, text)
 	require.NoError(t, err)
 	require.Equal(t, string(given), string(text))
 }
 
-func TestWriteWithoutAConfigurationIsTheImage(t *testing.T) {
+func TestWriteWithoutConfigCopiesImage(t *testing.T) {
 	o := options(t, makeImage(t, layout.Labels()...))
 
 	result, err := Write(context.Background(), o)
@@ -194,7 +194,7 @@ func TestWriteWithoutAConfigurationIsTheImage(t *testing.T) {
 	require.True(t, bytes.Equal(want, got))
 }
 
-func TestWriteRefuses(t *testing.T) {
+func TestWriteRejectsInvalidInput(t *testing.T) {
 	good := makeImage(t, layout.Labels()...)
 	yaml := nodeConfig(t)
 	put := func(text string) string {
@@ -208,18 +208,18 @@ func TestWriteRefuses(t *testing.T) {
 		edit func(*Options)
 		want string
 	}{
-		"an image that is not there":     {func(o *Options) { o.Image = "/nowhere/antler.img" }, "open the image"},
-		"another system's image":         {func(o *Options) { o.Image = makeImage(t, layout.Boot, "rootfs") }, "it has no partition antler-root-a"},
-		"no image at all":                {func(o *Options) { o.Image = yaml }, "is not an image of Antler"},
-		"an image cut short in the head": {func(o *Options) { o.Image = put("short") }, "is not an image of Antler"},
-		"a wrong configuration":          {func(o *Options) { o.Config = put("version: 7\n") }, "version: 7 is not a version of the format"},
-		"an administrator's file":        {func(o *Options) { o.Config = filepath.Join(filepath.Dir(yaml), "admin.yaml") }, "unknown key"},
-		"an expired certificate":         {func(o *Options) { o.Now = now().AddDate(20, 0, 0) }, "expired"},
-		"a file that is there":           {func(o *Options) { o.Target = put("precious") }, "add --erase to write over it"},
-		"a file too small":               {func(o *Options) { o.Size = 2 * mib }, "give a larger --size"},
-		"a disk that is not there":       {func(o *Options) { o.Target = "/dev/antler-no-such-disk" }, "see `lsblk`"},
-		"a terminal":                     {func(o *Options) { o.Target = "/dev/null" }, "neither a disk nor a file"},
-		"a directory":                    {func(o *Options) { o.Target = t.TempDir() }, "neither a disk nor a file"},
+		"missing image":             {func(o *Options) { o.Image = "/nowhere/antler.img" }, "open the image"},
+		"foreign image":             {func(o *Options) { o.Image = makeImage(t, layout.Boot, "rootfs") }, "partition antler-root-a is missing"},
+		"not an image":              {func(o *Options) { o.Image = yaml }, "is not a complete Antler image"},
+		"truncated partition table": {func(o *Options) { o.Image = put("short") }, "is not a complete Antler image"},
+		"invalid configuration":     {func(o *Options) { o.Config = put("version: 7\n") }, "version: 7 is not a version of the format"},
+		"client configuration":      {func(o *Options) { o.Config = filepath.Join(filepath.Dir(yaml), "admin.yaml") }, "unknown key"},
+		"expired certificate":       {func(o *Options) { o.Now = now().AddDate(20, 0, 0) }, "expired"},
+		"existing file":             {func(o *Options) { o.Target = put("precious") }, "add --erase to overwrite it"},
+		"file too small":            {func(o *Options) { o.Size = 2 * mib }, "give a larger --size"},
+		"missing disk":              {func(o *Options) { o.Target = "/dev/antler-no-such-disk" }, "see `lsblk`"},
+		"character device":          {func(o *Options) { o.Target = "/dev/null" }, "neither a disk nor a file"},
+		"directory":                 {func(o *Options) { o.Target = t.TempDir() }, "neither a disk nor a file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := options(t, good)
@@ -231,21 +231,21 @@ func TestWriteRefuses(t *testing.T) {
 			require.ErrorContains(t, err, tc.want)
 
 			after, _ := os.ReadFile(o.Target)
-			require.Equal(t, string(before), string(after), "nothing was written")
+			require.Equal(t, string(before), string(after), "the target must be unchanged")
 		})
 	}
 }
 
-func TestAnImageThatEndsEarlyIsAnError(t *testing.T) {
+func TestWriteFailsOnTruncatedImage(t *testing.T) {
 	path := makeImage(t, layout.Labels()...)
 	require.NoError(t, os.Truncate(path, imgSize-mib))
 
 	_, err := Write(context.Background(), options(t, path))
 	require.ErrorContains(t, err, "read the image")
-	require.ErrorContains(t, err, "does not start: write it again")
+	require.ErrorContains(t, err, "not bootable; flash it again")
 }
 
-func TestVerifyNoticesWhatACardForgot(t *testing.T) {
+func TestVerifyDetectsCorruption(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "card")
 	content := bytes.Repeat([]byte("antler"), 4096)
 	j := job{
@@ -264,10 +264,10 @@ func TestVerifyNoticesWhatACardForgot(t *testing.T) {
 
 	_, err = f.WriteAt([]byte{0}, 12345)
 	require.NoError(t, err)
-	require.ErrorContains(t, j.verify(f, sum), "does not hold what was written")
+	require.ErrorContains(t, j.verify(f, sum), "differs from the data written")
 }
 
-func TestInterruptedWriteEnds(t *testing.T) {
+func TestWriteStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 

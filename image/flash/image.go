@@ -17,23 +17,21 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"antler/image/layout"
-	"antler/services/node/bootconfig"
 )
 
-// tableSize is how much of the image's beginning holds the partition table.
+// tableSize is the size of the area at the start of the image that holds the partition table.
 const tableSize = 1 << 20
 
-// image is an opened image file, packed or not.
+// image is an open image file, raw or compressed.
 type image struct {
 	closer io.Closer
-	rest   io.Reader // behind what was read into table
+	rest   io.Reader // the data after table
 	table  []byte
-	// size of the unpacked image, and where its boot partition and its system's root
-	// are, in bytes.
+	// The uncompressed size of the image and the positions of its boot and root partitions, in bytes.
 	size, bootStart, bootSize, rootStart int64
 }
 
-// openImage reads the partition table and no further.
+// openImage opens an image and reads only its partition table.
 func openImage(path string) (*image, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -42,7 +40,7 @@ func openImage(path string) (*image, error) {
 
 	opened, err := readImage(f)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s is not an image of Antler, or not a whole one: %w", path, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%s is not a complete Antler image: %w", path, err), f.Close())
 	}
 
 	opened.closer = f
@@ -75,8 +73,8 @@ func readImage(f io.Reader) (*image, error) {
 	return img, img.readTable()
 }
 
-// readTable finds the boot partition, and the end of the image: the second copy
-// of the table is its last sector.
+// readTable locates the boot and root partitions and the end of the image, whose last sector belongs to the backup
+// table.
 func (img *image) readTable() error {
 	table, err := gpt.Read(memory{bytes.NewReader(img.table)}, layout.Sector, layout.Sector)
 	if err != nil {
@@ -98,16 +96,16 @@ func (img *image) readTable() error {
 
 	for _, label := range layout.Labels() {
 		if !found[label] {
-			return fmt.Errorf("it has no partition %s", label)
+			return fmt.Errorf("partition %s is missing", label)
 		}
 	}
 
 	if img.rootStart < img.bootStart+img.bootSize {
-		return fmt.Errorf("its partition %s begins before the end of %s", layout.Root(layout.SlotA), layout.Boot)
+		return fmt.Errorf("partition %s begins before the end of %s", layout.Root(layout.SlotA), layout.Boot)
 	}
 
 	if img.bootStart < tableSize {
-		return fmt.Errorf("its partition %s begins inside the partition table", layout.Boot)
+		return fmt.Errorf("partition %s begins inside the partition table", layout.Boot)
 	}
 
 	img.size = int64(table.TotalSize())
@@ -117,8 +115,8 @@ func (img *image) readTable() error {
 
 func (img *image) close() error { return img.closer.Close() }
 
-// reader returns the whole image with the configuration in its boot partition,
-// if there is one. The file scratch must be there until it is read.
+// reader returns the whole image, with config added to its boot partition unless config is nil. scratch must stay open
+// until the reader is consumed.
 func (img *image) reader(config []byte, scratch *os.File) (io.Reader, error) {
 	parts := []io.Reader{bytes.NewReader(img.table)}
 
@@ -134,8 +132,7 @@ func (img *image) reader(config []byte, scratch *os.File) (io.Reader, error) {
 	return io.LimitReader(io.MultiReader(append(parts, img.rest)...), img.size), nil
 }
 
-// withConfig copies what is up to the end of the boot partition and puts the
-// configuration into it.
+// withConfig copies the image up to the end of the boot partition and adds the configuration to the copy.
 func (img *image) withConfig(config []byte, scratch *os.File) ([]io.Reader, error) {
 	between := make([]byte, img.bootStart-tableSize)
 
@@ -149,9 +146,9 @@ func (img *image) withConfig(config []byte, scratch *os.File) ([]io.Reader, erro
 		return nil, fmt.Errorf("read the image's boot partition: %w", err)
 	}
 
-	err = putFile(scratch, img.bootSize, bootconfig.File, config)
+	err = putFile(scratch, img.bootSize, layout.ConfigFile, config)
 	if err != nil {
-		return nil, fmt.Errorf("put %s on the boot partition: %w", bootconfig.File, err)
+		return nil, fmt.Errorf("write %s to the boot partition: %w", layout.ConfigFile, err)
 	}
 
 	return []io.Reader{bytes.NewReader(between), io.NewSectionReader(scratch, 0, img.bootSize)}, nil
@@ -173,10 +170,9 @@ func putFile(fat *os.File, size int64, name string, content []byte) error {
 	return errors.Join(err, f.Close(), forgetFree(fat))
 }
 
-// forgetFree marks the hint of how much is free as unknown: the library leaves
-// it as it was, and a laptop would want to repair the card. See "FSInfo" in
-// Microsoft's FAT specification: the hint's sector is named at 48 of the boot
-// sector, and the count is at 488 of that.
+// invalidateFreeCount marks the FAT's free cluster count as unknown. The library does not update it, so an operating
+// system would offer to repair the card. See "FSInfo" in Microsoft's FAT specification: offset 48 of the boot sector
+// gives the FSInfo sector, which has the count at offset 488.
 func forgetFree(fat *os.File) error {
 	var number [2]byte
 
@@ -190,7 +186,7 @@ func forgetFree(fat *os.File) error {
 	return err
 }
 
-// memory lets a partition table be read from where it lies in memory.
+// memoryFile adapts a bytes.Reader to the file interface that gpt.Read needs.
 type memory struct{ *bytes.Reader }
 
 func (memory) Close() error                 { return nil }

@@ -16,21 +16,21 @@ import (
 	"antler/image/verity"
 )
 
-// System is the system of an image, for the slot of a node that has another one.
+// System is the kernel, initrd and root of an image, for upgrading a node's inactive slot.
 type System struct {
-	// Arguments of the kernel.
+	// Arguments is the kernel command line.
 	Arguments      string
 	Kernel, Initrd []byte
-	// Root is what names the root among them.
+	// Root is the kernel argument that identifies the root.
 	Root string
-	// RootSize in bytes, of what Data begins with.
+	// RootSize is the size in bytes of the root, with which Data begins.
 	RootSize int64
 
 	img  *image
 	data io.Reader
 }
 
-// OpenSystem finds the system in an image. Close it.
+// OpenSystem opens the system in an image. The caller must close it.
 func OpenSystem(path string) (*System, error) {
 	img, err := openImage(path)
 	if err != nil {
@@ -45,18 +45,18 @@ func OpenSystem(path string) (*System, error) {
 	return system, nil
 }
 
-// Close the image.
+// Close closes the image.
 func (s *System) Close() error { return s.img.close() }
 
-// Data is root, kernel and initrd, one after the other; it can be read once.
+// Data returns the root, kernel and initrd concatenated. It can be read only once.
 func (s *System) Data() io.Reader {
 	return io.MultiReader(io.LimitReader(s.data, s.RootSize), bytes.NewReader(s.Kernel), bytes.NewReader(s.Initrd))
 }
 
-// KernelSHA256 and InitrdSHA256 are what must be read back.
+// KernelSHA256 returns the kernel's checksum, for verifying the written copy.
 func (s *System) KernelSHA256() []byte { return sum(s.Kernel) }
 
-// InitrdSHA256 is the initrd's.
+// InitrdSHA256 returns the initrd's checksum, for verifying the written copy.
 func (s *System) InitrdSHA256() []byte { return sum(s.Initrd) }
 
 func sum(data []byte) []byte {
@@ -65,7 +65,7 @@ func sum(data []byte) []byte {
 	return sum[:]
 }
 
-// system reads the boot partition, and the image up to its root.
+// system reads the boot partition and advances to the start of the root.
 func (img *image) system() (*System, error) {
 	scratch, err := os.CreateTemp("", "antler-boot-")
 	if err != nil {
@@ -102,7 +102,7 @@ func (img *image) system() (*System, error) {
 	return system, system.read(fat)
 }
 
-// read takes the entry of the slot that an image is made with.
+// read loads the entry of slot A, which holds a new image's system.
 func (s *System) read(fat *fat32.FileSystem) error {
 	entry, err := readFile(fat, slots.EntryFile)
 	if err != nil {
@@ -136,21 +136,21 @@ func readFile(fat *fat32.FileSystem, name string) ([]byte, error) {
 
 	f, err := fat.OpenFile(name, os.O_RDONLY)
 	if err != nil {
-		return nil, fmt.Errorf("it has no file %s on its boot partition: %w", name, err)
+		return nil, fmt.Errorf("open %s on the boot partition: %w", name, err)
 	}
 	defer f.Close()
 
 	info, err := f.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("read %s of its boot partition: %w", name, err)
+		return nil, fmt.Errorf("read %s from the boot partition: %w", name, err)
 	}
 
-	// The library's Read doesn't stop at the file's end, so it is given no more room.
+	// The library's Read does not stop at the end of the file, so the buffer has the exact size.
 	data := make([]byte, info.Size())
 
 	_, err = io.ReadFull(f, data)
 	if err != nil {
-		return nil, fmt.Errorf("read %s of its boot partition: %w", name, err)
+		return nil, fmt.Errorf("read %s from the boot partition: %w", name, err)
 	}
 
 	return data, nil

@@ -15,7 +15,7 @@ import (
 	"antler/image/verity"
 )
 
-// withSystem puts a system into an image, and returns its root.
+// withSystem adds a system to an image and returns its root.
 func withSystem(t *testing.T, path string) []byte {
 	t.Helper()
 
@@ -74,10 +74,10 @@ func TestOpenSystem(t *testing.T) {
 	}
 }
 
-func TestOpenSystemRefuses(t *testing.T) {
+func TestOpenSystemRejectsIncompleteImage(t *testing.T) {
 	_, err := OpenSystem(makeImage(t, layout.Labels()...))
-	require.ErrorContains(t, err, "it has no file /a/entry.env")
+	require.ErrorContains(t, err, "open /a/entry.env on the boot partition")
 
 	_, err = OpenSystem(makeImage(t, layout.Boot, "antler-root", layout.State))
-	require.ErrorContains(t, err, "it has no partition antler-root-a")
+	require.ErrorContains(t, err, "partition antler-root-a is missing")
 }

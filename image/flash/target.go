@@ -14,16 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// target is where the image goes: a file, or a disk.
+// target is the file or disk that receives the image.
 type target struct {
 	path string
 	disk bool
-	// size of the disk in bytes, or what a file shall have.
+	// size is the disk's size, or the size to give the file, in bytes.
 	size int64
 }
 
-// inspect asks everything that must be known before a byte is written. root is
-// "/" but in tests.
+// inspect runs all checks on the target before anything is written. root is "/" except in tests.
 func inspect(root, path string, need, fileSize int64, erase bool) (*target, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,13 +30,13 @@ func inspect(root, path string, need, fileSize int64, erase bool) (*target, erro
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("look at %s: %w", path, err)
+		return nil, fmt.Errorf("inspect %s: %w", path, err)
 	}
 
 	switch {
 	case info.Mode().IsRegular():
 		if !erase {
-			return nil, fmt.Errorf("%s is there already: add --erase to write over it", path)
+			return nil, fmt.Errorf("%s already exists: add --erase to overwrite it", path)
 		}
 
 		if fileSize == 0 {
@@ -48,7 +47,7 @@ func inspect(root, path string, need, fileSize int64, erase bool) (*target, erro
 	case info.Mode()&fs.ModeDevice == 0 || info.Mode()&fs.ModeCharDevice != 0:
 		return nil, fmt.Errorf("%s is neither a disk nor a file", path)
 	case fileSize != 0:
-		return nil, fmt.Errorf("%s is a disk: --size is for files", path)
+		return nil, fmt.Errorf("%s is a disk: --size applies only to files", path)
 	}
 
 	resolved, err := filepath.EvalSymlinks(path)
@@ -60,7 +59,7 @@ func inspect(root, path string, need, fileSize int64, erase bool) (*target, erro
 
 	err = unix.Stat(resolved, &stat)
 	if err != nil {
-		return nil, fmt.Errorf("look at %s: %w", path, err)
+		return nil, fmt.Errorf("inspect %s: %w", path, err)
 	}
 
 	size, err := checkDisk(root, path, fmt.Sprintf("%d:%d", unix.Major(stat.Rdev), unix.Minor(stat.Rdev)), need)
@@ -76,41 +75,41 @@ func inspect(root, path string, need, fileSize int64, erase bool) (*target, erro
 }
 
 func newFile(path string, need, size int64) (*target, error) {
-	// Nobody finds a card by a name that is not there: more likely it was mistyped.
+	// A missing path below /dev is most likely a mistyped device name, so do not create a file there.
 	if strings.HasPrefix(filepath.Clean(path), "/dev/") {
-		return nil, fmt.Errorf("%s is not there: see `lsblk` for the name of the card", path)
+		return nil, fmt.Errorf("%s does not exist: see `lsblk` for the name of the card", path)
 	}
 
 	if size != 0 && size < need {
-		return nil, fmt.Errorf("%s would have %d MiB, and the image needs %d: give a larger --size", path, size>>20, need>>20)
+		return nil, fmt.Errorf("%s would have %d MiB, but the image needs %d MiB: give a larger --size", path, size>>20, need>>20)
 	}
 
 	return &target{path: path, size: max(size, need)}, nil
 }
 
-// checkDisk refuses a block device (major:minor) that is not a whole disk, that
-// anything uses, that can't be written or is too small, and returns its size.
+// checkDisk returns the size of a block device (major:minor). It refuses a device that is a partition, in use,
+// read-only or too small.
 func checkDisk(root, path, number string, need int64) (int64, error) {
 	dir, err := filepath.EvalSymlinks(filepath.Join(root, "sys/dev/block", number))
 	if err != nil {
-		return 0, fmt.Errorf("look at %s: %w", path, err)
+		return 0, fmt.Errorf("inspect %s: %w", path, err)
 	}
 
 	if _, err = os.Stat(filepath.Join(dir, "partition")); err == nil {
-		return 0, fmt.Errorf("%s is a partition: name the whole disk, /dev/%s", path, filepath.Base(filepath.Dir(dir)))
+		return 0, fmt.Errorf("%s is a partition: specify the whole disk, /dev/%s", path, filepath.Base(filepath.Dir(dir)))
 	}
 
 	users, err := usersOf(root, dir)
 	if err != nil {
-		return 0, fmt.Errorf("find out what uses %s: %w", path, err)
+		return 0, fmt.Errorf("check whether %s is in use: %w", path, err)
 	}
 
 	if len(users) > 0 {
-		return 0, fmt.Errorf("%s is in use: %s: unmount that first, if this is the right disk", path, strings.Join(users, ", "))
+		return 0, fmt.Errorf("%s is in use: %s: check that it is the right disk, then unmount it", path, strings.Join(users, ", "))
 	}
 
 	if readOnly, _ := attribute(dir, "ro"); readOnly == "1" {
-		return 0, fmt.Errorf("%s is write-protected: look for a switch on the card or its adapter", path)
+		return 0, fmt.Errorf("%s is write-protected: check the lock switch on the card or its adapter", path)
 	}
 
 	sectors, err := attribute(dir, "size")
@@ -121,7 +120,7 @@ func checkDisk(root, path, number string, need int64) (int64, error) {
 	// Always in units of 512 bytes: Documentation/ABI/stable/sysfs-block.
 	count, err := strconv.ParseInt(sectors, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("size of %s: %w", path, err)
+		return 0, fmt.Errorf("read the size of %s: %w", path, err)
 	}
 
 	size := count * 512
@@ -130,7 +129,7 @@ func checkDisk(root, path, number string, need int64) (int64, error) {
 	}
 
 	if size < need {
-		return 0, fmt.Errorf("%s has %d MiB, and the image needs %d: use a larger card", path, size>>20, need>>20)
+		return 0, fmt.Errorf("%s has %d MiB, but the image needs %d MiB: use a larger card", path, size>>20, need>>20)
 	}
 
 	return size, nil
@@ -142,8 +141,8 @@ func attribute(dir, name string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// usersOf says what is mounted from the disk, its partitions, and what is made of
-// them (LVM, RAID, encryption), and what swaps to them or holds them otherwise.
+// usersOf lists the mounts, swap areas and holders of the disk, its partitions and the devices stacked on them (LVM,
+// RAID, encryption).
 func usersOf(root, disk string) ([]string, error) {
 	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
 	if err != nil {
@@ -177,8 +176,8 @@ func usersOf(root, disk string) ([]string, error) {
 	return slices.Compact(users), nil
 }
 
-// family returns the disk, its partitions and all that is made of them, number
-// to name, and says who holds whom.
+// relatedDevices maps device numbers to names for the disk, its partitions and all devices stacked on them. It also
+// returns a description of each holder.
 func family(disk string) (map[string]string, []string, error) {
 	devices := map[string]string{}
 
@@ -229,8 +228,8 @@ func family(disk string) (map[string]string, []string, error) {
 	return devices, held, add(disk)
 }
 
-// mountedFrom reads proc_pid_mountinfo(5). Some file systems (btrfs) show a
-// number of their own there: they are known by their source.
+// mountedFrom lists a device's mounts in proc_pid_mountinfo(5). Some file systems (btrfs) report their own device
+// number there, so the mount source is matched too.
 func mountedFrom(mounts, number, name string) []string {
 	var out []string
 
@@ -250,11 +249,11 @@ func mountedFrom(mounts, number, name string) []string {
 	return out
 }
 
-// checkBlank refuses a disk that holds anything in its first MiB.
+// checkBlank refuses a disk that has any data in its first MiB.
 func checkBlank(device string) error {
 	f, err := os.Open(device)
 	if err != nil {
-		return fmt.Errorf("look what is on %s: %w", device, err)
+		return fmt.Errorf("check whether %s is blank: %w", device, err)
 	}
 	defer f.Close()
 
@@ -262,11 +261,11 @@ func checkBlank(device string) error {
 
 	_, err = io.ReadFull(f, head)
 	if err != nil {
-		return fmt.Errorf("look what is on %s: %w", device, err)
+		return fmt.Errorf("check whether %s is blank: %w", device, err)
 	}
 
 	if !zero(head) {
-		return fmt.Errorf("%s is not blank: add --erase if all that is on it may go", device)
+		return fmt.Errorf("%s is not blank: add --erase to overwrite all data on it", device)
 	}
 
 	return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// machine lays out /sys and /proc as the kernel does: a disk sdx (8:16) of 4 GiB
-// with partitions sdx1 (8:17) and sdx2 (8:18).
+// fakeHost creates /sys and /proc for a host with a 4 GiB disk sdx (8:16) and its partitions sdx1 (8:17) and sdx2
+// (8:18).
 func machine(t *testing.T) string {
 	t.Helper()
 
@@ -45,13 +45,13 @@ func link(t *testing.T, to, path string) {
 	require.NoError(t, os.Symlink(to, path))
 }
 
-func TestCheckDiskTakesAFreeDisk(t *testing.T) {
+func TestCheckDiskAcceptsUnusedDisk(t *testing.T) {
 	size, err := checkDisk(machine(t), "/dev/sdx", "8:16", 1<<30)
 	require.NoError(t, err)
 	require.Equal(t, int64(4<<30), size)
 }
 
-func TestCheckDiskRefuses(t *testing.T) {
+func TestCheckDiskRejectsUnsuitableDisk(t *testing.T) {
 	const need = 1 << 30
 
 	sdx := func(root string) string { return filepath.Join(root, "sys/devices/usb/block/sdx") }
@@ -64,34 +64,34 @@ func TestCheckDiskRefuses(t *testing.T) {
 		number string
 		want   string
 	}{
-		"a partition": {func(*testing.T, string) {}, "8:17", "is a partition: name the whole disk, /dev/sdx"},
-		"a mounted partition": {func(t *testing.T, root string) {
+		"partition": {func(*testing.T, string) {}, "8:17", "is a partition: specify the whole disk, /dev/sdx"},
+		"mounted partition": {func(t *testing.T, root string) {
 			mounted(t, root, "40 22 8:18 / /media/photos rw,nosuid shared:9 - vfat /dev/sdx2 rw")
 		}, "8:16", "sdx2 is mounted on /media/photos"},
-		"a mounted disk without partitions": {func(t *testing.T, root string) {
+		"mounted disk without partitions": {func(t *testing.T, root string) {
 			mounted(t, root, "40 22 8:16 / /mnt rw - ext4 /dev/sdx rw")
 		}, "8:16", "sdx is mounted on /mnt"},
-		"a file system with a number of its own": {func(t *testing.T, root string) {
+		"file system with its own device number": {func(t *testing.T, root string) {
 			mounted(t, root, "40 22 0:52 /home /home rw - btrfs /dev/sdx1 rw,subvol=/home")
 		}, "8:16", "sdx1 is mounted on /home"},
 		"swap": {func(t *testing.T, root string) {
 			put(t, filepath.Join(root, "proc/swaps"), "Filename\tType\n/dev/sdx2                               partition\t1\n")
 		}, "8:16", "sdx2 is swap"},
-		"a mounted logical volume": {func(t *testing.T, root string) {
+		"mounted logical volume": {func(t *testing.T, root string) {
 			volume := filepath.Join(root, "sys/devices/virtual/block/dm-0")
 			put(t, filepath.Join(volume, "dev"), "253:0\n")
 			link(t, volume, filepath.Join(sdx(root), "sdx1/holders/dm-0"))
 			mounted(t, root, "40 22 253:0 / /srv rw - xfs /dev/mapper/vg-srv rw")
 		}, "8:16", "dm-0 is mounted on /srv, sdx1 belongs to dm-0"},
-		"a member of an array": {func(t *testing.T, root string) {
+		"RAID member": {func(t *testing.T, root string) {
 			array := filepath.Join(root, "sys/devices/virtual/block/md0")
 			put(t, filepath.Join(array, "dev"), "9:0\n")
 			link(t, array, filepath.Join(sdx(root), "holders/md0"))
 		}, "8:16", "sdx belongs to md0"},
-		"the lock switch": {func(t *testing.T, root string) { put(t, filepath.Join(sdx(root), "ro"), "1\n") }, "8:16", "is write-protected"},
+		"write-protected": {func(t *testing.T, root string) { put(t, filepath.Join(sdx(root), "ro"), "1\n") }, "8:16", "is write-protected"},
 		"no card":         {func(t *testing.T, root string) { put(t, filepath.Join(sdx(root), "size"), "0\n") }, "8:16", "is a card in the reader?"},
-		"a small card":    {func(t *testing.T, root string) { put(t, filepath.Join(sdx(root), "size"), "1048576\n") }, "8:16", "has 512 MiB, and the image needs 1024"},
-		"no such disk":    {func(*testing.T, string) {}, "8:99", "look at /dev/sdx"},
+		"card too small":  {func(t *testing.T, root string) { put(t, filepath.Join(sdx(root), "size"), "1048576\n") }, "8:16", "has 512 MiB, but the image needs 1024"},
+		"no such disk":    {func(*testing.T, string) {}, "8:99", "inspect /dev/sdx"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := machine(t)

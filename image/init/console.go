@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// shellConsole is where antler-console.service opens the debug shell.
+// shellConsole is the default TTY of the debug shell in antler-console.service.
 const shellConsole = "ttyAMA0"
 
-// placeShell has it open where the kernel's console is, on a board where that is another
-// one: a Raspberry Pi's screen. systemd reads its units once, so this is done before.
+// configureShellTTY moves the debug shell to the kernel's console if that is not shellConsole, as with a Raspberry
+// Pi's screen. It must run before systemd starts, because systemd reads its units only once.
 func placeShell(active, run string) error {
 	text, err := os.ReadFile(active)
 	if err != nil {
@@ -20,9 +20,9 @@ func placeShell(active, run string) error {
 	if len(consoles) == 0 {
 		return nil
 	}
-	console := consoles[len(consoles)-1] // the one that /dev/console is
+	console := consoles[len(consoles)-1] // the last one is /dev/console
 	if console == "tty0" {
-		console = "tty1" // tty0 stands for whichever is shown, and this one is at first
+		console = "tty1" // tty0 is an alias for the foreground terminal, initially tty1
 	}
 	if console == shellConsole {
 		return nil

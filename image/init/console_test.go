@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheShellOpensOnTheConsole(t *testing.T) {
+func TestShellUsesKernelConsole(t *testing.T) {
 	for active, want := range map[string]string{
-		"ttyAMA0\n":    "", // as the unit has it
+		"ttyAMA0\n":    "", // the unit's default
 		"":             "",
 		"ttyS1 tty0\n": "[Service]\nTTYPath=/dev/tty1\n",
 		"tty0 ttyS1\n": "[Service]\nTTYPath=/dev/ttyS1\n",

@@ -11,7 +11,7 @@ import (
 	"antler/image/layout"
 )
 
-// waitForParts looks until one disk shows all our partitions.
+// waitForParts polls until one disk has all of Antler's partitions.
 func waitForParts(block string, patience time.Duration) (map[string]string, error) {
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		parts, err := findParts(block)
@@ -24,9 +24,9 @@ func waitForParts(block string, patience time.Duration) (map[string]string, erro
 	}
 }
 
-// findParts returns label to device name of the disk that has all our
-// partitions, or nil when none has. Two such disks are an error: starting from
-// the wrong one would bring back the state of another day or another node.
+// findParts maps labels to device names for the disk that has all of Antler's partitions. It returns nil if there is
+// no such disk. Two such disks are an error, because booting from the wrong one would restore stale state or another
+// node's state.
 func findParts(block string) (map[string]string, error) {
 	uevents, err := filepath.Glob(filepath.Join(block, "*", "uevent"))
 	if err != nil {
@@ -61,10 +61,10 @@ func findParts(block string) (map[string]string, error) {
 	case 1:
 		return disks[complete[0]], nil
 	}
-	return nil, fmt.Errorf("disks %s all hold an Antler system: leave only the one to start from", strings.Join(complete, ", "))
+	return nil, fmt.Errorf("disks %s all hold an Antler system: remove all but the boot disk", strings.Join(complete, ", "))
 }
 
-// partName is the GPT label, which the kernel writes as PARTNAME=.
+// partName returns the GPT label, which the kernel exposes as PARTNAME=.
 func partName(uevent string) (string, error) {
 	data, err := os.ReadFile(uevent)
 	if err != nil {
@@ -78,7 +78,7 @@ func partName(uevent string) (string, error) {
 	return "", nil
 }
 
-// diskOf names the disk a partition is on: the directory above it in sysfs.
+// diskOf returns the name of a partition's disk, which is its parent directory in sysfs.
 func diskOf(partition string) (string, error) {
 	target, err := filepath.EvalSymlinks(partition)
 	if err != nil {

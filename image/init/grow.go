@@ -19,17 +19,16 @@ import (
 
 const (
 	sector = layout.Sector
-	// worthIt is the least room to grow by: what is left over by rounding is not
-	// worth touching a partition table.
+	// minGrowth is the smallest gain that justifies rewriting the partition table. It excludes space that is left over
+	// by rounding.
 	worthIt = 16 << 20
-	// alignment of the new end, as of everything else on the disk.
+	// alignment of the partition's new end, the same as for every other boundary on the disk.
 	alignment = 1 << 20
 )
 
-// growState gives the state partition the room that is left on the disk, on
-// the first boot: as long as nothing was ever written to it. A power cut leaves
-// either the old table or the new one (the kernel is told with "gpt" to read the
-// copy at the disk's end), and then the next boot goes on from there.
+// growState extends the state partition to the end of the disk. It acts only while the partition is blank, that is, on
+// the first boot. A power cut leaves either the old table or the new one (the "gpt" kernel argument enables the backup
+// table at the end of the disk), and the next boot continues from there.
 func growState(class, name string) error {
 	device := "/dev/" + name
 	head, err := readHead(device)
@@ -48,8 +47,7 @@ func growState(class, name string) error {
 	if err != nil {
 		return err
 	}
-	// Not the library's own way to open it, which wants the disk for itself: the
-	// root is mounted from it.
+	// The library would open the disk exclusively, which fails because the root is mounted from it.
 	f, err := os.OpenFile("/dev/"+filepath.Base(filepath.Dir(part)), os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -63,8 +61,7 @@ func growState(class, name string) error {
 	return resizePartition(disk, n, grown)
 }
 
-// growTable lets the last partition reach to the end of the disk and returns
-// it, or nil when it is as large as it can be.
+// growTable extends the last partition to the end of the disk and returns it, or nil if it cannot grow.
 func growTable(disk backend.Storage, number int) (*gpt.Partition, error) {
 	size, err := disk.Seek(0, 2)
 	if err != nil {
@@ -81,11 +78,11 @@ func growTable(disk backend.Storage, number int) (*gpt.Partition, error) {
 		}
 	}
 	if last == nil || last.Index != number {
-		return nil, nil // somebody put a partition behind it: theirs to decide
+		return nil, nil // the operator added a partition after it; leave the layout alone
 	}
 	table.Resize(uint64(size))
 	end := (table.LastDataSector() + 1) / (alignment / sector) * (alignment / sector)
-	// A table read from its copy was torn while it was being written: write it again.
+	// If the table was recovered from the backup, an earlier write was torn: rewrite it.
 	if end < last.End+1+worthIt/sector && !table.RecoveredFromBackup {
 		return nil, nil
 	}
@@ -101,8 +98,8 @@ func growTable(disk backend.Storage, number int) (*gpt.Partition, error) {
 	return last, nil
 }
 
-// resizePartition tells the kernel, which doesn't read the table again while
-// another partition of the disk is in use.
+// resizePartition informs the kernel of the new size. The kernel does not reread the table while another partition of
+// the disk is in use.
 func resizePartition(disk backend.Storage, number int, p *gpt.Partition) error {
 	f, err := disk.Sys()
 	if err != nil {

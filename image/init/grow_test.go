@@ -12,8 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// flashed is a disk of the given size with an image of 64 MiB on it: a 16 MiB
-// partition and the state behind it.
+// flashedDisk creates a disk of the given size with a 64 MiB image: a 16 MiB partition, then the state partition.
 func flashed(t *testing.T, size int64) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "disk")
@@ -39,7 +38,7 @@ func open(t *testing.T, path string) backend.Storage {
 	return disk
 }
 
-// state reads the table back, and both copies of it.
+// stateOn verifies both copies of the table and returns the bounds of the state partition.
 func stateOn(t *testing.T, path string) (start, end uint64) {
 	t.Helper()
 	info, err := os.Stat(path)
@@ -48,11 +47,11 @@ func stateOn(t *testing.T, path string) (start, end uint64) {
 	table, err := gpt.Read(disk, sector, sector)
 	require.NoError(t, err)
 	require.False(t, table.RecoveredFromBackup)
-	require.NoError(t, table.Verify(disk, uint64(info.Size())), "the second copy is at the disk's end")
+	require.NoError(t, table.Verify(disk, uint64(info.Size())), "the backup table must be at the end of the disk")
 	return table.Partitions[1].Start, table.Partitions[1].End
 }
 
-func TestGrowTableTakesTheWholeCard(t *testing.T) {
+func TestGrowTableFillsDisk(t *testing.T) {
 	path := flashed(t, 1<<30)
 	grown, err := growTable(open(t, path), 2)
 	require.NoError(t, err)
@@ -67,13 +66,13 @@ func TestGrowTableTakesTheWholeCard(t *testing.T) {
 	require.Nil(t, again, "a second boot changes nothing")
 }
 
-func TestGrowTableLeavesAloneWhatItShould(t *testing.T) {
+func TestGrowTableSkipsFullDiskAndInnerPartition(t *testing.T) {
 	exact := flashed(t, 64<<20)
 	before, err := os.ReadFile(exact)
 	require.NoError(t, err)
 	grown, err := growTable(open(t, exact), 2)
 	require.NoError(t, err)
-	require.Nil(t, grown, "the disk has no more room")
+	require.Nil(t, grown, "the disk has no free space")
 	after, err := os.ReadFile(exact)
 	require.NoError(t, err)
 	require.Equal(t, before, after)
@@ -83,7 +82,7 @@ func TestGrowTableLeavesAloneWhatItShould(t *testing.T) {
 	require.Nil(t, grown, "not the last partition")
 }
 
-// cutDisk loses power after some writes.
+// cutDisk simulates a power cut after a number of writes.
 type cutDisk struct {
 	backend.Storage
 	left *int
@@ -118,7 +117,7 @@ func TestGrowTableSurvivesAPowerCutAtEveryWrite(t *testing.T) {
 			return
 		}
 		require.ErrorContains(t, err, errCut.Error())
-		// Whichever copy is good, the next boot goes on.
+		// The next boot completes the resize from whichever copy is intact.
 		_, err = growTable(open(t, path), 2)
 		require.NoError(t, err, "after %d writes", writes)
 		_, end := stateOn(t, path)

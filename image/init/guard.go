@@ -11,28 +11,28 @@ import (
 	"antler/image/slots"
 )
 
-// guardArgument makes this program the guard of a system on trial.
+// guardArgument runs this program as the trial guard, a watchdog for a trial boot.
 const guardArgument = "guard"
 
-// trialTime is how long a system on trial may run. antlerd gives up earlier and in
-// order (services/node/upgrade); the guard is for a system in which nothing of that
-// works. It outlives init in the initrd's memory, and init is of the new system as
-// well: a kernel that hangs before it comes here waits for somebody to pull the plug.
+// trialTimeout limits how long an uncommitted system may run. antlerd rolls back earlier and cleanly (package
+// upgrade); the guard covers a system in which antlerd cannot. The guard runs from the initrd's memory and outlives
+// init. init is itself part of the new system, so a kernel that hangs before it starts init needs a manual power
+// cycle.
 const trialTime = 20 * time.Minute
 
-// startGuard starts it, and says where it is for whoever ends it.
+// startGuard starts the trial guard and records its PID, so that committing the system can stop it.
 func startGuard() error {
 	guard, err := os.StartProcess("/init", []string{"/init", guardArgument}, &os.ProcAttr{Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
 	if err != nil {
-		return fmt.Errorf("start the guard of the trial: %w", err)
+		return fmt.Errorf("start the trial guard: %w", err)
 	}
 	return os.WriteFile(slots.GuardFile, []byte(strconv.Itoa(guard.Pid)), 0o644)
 }
 
-// guard resets the machine unless it is ended before.
+// guard resets the machine after the timeout, unless the process is killed first.
 func guard(after time.Duration, sleep func(time.Duration), reset func() error) {
 	sleep(after)
-	fmt.Fprintf(os.Stderr, "antler init: the system on trial was not committed within %v: starting the one before\n", after)
+	fmt.Fprintf(os.Stderr, "antler init: the trial system was not committed within %v: rebooting into the previous system\n", after)
 	if err := reset(); err != nil {
 		fmt.Fprintln(os.Stderr, "antler init: reset:", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestGuardResetsAfterTheTrial(t *testing.T) {
+func TestGuardResetsAfterTimeout(t *testing.T) {
 	var steps []string
 	guard(trialTime,
 		func(d time.Duration) { steps = append(steps, "slept "+d.String()) },

@@ -28,9 +28,9 @@ func sysfs(t *testing.T, parts map[string]string) string {
 	return class
 }
 
-func TestFindPartsTakesTheCompleteDisk(t *testing.T) {
+func TestFindPartsSelectsCompleteDisk(t *testing.T) {
 	class := sysfs(t, map[string]string{
-		"vda/vda1": "antler-state", // a disk somebody began to flash
+		"vda/vda1": "antler-state", // a partially flashed disk
 		"vdb/vdb1": "antler-boot", "vdb/vdb2": "antler-root-a", "vdb/vdb3": "antler-root-b", "vdb/vdb4": "antler-state",
 		"vdc/vdc1": "data",
 	})
@@ -53,7 +53,7 @@ func TestFindPartsRefusesTwoSystems(t *testing.T) {
 	require.ErrorContains(t, err, "disks vda, vdb all hold an Antler system")
 }
 
-func TestJudge(t *testing.T) {
+func TestClassify(t *testing.T) {
 	ext4 := func(state uint16) []byte {
 		head := make([]byte, 4096)
 		binary.LittleEndian.PutUint16(head[magicAt:], ext4Magic)
@@ -68,18 +68,18 @@ func TestJudge(t *testing.T) {
 	}{
 		"cleanly unmounted": {ext4(1), clean},
 		"power cut":         {ext4(0), clean},
-		"errors noted":      {ext4(3), damaged},
+		"errors recorded":   {ext4(3), damaged},
 		"never written":     {make([]byte, 4096), blank},
 		"erased to ones":    {bytes.Repeat([]byte{0xff}, 4096), blank},
-		"something else's":  {foreignHead, foreign},
-		"no characters":     {bytes.Repeat([]byte{0xa5}, 4096), foreign},
-		"a bit in the way":  {append(make([]byte, 4095), 1), foreign},
+		"swap signature":    {foreignHead, foreign},
+		"invalid UTF-8":     {bytes.Repeat([]byte{0xa5}, 4096), foreign},
+		"one bit set":       {append(make([]byte, 4095), 1), foreign},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, judge(c.head)) })
 	}
 }
 
-func TestResetFollowsTheRequestOnce(t *testing.T) {
+func TestResetRunsOncePerRequest(t *testing.T) {
 	write := func(dir, name, text string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
@@ -87,17 +87,17 @@ func TestResetFollowsTheRequestOnce(t *testing.T) {
 	write(dir, "antler-reset.txt", "")
 	write(dir, "antler.yaml", "key: \"PRIVATE KEY\"")
 
-	// The power is cut while the partition is emptied.
+	// Simulate a power cut during the wipe.
 	require.Error(t, beginAnew(dir, resetFile(dir), func() error { return os.ErrDeadlineExceeded }))
 	asked := resetFile(dir)
-	require.NotEmpty(t, asked, "it is done once more")
+	require.NotEmpty(t, asked, "the request must survive, so that the next boot retries")
 
 	emptied := 0
 	require.NoError(t, beginAnew(dir, asked, func() error { emptied++; return nil }))
 	require.Equal(t, 1, emptied)
 	require.Empty(t, resetFile(dir))
 
-	// The node has what stands there, and would forget it.
+	// The secrets exist only on the state partition, so a reset would lose them.
 	write(dir, "antler-reset", "")
 	write(dir, "antler.yaml", "key: \"(kept on the node)\"")
 	require.NoError(t, beginAnew(dir, resetFile(dir), func() error { emptied++; return nil }))
@@ -108,8 +108,8 @@ func TestResetFollowsTheRequestOnce(t *testing.T) {
 	require.Contains(t, string(why), "would be lost")
 }
 
-// Some laptops hide the end of a name.
-func TestAPersonAsksForAReset(t *testing.T) {
+// Some operating systems hide file name extensions.
+func TestResetFileNames(t *testing.T) {
 	for name, asks := range map[string]bool{
 		"antler-reset.txt": true, "antler-reset": true, "antler-reset.txt.txt": true,
 		"antler-reset.txt.off": false, refusedFile: false, "antler-status.txt": false, "antler.yaml": false, "reset.txt": false,
@@ -122,7 +122,7 @@ func TestAPersonAsksForAReset(t *testing.T) {
 	}
 }
 
-func TestWhatIsEmptiedIsBlank(t *testing.T) {
+func TestWipeLeavesPartitionBlank(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "partition")
 	require.NoError(t, os.WriteFile(path, bytes.Repeat([]byte{7}, 3*headSize), 0o600))
 	require.NoError(t, empty(path))
@@ -131,7 +131,7 @@ func TestWhatIsEmptiedIsBlank(t *testing.T) {
 	require.Equal(t, blank, judge(head))
 }
 
-func TestSeedLeavesWhatIsThere(t *testing.T) {
+func TestSeedPreservesExistingEntries(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "kept"), 0o700))
 	nodes := func() []node {
@@ -164,7 +164,7 @@ func TestSetSysctls(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(proc, "vm/swappiness"))
 }
 
-func TestKeepReplacesWhole(t *testing.T) {
+func TestWriteAtomicReplacesFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a/machine-id")
 	require.NoError(t, keep(path, []byte("first")))
 	require.NoError(t, keep(path, []byte("second")))
@@ -176,7 +176,7 @@ func TestKeepReplacesWhole(t *testing.T) {
 	require.Equal(t, fs.FileMode(0o600), info.Mode().Perm())
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
-	require.Len(t, entries, 1, "nothing left behind")
+	require.Len(t, entries, 1, "no temporary file may remain")
 }
 
 func TestMachineID(t *testing.T) {

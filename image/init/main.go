@@ -1,14 +1,12 @@
-// Command init is the first program the kernel runs, from the initrd. It loads
-// the modules the disk needs, finds Antler's partitions by their labels, mounts
-// the read-only root, checked block by block, and the state on /var, and becomes systemd.
+// Command init is the first program that the kernel runs from the initrd. It loads the disk modules, finds Antler's
+// partitions by label, mounts the read-only root through dm-verity and the state partition on /var, and executes
+// systemd.
 //
-// It is a program and not a script because a shell, a udev and a mount(8)
-// started for four system calls cost seconds on a small board, and because
-// what it decides (find.go, state.go) can be tested.
+// It is a Go program rather than a script because starting a shell, udev and mount(8) for four system calls costs
+// seconds on a small board, and because its decisions (find.go, state.go) can be unit-tested.
 //
-// If it cannot go on it says why and ends, upon which the kernel panics and,
-// with panic=5 on its command line, starts again: a card pushed in while the
-// node waits is found.
+// On failure it prints the error and exits. The kernel then panics and, with panic=5 on its command line, reboots, so
+// a card that is inserted in the meantime is found.
 package main
 
 import (
@@ -29,8 +27,8 @@ import (
 const (
 	newRoot = "/root"
 	systemd = "/usr/lib/systemd/systemd"
-	// patience is how long disks get to appear after their drivers are
-	// loaded: a USB disk behind a hub takes up to 10 s.
+	// diskTimeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes up to 10
+	// s.
 	patience = 20 * time.Second
 )
 
@@ -44,7 +42,7 @@ func main() {
 	os.Exit(1)
 }
 
-// boot ends with systemd in its place: it returns only with an error.
+// boot prepares the root and executes systemd. It returns only on failure.
 func boot() error {
 	if err := mountKernel(); err != nil {
 		return err
@@ -67,11 +65,11 @@ func boot() error {
 	}
 	started := slots.ParseStarted(string(cmdline))
 	if started.Slot == "" {
-		return errors.New("the kernel has no argument " + slots.SlotArgument + ": start it with the cmdline of its own image")
+		return errors.New("kernel argument " + slots.SlotArgument + " is missing: boot with the cmdline file of this image")
 	}
 	if started.Trial {
 		if err := startGuard(); err != nil {
-			return err // what can't be guarded is not tried
+			return err // never run a trial without its guard
 		}
 	}
 	if err := mountRoot("/dev/"+parts[layout.Root(started.Slot)], string(cmdline)); err != nil {
@@ -79,13 +77,13 @@ func boot() error {
 	}
 	fat, state := "/dev/"+parts[layout.Boot], "/dev/"+parts[layout.State]
 	if err := resetState(fat, state); err != nil {
-		err = fmt.Errorf("begin anew, as the card asks: %w", err)
+		err = fmt.Errorf("reset the node as requested on the boot partition: %w", err)
 		tellOnCard(fat, err)
 		return err
 	}
 	if err := growState("/sys/class/block", parts[layout.State]); err != nil {
-		// A small state partition is better than no node.
-		fmt.Fprintln(os.Stderr, "antler init: the state partition stays as small as it is:", err)
+		// Boot with a small state partition rather than not at all.
+		fmt.Fprintln(os.Stderr, "antler init: cannot grow the state partition:", err)
 	}
 	if err := mountState(state, filepath.Join(newRoot, "var")); err != nil {
 		tellOnCard(fat, err)
@@ -95,7 +93,7 @@ func boot() error {
 		return err
 	}
 	if err := placeShell("/sys/class/tty/console/active", "/run"); err != nil {
-		// It is for looking inside, and no reason not to start.
+		// The debug shell is not worth failing the boot for.
 		fmt.Fprintln(os.Stderr, "antler init: the debug shell opens on "+shellConsole+":", err)
 	}
 	if err := seed(filepath.Join(newRoot, "var"), stateNodes); err != nil {
@@ -104,7 +102,7 @@ func boot() error {
 	if err := setSysctls(filepath.Join(newRoot, "etc/sysctl.d/antler.conf"), "/proc/sys"); err != nil {
 		return err
 	}
-	// antlerd prepare looks there for antler.yaml, and an update for the slots.
+	// "antlerd prepare" uses these links to find antler.yaml, and upgrades use them to find the slots.
 	for label, name := range map[string]string{
 		layout.Boot: "boot-partition", layout.Root(layout.SlotA): "slot-a", layout.Root(layout.SlotB): "slot-b",
 	} {
@@ -118,7 +116,7 @@ func boot() error {
 	return becomeSystemd()
 }
 
-// mountRoot mounts the system, of which every block is checked as it is read.
+// mountRoot mounts the root through dm-verity, which verifies every block on read.
 func mountRoot(partition, cmdline string) error {
 	root, err := verity.Parse(cmdline)
 	if err != nil {
@@ -131,7 +129,7 @@ func mountRoot(partition, cmdline string) error {
 	return mount(device, newRoot, "squashfs", unix.MS_RDONLY, "")
 }
 
-// isPi reads what the firmware says the machine is.
+// isPi reports whether the firmware identifies the machine as a Raspberry Pi.
 func isPi(model string) bool {
 	text, err := os.ReadFile(model)
 	return err == nil && strings.HasPrefix(string(text), "Raspberry Pi")
@@ -154,8 +152,7 @@ func mount(what, where, kind string, flags uintptr, options string) error {
 	return nil
 }
 
-// loadModules loads every file of dir in the order of their names. A driver
-// that finds no device of its kind is no error.
+// loadModules loads every module in dir in name order. A driver that finds no device is not an error.
 func loadModules(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "*.ko"))
 	if err != nil {
@@ -182,10 +179,9 @@ func loadModule(file string) error {
 	return nil
 }
 
-// becomeSystemd moves what is mounted below the new root, makes that the root
-// and executes systemd.
+// switchRoot moves the mounts into the new root, makes that the root directory and executes systemd.
 func becomeSystemd() error {
-	// Init and modules would stay in memory for good.
+	// Free the memory that init and the modules occupy in the initramfs.
 	if err := errors.Join(os.RemoveAll("/modules"), os.RemoveAll("/modules-pi"), os.Remove("/init")); err != nil {
 		return err
 	}

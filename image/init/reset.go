@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// card is where the boot partition is while it is looked at.
+	// bootMount is the temporary mount point of the boot partition.
 	card      = "/tmp/boot"
 	cardFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME
 )
 
-// onCard calls do with the boot partition mounted: anybody with a laptop can write there and
-// read, and it is all that a node without a screen has to say why it doesn't start.
+// withBootPartition calls do with the boot partition mounted. The operator can read and write that partition on any
+// computer, and it is the only place where a headless node can report a boot failure.
 func onCard(boot string, flags uintptr, do func(dir string) error) error {
 	if err := os.MkdirAll(card, 0o700); err != nil {
 		return err
@@ -31,8 +31,7 @@ func onCard(boot string, flags uintptr, do func(dir string) error) error {
 	return errors.Join(do(card), unix.Unmount(card, 0))
 }
 
-// resetState empties the state partition if a person asked for that, with a file on the boot
-// partition.
+// resetState wipes the state partition if the operator requested a reset with a file on the boot partition.
 func resetState(boot, state string) error {
 	asked := ""
 	err := onCard(boot, unix.MS_RDONLY, func(dir string) error {
@@ -40,8 +39,8 @@ func resetState(boot, state string) error {
 		return nil
 	})
 	if err != nil {
-		// It does without where nobody asks.
-		fmt.Fprintln(os.Stderr, "antler init: whether the node is to begin anew is not known:", err)
+		// A normal boot does not need the boot partition, so continue.
+		fmt.Fprintln(os.Stderr, "antler init: cannot check for a reset request:", err)
 	}
 	if asked == "" {
 		return nil
@@ -49,14 +48,14 @@ func resetState(boot, state string) error {
 	return onCard(boot, 0, func(dir string) error { return beginAnew(dir, asked, func() error { return empty(state) }) })
 }
 
-// resetNames are those under which a person asks: some laptops hide the end of a name and add
-// another one. The last is the node's own, for a request that it has taken up.
+// resetNames are the accepted names of a reset request. Some operating systems hide the extension and append another
+// one. The last name is the node's own marker for a reset in progress.
 var resetNames = []string{layout.ResetFile, "antler-reset", "antler-reset.txt.txt", "antler-resetting.txt"}
 
-// refusedFile says why a request was not followed.
+// refusedFile explains why a reset request was refused.
 const refusedFile = "antler-reset-refused.txt"
 
-// resetFile is the name of the request on the card, "" if there is none.
+// resetFile returns the name of the reset request in dir, or "" if there is none.
 func resetFile(dir string) string {
 	for _, name := range resetNames {
 		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && info.Mode().IsRegular() {
@@ -66,12 +65,12 @@ func resetFile(dir string) string {
 	return ""
 }
 
-// beginAnew follows the request. Before anything is emptied it is known that the card can be
-// written, or the node would do it again at each start; and the request goes last, so that a
-// power cut before that has it done once more.
+// applyReset carries out a reset request. Renaming the request before the wipe proves that the card is writable;
+// otherwise the node would reset on every boot. The request is removed last, so that a reset interrupted by a power
+// cut is retried.
 func beginAnew(dir, asked string, empty func() error) error {
 	if err := missingSecrets(dir); err != nil {
-		fmt.Fprintln(os.Stderr, "antler init: the state partition is not emptied:", err)
+		fmt.Fprintln(os.Stderr, "antler init: refusing to wipe the state partition:", err)
 		text := fmt.Sprintf("Nothing was emptied: %v\n", err)
 		return errors.Join(os.WriteFile(filepath.Join(dir, refusedFile), []byte(text), 0o600), os.Remove(filepath.Join(dir, asked)))
 	}
@@ -80,28 +79,29 @@ func beginAnew(dir, asked string, empty func() error) error {
 		return err
 	}
 	unix.Sync()
-	fmt.Fprintln(os.Stderr, "antler init: emptying the state partition, as", asked, "asks")
+	fmt.Fprintln(os.Stderr, "antler init: wiping the state partition as requested by", asked)
 	if err := empty(); err != nil {
 		return err
 	}
 	return os.Remove(begun)
 }
 
-// missingSecrets: the node has taken them off the card, and would be left without.
+// checkSecrets fails if the node has moved its secrets from the card to the state partition, where a reset would
+// destroy them.
 func missingSecrets(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, layout.ConfigFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // whoever gives the card away wants none
+		return nil // no configuration is needed to decommission a card
 	}
 	if err == nil && bytes.Contains(text, []byte(layout.Kept)) {
-		err = fmt.Errorf("the secrets in %s here are on the node alone, and would be lost: put the file here that `antlerctl gen config` "+
-			"made for this node, or none, and ask again", layout.ConfigFile)
+		err = fmt.Errorf("the secrets of %s exist only on the node and would be lost: replace the file with the one that "+
+			"`antlerctl gen config` generated for this node, or remove it, and request the reset again", layout.ConfigFile)
 	}
 	return err
 }
 
-// empty makes a partition one to which nothing was ever written (see judge). What a card can
-// forget at once it forgets; elsewhere old data stays until it is written over.
+// wipe makes a partition blank (see classify). It discards all blocks if the device supports that; otherwise old data
+// remains until it is overwritten.
 func empty(device string) error {
 	f, err := os.OpenFile(device, os.O_WRONLY, 0)
 	if err != nil {
@@ -112,13 +112,13 @@ func empty(device string) error {
 		discard(f, uint64(size))
 	}
 	if _, err := f.WriteAt(make([]byte, headSize), 0); err != nil {
-		return fmt.Errorf("empty %s: %w", device, err)
+		return fmt.Errorf("wipe %s: %w", device, err)
 	}
 	return f.Sync()
 }
 
-// tellOnCard says on the boot partition why the node doesn't start, and what can be done. It
-// starts again and again, and writes that once.
+// reportBootFailure writes the cause of a boot failure and the recovery steps to the boot partition. The node reboots
+// in a loop, so the file is written only if its text changes.
 func tellOnCard(boot string, why error) {
 	text := fmt.Sprintf("This node does not start: %v\n\n"+
 		"Everything that it may not forget is on its card's partition %s, which can't be used. To have it begin anew,\n"+
@@ -129,13 +129,13 @@ func tellOnCard(boot string, why error) {
 	path := filepath.Join(card, layout.StatusFile)
 	var last []byte
 	err := onCard(boot, unix.MS_RDONLY, func(string) error {
-		last, _ = os.ReadFile(path) // it may not be there yet
+		last, _ = os.ReadFile(path) // the file may not exist yet
 		return nil
 	})
 	if err == nil && string(last) != text {
 		err = onCard(boot, 0, func(string) error { return os.WriteFile(path, []byte(text), 0o600) })
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "antler init: the card doesn't say so:", err)
+		fmt.Fprintln(os.Stderr, "antler init: cannot write the status file to the boot partition:", err)
 	}
 }

@@ -8,21 +8,20 @@ import (
 	"strings"
 )
 
-// mfs is the uid and gid of the user MooseFS runs as, as in the image's
-// passwd. It is on disk in every state partition: it never changes.
+// mfsUID is the UID and GID of the MooseFS user, as in the image's passwd. It must never change, because every state
+// partition stores it.
 const mfs = 942
 
-// node is a directory or a symbolic link to make.
+// node is a directory or symbolic link to create.
 type node struct {
 	name  string
 	mode  fs.FileMode
 	owner int
-	link  string // what a symbolic link points to
+	link  string // target, if the node is a symbolic link
 }
 
-// stateNodes is what the system expects on /var, which is empty on the first boot.
-// It stands here and not in tmpfiles.d because systemd-tmpfiles and
-// systemd-sysctl together took 1.7 s to start on an emulated board.
+// stateNodes returns the entries that the system expects in /var, which is empty on the first boot. init creates them
+// instead of tmpfiles.d because systemd-tmpfiles and systemd-sysctl together take 1.7 s to start on an emulated board.
 func stateNodes() []node {
 	return []node{
 		{name: "cache", mode: 0o755},
@@ -42,7 +41,7 @@ func stateNodes() []node {
 	}
 }
 
-// run is the same for /run, which is empty on every boot.
+// runNodes returns the entries for /run, which is empty on every boot.
 func run() []node {
 	return []node{
 		{name: "antler", mode: 0o755},
@@ -52,7 +51,7 @@ func run() []node {
 	}
 }
 
-// seed makes what is missing below dir and leaves alone what is there.
+// seed creates the missing nodes below dir and leaves existing ones unchanged.
 func seed(dir string, nodes func() []node) error {
 	for _, n := range nodes() {
 		path := filepath.Join(dir, n.name)
@@ -78,11 +77,10 @@ func (n node) make(path string) error {
 			return err
 		}
 	}
-	return os.Chmod(path, n.mode) // after Mkdir, which the umask cuts
+	return os.Chmod(path, n.mode) // Mkdir's mode is subject to the umask
 }
 
-// setSysctls applies a sysctl.d file. A key this kernel does not have is
-// reported and skipped: it is no reason not to start.
+// setSysctls applies a sysctl.d file. It logs and skips keys that the kernel lacks, rather than failing the boot.
 func setSysctls(file, proc string) error {
 	data, err := os.ReadFile(file)
 	if err != nil {

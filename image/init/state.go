@@ -18,17 +18,17 @@ import (
 	"antler/image/layout"
 )
 
-// condition is what a look at the first MiB of the state partition tells.
+// condition classifies the state partition by its first MiB.
 type condition int
 
 const (
-	clean   condition = iota // ext4; a journal to replay is clean: mounting does that
-	damaged                  // ext4, and the kernel noted errors on it
-	blank                    // nothing at all was ever written
-	foreign                  // something that is not ours
+	clean   condition = iota // ext4; a pending journal counts as clean, because mounting replays it
+	damaged                  // ext4 with errors recorded by the kernel
+	blank                    // never written
+	foreign                  // unknown contents
 )
 
-// headSize is how much of the partition tells whether anything was ever written to it.
+// headSize is how much of the partition is read to decide whether it is blank.
 const headSize = 1 << 20
 
 // Offsets in an ext4 superblock, which lies 1024 bytes into the device:
@@ -41,7 +41,7 @@ const (
 	errorsSeen = 0x2
 )
 
-// judge reads a partition's beginning.
+// classify returns the condition of a partition from its first bytes.
 func judge(head []byte) condition {
 	if len(head) >= stateAt+2 && binary.LittleEndian.Uint16(head[magicAt:]) == ext4Magic {
 		if binary.LittleEndian.Uint16(head[stateAt:])&errorsSeen != 0 {
@@ -49,20 +49,19 @@ func judge(head []byte) condition {
 		}
 		return clean
 	}
-	// Some cards read as ones where they were erased.
+	// Some cards return ones for erased blocks.
 	if only(head, 0x00) || only(head, 0xff) {
 		return blank
 	}
 	return foreign
 }
 
-// only reports whether nothing but b is in data. bytes.Trim goes by characters, and takes each
-// byte that is none for 0xff.
+// allBytes reports whether every byte of data is b. bytes.Trim is unsuitable: it works on runes, and would treat every
+// invalid UTF-8 byte as equal to 0xff.
 func only(data []byte, b byte) bool { return bytes.Count(data, []byte{b}) == len(data) }
 
-// mountState mounts the state on where, which is in the new root. A partition
-// on which nothing was ever written is formatted; one with something unknown
-// on it is refused, never overwritten.
+// mountState mounts the state partition on where, which is in the new root. It formats a blank partition. It refuses a
+// partition with unknown contents and never overwrites it.
 func mountState(device, where string) error {
 	head, err := readHead(device)
 	if err != nil {
@@ -70,10 +69,10 @@ func mountState(device, where string) error {
 	}
 	switch judge(head) {
 	case foreign:
-		return fmt.Errorf("%s (%s) holds something that is no file system of ours", device, layout.State)
+		return fmt.Errorf("%s (%s) is neither blank nor an ext4 file system", device, layout.State)
 	case blank:
-		// The card was written just now, and a power cut while all of it is being
-		// discarded would leave what is neither blank nor a file system.
+		// Skip the discard: the card was just flashed, and a power cut during a full discard would leave the partition
+		// neither blank nor formatted.
 		err = inNewRoot("/usr/sbin/mkfs.ext4", "-q", "-E", "nodiscard", "-L", layout.State, "-m", "1", device)
 	case damaged:
 		err = repair(device)
@@ -87,21 +86,20 @@ func mountState(device, where string) error {
 	if mounted() == nil {
 		return nil
 	}
-	// What is wrong with it the kernel had no occasion to note.
+	// The file system may have damage that the kernel has not recorded.
 	if err := repair(device); err != nil {
 		return err
 	}
 	return mounted()
 }
 
-// repair a file system without losing anything: what e2fsck would have to ask a person is left
-// as it is. It begins with the copy of the superblock that is 128 MiB into the device and of
-// what comes after it: e2fsck takes that by itself only after it has thrown the journal away,
-// with all that was written last.
+// repair runs e2fsck in preen mode, which makes only lossless repairs and leaves anything that needs the operator's
+// decision. It starts from the backup superblock at 128 MiB and the structures that follow it. e2fsck would fall back
+// to that copy by itself only after discarding the journal, and with it the latest writes.
 func repair(device string) error {
 	fmt.Fprintf(os.Stderr, "antler init: repairing %s\n", device)
 	err := inNewRoot("/usr/sbin/e2fsck", "-p", "-b", "32768", "-B", "4096", device)
-	// One that is smaller, or has smaller blocks, has no copy there: e2fsck ends with 8.
+	// A smaller file system, or one with smaller blocks, has no backup there, and e2fsck exits with 8.
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.ExitCode() == 8 {
 		return inNewRoot("/usr/sbin/e2fsck", "-p", device)
@@ -122,7 +120,7 @@ func readHead(device string) ([]byte, error) {
 	return head, nil
 }
 
-// inNewRoot runs a program of the system's, which sees the initrd's /dev.
+// inNewRoot runs a program chrooted into the new root, with the initrd's /dev.
 func inNewRoot(program string, args ...string) error {
 	dev := newRoot + "/dev"
 	if err := mount("/dev", dev, "", unix.MS_BIND, ""); err != nil {
@@ -133,9 +131,9 @@ func inNewRoot(program string, args ...string) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: newRoot}
 	cmd.Dir = "/"
 	out, err := cmd.CombinedOutput()
-	// What was repaired stands nowhere else.
+	// The console is the only record of repairs.
 	_, _ = os.Stderr.Write(out)
-	// e2fsck ends with 1 when it repaired everything it found.
+	// e2fsck exits with 1 if it corrected all errors.
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && filepath.Base(program) == "e2fsck" && exit.ExitCode() == 1 {
 		return nil
@@ -146,17 +144,16 @@ func inNewRoot(program string, args ...string) error {
 	return nil
 }
 
-// identify gives the node the machine-id it was born with. systemd wants it in
-// /etc, which is read-only and the same on every node: a file in /run is
-// mounted over it. It is not mounted from /var itself, which could then never
-// be unmounted.
+// setMachineID provides the node's persistent machine-id, and generates it on the first boot. systemd reads it from
+// /etc, which is read-only and identical on every node, so a file in /run is bind-mounted there. A bind mount directly
+// from /var would prevent unmounting /var.
 func identify(root string) error {
 	kept := filepath.Join(root, "var/lib/antler/machine-id")
 	id, err := os.ReadFile(kept)
 	if err != nil || len(id) != 33 {
 		id = newMachineID()
 		if err := keep(kept, id); err != nil {
-			return fmt.Errorf("keep the new machine-id: %w", err)
+			return fmt.Errorf("save the new machine-id: %w", err)
 		}
 	}
 	const shown = "/run/machine-id"
@@ -166,14 +163,14 @@ func identify(root string) error {
 	return mount(shown, filepath.Join(root, "etc/machine-id"), "", unix.MS_BIND, "")
 }
 
-// newMachineID is 32 hexadecimal digits and a newline, see machine-id(5).
+// newMachineID returns 32 hexadecimal digits and a newline; see machine-id(5).
 func newMachineID() []byte {
 	var id [16]byte
 	_, _ = rand.Read(id[:])
 	return []byte(hex.EncodeToString(id[:]) + "\n")
 }
 
-// keep writes a file so that after a power cut it is there whole or not at all.
+// writeAtomic writes a file so that a power cut never leaves it partially written.
 func keep(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

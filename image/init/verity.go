@@ -12,11 +12,11 @@ import (
 	"antler/image/verity"
 )
 
-// The device mapper's interface: include/uapi/linux/dm-ioctl.h
+// The device mapper's ioctl interface, from include/uapi/linux/dm-ioctl.h.
 const (
 	dmControl    = "/dev/mapper/control"
 	dmDevCreate  = 0xc138fd03
-	dmDevSuspend = 0xc138fd06 // resumes unless told to suspend
+	dmDevSuspend = 0xc138fd06 // resumes unless the suspend flag is set
 	dmTableLoad  = 0xc138fd09
 	dmReadOnly   = 1
 	dmHeader     = 312
@@ -24,9 +24,8 @@ const (
 	rootMapping  = "antler-root"
 )
 
-// openVerity makes a device that checks each block it reads from the partition,
-// and returns its path. A block that is not what it was when the image was built
-// makes the machine panic: it must not go on with a system that is none.
+// openVerity creates a dm-verity device for the partition and returns its path. The kernel panics if a block differs
+// from the built image, because a node must not run a corrupt system.
 func openVerity(partition string, root verity.Root) (string, error) {
 	control, err := os.OpenFile(dmControl, os.O_RDWR, 0)
 	if err != nil {
@@ -48,10 +47,10 @@ func openVerity(partition string, root verity.Root) (string, error) {
 			return "", fmt.Errorf("%s %s: %w", step.name, rootMapping, err)
 		}
 	}
-	return "/dev/dm-0", nil // the first mapping that there is
+	return "/dev/dm-0", nil // this is the first mapping
 }
 
-// dmMessage is a struct dm_ioctl about our mapping, with what follows it.
+// dmMessage returns a struct dm_ioctl for the root mapping, followed by data.
 func dmMessage(data []byte) []byte {
 	m := make([]byte, dmHeader, dmHeader+len(data))
 	binary.LittleEndian.PutUint32(m[0:], 4) // version 4.0.0
@@ -65,7 +64,7 @@ func dmMessage(data []byte) []byte {
 	return append(m, data...)
 }
 
-// dmTarget is a struct dm_target_spec of one target over the whole device.
+// dmTarget returns a struct dm_target_spec for one target that covers the whole device.
 func dmTarget(sectors uint64, kind, parameters string) []byte {
 	var t bytes.Buffer
 	size := dmTargetSpec + (len(parameters)+1+7)&^7

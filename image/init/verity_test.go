@@ -9,7 +9,7 @@ import (
 
 func TestDeviceMapperMessages(t *testing.T) {
 	target := dmTarget(80, "verity", "1 /dev/vda2")
-	require.Zero(t, len(target)%8, "the kernel wants it aligned")
+	require.Zero(t, len(target)%8, "the kernel requires 8-byte alignment")
 	require.Equal(t, uint64(80), binary.LittleEndian.Uint64(target[8:]))
 	require.Equal(t, uint32(len(target)), binary.LittleEndian.Uint32(target[20:]))
 	require.Equal(t, "verity\x00", string(target[24:31]))
@@ -17,7 +17,7 @@ func TestDeviceMapperMessages(t *testing.T) {
 
 	message := dmMessage(target)
 	require.Equal(t, uint32(len(message)), binary.LittleEndian.Uint32(message[12:]))
-	require.Equal(t, uint32(312), binary.LittleEndian.Uint32(message[16:]), "where the target is")
+	require.Equal(t, uint32(312), binary.LittleEndian.Uint32(message[16:]), "offset of the target")
 	require.Equal(t, uint32(1), binary.LittleEndian.Uint32(message[20:]))
 	require.Equal(t, target, message[312:])
 	require.Len(t, dmMessage(nil), 312)

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Compatible tells which modules drive a device, by each of the names that device trees
-// have for it. Drivers that are built into the kernel are not among them.
+// Compatible maps device tree compatible strings to the modules that drive them. It omits built-in drivers.
 func Compatible(modules string) (map[string][]string, error) {
 	data, err := os.ReadFile(filepath.Join(modules, "modules.alias"))
 	if err != nil {
@@ -23,7 +22,7 @@ func Compatible(modules string) (map[string][]string, error) {
 		if name, is := strings.CutPrefix(fields[1], "of:N*T*C"); is {
 			drivers[name] = append(drivers[name], fields[2])
 		}
-		// What is on a PCI bus has its numbers for a name.
+		// The compatible string of a PCI device consists of its vendor and device IDs.
 		var vendor, device uint32
 		if n, _ := fmt.Sscanf(fields[1], "pci:v%8Xd%8X", &vendor, &device); n == 2 {
 			name := fmt.Sprintf("pci%x,%x", vendor, device)

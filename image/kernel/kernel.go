@@ -1,6 +1,5 @@
-// Package kernel is about the one kernel in the root filesystem of a machine that is
-// being built: which it is, its modules made ready to load, and the order in which
-// they are. It runs on the machine that builds, for any architecture.
+// Package kernel handles the single kernel in a root file system under construction: it finds the release, prepares
+// the modules and computes their load order. It runs on the build host, for any target architecture.
 package kernel
 
 import (
@@ -16,20 +15,20 @@ import (
 	"antler/image/debian"
 )
 
-// Release is the release of the one kernel in the tree.
+// Release returns the release of the only kernel in the tree.
 func Release(root string) (string, error) {
 	dirs, err := filepath.Glob(filepath.Join(root, "usr/lib/modules/*"))
 	if err != nil {
 		return "", err
 	}
 	if len(dirs) != 1 {
-		return "", fmt.Errorf("want one kernel in %s, found %d: %v", root, len(dirs), dirs)
+		return "", fmt.Errorf("expected one kernel in %s, found %d: %v", root, len(dirs), dirs)
 	}
 	return filepath.Base(dirs[0]), nil
 }
 
-// Arrange puts what newer packages have among the modules where older ones have it: the kernel
-// and its configuration into boot, device trees into usr/lib/linux-image-RELEASE.
+// NormalizeLayout moves the files that newer packages install in the modules directory to their older locations: the
+// kernel and its configuration to boot, and device trees to usr/lib/linux-image-RELEASE.
 func Arrange(root string) error {
 	release, err := Release(root)
 	if err != nil {
@@ -39,7 +38,7 @@ func Arrange(root string) error {
 	if _, err := os.Stat(filepath.Join(modules, "vmlinuz")); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	trees := filepath.Join(root, "usr/lib/linux-image-"+release) // a link to those among the modules
+	trees := filepath.Join(root, "usr/lib/linux-image-"+release) // a link into the modules directory
 	errs := []error{os.MkdirAll(filepath.Join(root, "boot"), 0o755), os.Remove(trees), os.Rename(filepath.Join(modules, "dtb"), trees)}
 	for _, name := range []string{"vmlinuz", "config", "System.map"} {
 		errs = append(errs, os.Rename(filepath.Join(modules, name), filepath.Join(root, "boot", name+"-"+release)))
@@ -47,25 +46,23 @@ func Arrange(root string) error {
 	return errors.Join(errs...)
 }
 
-// Ready unpacks the kernel's modules and indexes them. squashfs packs them again, so
-// that a node need not unpack xz to load one, which some can't.
+// PrepareModules decompresses the kernel's modules and runs depmod. squashfs compresses them again, so a node needs no
+// xz support to load a module, which some nodes lack.
 func Ready(ctx context.Context, root string) error {
 	release, err := Release(root)
 	if err != nil {
 		return err
 	}
 	dir := filepath.Join(root, "usr/lib/modules", release)
-	// A pipe, since there are thousands of files, two at a time; bash, since sh may
-	// have no pipefail.
+	// Use a pipeline to decompress the thousands of files in two parallel jobs, and bash because sh may lack pipefail.
 	if err := debian.Run(ctx, "bash", "-o", "pipefail", "-c", `find "$0" -name '*.ko.xz' -print0 | xargs -0 -r -n 64 -P 2 xz -d`, dir); err != nil {
 		return fmt.Errorf("unpack modules: %w", err)
 	}
 	return debian.Run(ctx, "depmod", "-b", filepath.Join(root, "usr"), release)
 }
 
-// LoadOrder lists the files to load for the wanted modules, each once and after those
-// it needs, as paths below the modules' directory (usr/lib/modules/RELEASE), which has
-// been made Ready. One that is built into the kernel needs no file.
+// LoadOrder returns the files to load for the wanted modules, each once and after its dependencies. The paths are
+// relative to modules (usr/lib/modules/RELEASE), on which PrepareModules must have run. Built-in modules are omitted.
 func LoadOrder(modules string, wanted []string) ([]string, error) {
 	mods, err := readDep(filepath.Join(modules, "modules.dep"))
 	if err != nil {
@@ -97,20 +94,20 @@ func readDep(path string) (map[string]moduleFile, error) {
 	return mods, lines.Err()
 }
 
-// moduleFile is a line of modules.dep: a file and the files it needs.
+// moduleFile is a line of modules.dep: a file and its dependencies.
 type moduleFile struct {
 	file string
 	deps []string
 }
 
-// ModuleName is how the kernel calls a module file: a/b/virtio-rng.ko is virtio_rng.
+// ModuleName returns the kernel's name for a module file: a/b/virtio-rng.ko is virtio_rng.
 func ModuleName(file string) string {
 	name, _, _ := strings.Cut(filepath.Base(file), ".ko")
 	return strings.ReplaceAll(name, "-", "_")
 }
 
-// order lists the files to load for the wanted modules, each once and after those it
-// needs. A module built into the kernel is in builtin and needs no file.
+// order returns the files to load for the wanted modules, each once and after its dependencies. It skips the modules
+// in builtin.
 func order(mods map[string]moduleFile, builtin map[string]bool, wanted []string) ([]string, error) {
 	var files []string
 	seen := map[string]bool{}

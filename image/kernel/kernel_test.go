@@ -40,7 +40,7 @@ func TestLoadOrderReadsTheIndex(t *testing.T) {
 	require.Equal(t, []string{"kernel/fs/jbd2.ko", "kernel/fs/ext4.ko"}, files)
 }
 
-func TestOneKernelIsWanted(t *testing.T) {
+func TestReleaseRequiresOneKernel(t *testing.T) {
 	root := t.TempDir()
 	_, err := Release(root)
 	require.ErrorContains(t, err, "found 0")
@@ -55,11 +55,11 @@ func TestOneKernelIsWanted(t *testing.T) {
 	require.ErrorContains(t, err, "found 2")
 }
 
-func TestNewerPackagesAreArrangedAsOlderOnes(t *testing.T) {
+func TestNormalizeLayout(t *testing.T) {
 	root := t.TempDir()
 	modules := filepath.Join(root, "usr/lib/modules/7.3")
 	require.NoError(t, os.MkdirAll(filepath.Join(modules, "kernel"), 0o755))
-	require.NoError(t, Arrange(root), "an older one stays as it is")
+	require.NoError(t, Arrange(root), "the older layout needs no change")
 
 	require.NoError(t, os.MkdirAll(filepath.Join(modules, "dtb/broadcom"), 0o755))
 	require.NoError(t, os.Symlink("modules/7.3/dtb", filepath.Join(root, "usr/lib/linux-image-7.3")))
@@ -72,5 +72,5 @@ func TestNewerPackagesAreArrangedAsOlderOnes(t *testing.T) {
 
 	left, err := os.ReadDir(modules)
 	require.NoError(t, err)
-	require.Len(t, left, 1, "the modules")
+	require.Len(t, left, 1, "only the modules remain")
 }

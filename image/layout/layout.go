@@ -1,37 +1,35 @@
-// Package layout is what the image's builder, its first program and whoever
-// writes it to a card must agree on.
+// Package layout defines the partition labels and file names shared by the image builder, init and the flash tool.
 package layout
 
-// Sector is the unit of the partition table in bytes.
+// Sector is the sector size of the partition table, in bytes.
 const Sector = 512
 
-// Labels of the partitions, by which they are found.
+// Partition labels, by which the partitions are found.
 const (
 	Boot  = "antler-boot"
 	State = "antler-state"
 )
 
-// Files on the boot partition, for people.
+// Files on the boot partition that the operator reads or writes.
 const (
-	// ConfigFile is the node's configuration. Kept stands in it for a secret that the node has
-	// taken off the card.
+	// ConfigFile is the node configuration.
 	ConfigFile = "antler.yaml"
-	Kept       = "(kept on the node)"
-	// StatusFile says what became of the configuration, or why the node doesn't start.
+	// SecretPlaceholder replaces a secret in ConfigFile once the node has moved that secret off the card.
+	Kept = "(kept on the node)"
+	// StatusFile reports whether the configuration was applied, or why the node does not boot.
 	StatusFile = "antler-status.txt"
-	// ResetFile, which may be empty, has the next start empty the state partition.
+	// ResetFile requests a wipe of the state partition on the next boot. It may be empty.
 	ResetFile = "antler-reset.txt"
 )
 
-// Slots are the places for a system. An image is made with its system in the
-// first; updates take turns.
+// The two system slots. A new image has its system in SlotA, and upgrades alternate between the slots.
 const (
 	SlotA = "a"
 	SlotB = "b"
 )
 
-// Root is the label of the partition with a slot's root.
+// Root returns the label of a slot's root partition.
 func Root(slot string) string { return "antler-root-" + slot }
 
-// Labels are all of them, in the order of the disk.
+// Labels returns all partition labels in disk order.
 func Labels() []string { return []string{Boot, Root(SlotA), Root(SlotB), State} }

@@ -1,6 +1,5 @@
-// Package libraries knows which shared libraries the programs of a Debian tree
-// need. It reads what the loader reads (DT_NEEDED, DT_RUNPATH, PT_INTERP), so
-// nobody keeps a list by hand.
+// Package libraries finds the shared libraries that the programs in a Debian tree need. It reads the same ELF entries
+// as the dynamic loader (DT_NEEDED, DT_RUNPATH, PT_INTERP), so no list is maintained by hand.
 package libraries
 
 import (
@@ -19,13 +18,12 @@ import (
 // Tree is a root file system with /usr merged.
 type Tree struct {
 	Root string
-	// Arch in Go's words: arm64 or amd64.
+	// Arch is a GOARCH value: arm64 or amd64.
 	Arch string
 }
 
-// machine is what the ELF files of an architecture are for, and where its
-// loader looks for libraries without a cache, which a maintainer script would
-// have made.
+// machine holds an architecture's ELF machine type and the directories that its loader searches without ld.so.cache,
+// which a maintainer script would have built.
 type machine struct {
 	kind elf.Machine
 	dirs []string
@@ -38,11 +36,11 @@ func machineOf(arch string) (machine, error) {
 	case "amd64":
 		return machine{elf.EM_X86_64, []string{"usr/lib/x86_64-linux-gnu", "usr/lib64", "usr/lib"}}, nil
 	}
-	return machine{}, fmt.Errorf("architecture %s is not known: use arm64 or amd64", arch)
+	return machine{}, fmt.Errorf("unknown architecture %s: use arm64 or amd64", arch)
 }
 
-// Check fails when a program or library in the tree needs a library that is
-// not there: it would be found out only on the day the program is called.
+// Check fails if a program or library in the tree needs a missing library, which would otherwise go unnoticed until
+// the program runs.
 func (t Tree) Check() error {
 	var missing []string
 	err := filepath.WalkDir(t.Root, func(path string, d fs.DirEntry, err error) error {
@@ -56,9 +54,8 @@ func (t Tree) Check() error {
 	return errors.Join(err, lacking(missing))
 }
 
-// Needed returns the libraries and loaders that the programs need, directly or
-// through one another, without the programs themselves. All paths are relative
-// to the root, which they start from: "usr/sbin/mfsmaster".
+// Needed returns the libraries and loaders that the programs need, directly or transitively, without the programs
+// themselves. All paths are relative to the root, as in "usr/sbin/mfsmaster".
 func (t Tree) Needed(programs []string) ([]string, error) {
 	var found, missing []string
 	for todo := slices.Clone(programs); len(todo) > 0; {
@@ -87,8 +84,7 @@ func lacking(missing []string) error {
 	return fmt.Errorf("libraries are missing:\n%s", strings.Join(slices.Compact(missing), "\n"))
 }
 
-// needs returns the files that one file needs directly, and a line for each
-// that is not there.
+// needs returns a file's direct dependencies, and a message for each one that is missing.
 func (t Tree) needs(path string) (found, missing []string, err error) {
 	m, err := machineOf(t.Arch)
 	if err != nil {
@@ -112,7 +108,7 @@ func (t Tree) needs(path string) (found, missing []string, err error) {
 	return found, missing, nil
 }
 
-// merged is where a path of the time before merged /usr leads to.
+// mergedPath returns the location of a path in a tree with merged /usr.
 func merged(path string) string {
 	path = strings.TrimPrefix(path, "/")
 	top, _, _ := strings.Cut(path, "/")
@@ -133,8 +129,8 @@ func (t Tree) find(m machine, origin string, runpath []string, lib string) strin
 		dirs = append(dirs, merged(p))
 	}
 	dirs = append(dirs, m.dirs...)
-	// A private library may lean on its neighbour, which the program they
-	// belong to has loaded before it (systemd's two).
+	// A private library may depend on another one in the same directory, which their program has already loaded.
+	// systemd's two libraries do this.
 	dirs = append(dirs, origin)
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(t.Root, dir, lib)); err == nil {
@@ -144,13 +140,13 @@ func (t Tree) find(m machine, origin string, runpath []string, lib string) strin
 	return ""
 }
 
-// file is what the loader reads of a program or library.
+// file is the dynamic linking information of a program or library.
 type file struct {
 	loader         string
 	needs, runpath []string
 }
 
-// read returns nothing for a file that is not ELF.
+// read parses an ELF file. It returns the zero value for any other file.
 func read(path string, kind elf.Machine) (file, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -159,14 +155,14 @@ func read(path string, kind elf.Machine) (file, error) {
 	defer f.Close()
 	magic := make([]byte, len(elf.ELFMAG))
 	if _, err := io.ReadFull(f, magic); err != nil || !bytes.Equal(magic, []byte(elf.ELFMAG)) {
-		return file{}, nil //nolint:nilerr // too short for a program: it is a file of another kind
+		return file{}, nil //nolint:nilerr // a short read means that it is not an ELF file
 	}
 	e, err := elf.NewFile(f)
 	if err != nil {
 		return file{}, err
 	}
 	if e.Machine != kind {
-		return file{}, fmt.Errorf("is for %s, not %s", e.Machine, kind)
+		return file{}, fmt.Errorf("built for %s, not %s", e.Machine, kind)
 	}
 	if e.Section(".dynamic") == nil {
 		return file{}, nil

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// other is an architecture that this test does not run on.
+// other returns an architecture that differs from the host's.
 func other() string {
 	if runtime.GOARCH == "arm64" {
 		return "amd64"
@@ -22,17 +22,17 @@ func TestCheck(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, "usr/bin/script", "#!/bin/sh\n")
 	write(t, root, "usr/bin/empty", "")
-	require.NoError(t, Tree{root, "arm64"}.Check(), "what is no program needs nothing")
+	require.NoError(t, Tree{root, "arm64"}.Check(), "non-ELF files have no dependencies")
 
-	// The test binary itself is an ELF file for the machine that builds.
+	// The test binary is an ELF file for the host.
 	self, err := os.ReadFile("/proc/self/exe")
 	require.NoError(t, err)
 	write(t, root, "usr/bin/foreign", string(self))
-	require.ErrorContains(t, Tree{root, other()}.Check(), "read /usr/bin/foreign: is for EM_")
+	require.ErrorContains(t, Tree{root, other()}.Check(), "read /usr/bin/foreign: built for EM_")
 
 	write(t, root, "usr/bin/broken", "\x7fELF and nothing else")
 	require.ErrorContains(t, Tree{root, runtime.GOARCH}.Check(), "read /usr/bin/broken")
-	require.ErrorContains(t, Tree{root, "vax"}.Check(), "vax is not known")
+	require.ErrorContains(t, Tree{root, "vax"}.Check(), "unknown architecture vax")
 }
 
 func TestFind(t *testing.T) {
@@ -49,15 +49,15 @@ func TestFind(t *testing.T) {
 	require.Equal(t, "opt/app/lib/libapp.so", tree.find(arm, "opt/app/bin", []string{"$ORIGIN/../lib"}, "libapp.so"))
 }
 
-func TestMerged(t *testing.T) {
+func TestMergedPath(t *testing.T) {
 	require.Equal(t, "usr/lib/ld-linux-aarch64.so.1", merged("/lib/ld-linux-aarch64.so.1"))
 	require.Equal(t, "usr/lib64/ld-linux-x86-64.so.2", merged("/lib64/ld-linux-x86-64.so.2"))
 	require.Equal(t, "opt/lib", merged("/opt/lib"))
 }
 
-// TestNeededOfThisMachine takes a program of the machine that runs the test with
-// what is found for it into a root of its own, and has nothing missing there.
-func TestNeededOfThisMachine(t *testing.T) {
+// TestNeededIsCompleteForHostProgram copies a host program and its reported dependencies into an empty root, and
+// checks that nothing is missing there.
+func TestNeededIsCompleteForHostProgram(t *testing.T) {
 	here := Tree{"/", runtime.GOARCH}
 	const program = "usr/bin/tar"
 	if _, err := os.Stat("/" + program); err != nil {
@@ -79,7 +79,7 @@ func TestNeededOfThisMachine(t *testing.T) {
 	require.NoError(t, there.Check())
 	require.NoError(t, os.Remove(filepath.Join(root, needed[len(needed)-1])))
 	_, err = there.Needed([]string{program})
-	require.Error(t, err, "one library less is one too few")
+	require.Error(t, err, "a removed library must be reported")
 }
 
 func write(t *testing.T, root, name, content string) {

@@ -9,46 +9,46 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// More types of packets.
+// More packet types.
 const (
 	register     = 100
-	load         = 103 // of a chunkserver, each second
+	load         = 103 // sent by a chunkserver every second
 	truncateFile = 464
 )
 
-// commands are those that a chunkserver gets before a write.
+// commands are the chunk operations that a chunkserver receives before a write.
 var commands = []struct {
 	name       string
 	before     func(*cluster)
 	does, want string
 	lost       uint32
 }{
-	{"make", nothing, write("new", 0), "new", create},
-	{"raise the version", inherited, write("new", 3), "oldnew", setVersion},
-	{"copy", shared, write("new", 3), "oldnew", duplicate},
-	{"cut", written, "truncate -s 2 f", "ol", truncate},
+	{"create", nothing, write("new", 0), "new", create},
+	{"set version", inherited, write("new", 3), "oldnew", setVersion},
+	{"duplicate", shared, write("new", 3), "oldnew", duplicate},
+	{"truncate", written, "truncate -s 2 f", "ol", truncate},
 }
 
-// MooseFS itself says that there is no space.
-func TestAWriteGoesOnWhenItsChunkserversAreBack(t *testing.T) {
-	for _, story := range commands {
-		t.Run(story.name, func(t *testing.T) {
+// Unmodified MooseFS fails the write with ENOSPC.
+func TestWriteResumesAfterChunkserverReconnects(t *testing.T) {
+	for _, tc := range commands {
+		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, true)
-			story.before(c)
+			tc.before(c)
 
-			lost := c.chunkserver.lose(t, story.lost)
-			done := c.begin(c.writer, story.does)
+			lost := c.chunkserver.lose(t, tc.lost)
+			done := c.begin(c.writer, tc.does)
 
 			lost()
 			c.chunkserver.mend()
 			done()
-			require.Equal(t, story.want, c.run(c.other, "cat f"))
+			require.Equal(t, tc.want, c.run(c.other, "cat f"))
 		})
 	}
 }
 
-// The master has given up on it, so the file is whole, and a snapshot takes it so.
-func TestAChunkIsNotCutForATruncateThatFailed(t *testing.T) {
+// The master has aborted the truncate, so the file is intact, and a snapshot must capture it intact.
+func TestFailedTruncateLeavesChunkIntact(t *testing.T) {
 	c := newCluster(t, true)
 	written(c)
 
@@ -66,15 +66,16 @@ func TestAChunkIsNotCutForATruncateThatFailed(t *testing.T) {
 	require.Equal(t, "old", c.run(c.other, "cat snapshot"))
 }
 
-// The master and all of a chunk's servers lose their power. These register, and more than once, before they can do anything.
-func TestAWriteWaitsForAChunkserverThatReadsItsDisk(t *testing.T) {
-	for _, story := range commands {
-		t.Run(story.name, func(t *testing.T) {
+// The master and all chunkservers of a chunk lose power. The chunkservers then register, more than once, before they
+// can execute any operation.
+func TestWriteWaitsForChunkserverDiskScan(t *testing.T) {
+	for _, tc := range commands {
+		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, true)
-			story.before(c)
+			tc.before(c)
 
-			lost := c.chunkserver.lose(t, story.lost)
-			done := c.begin(c.writer, story.does)
+			lost := c.chunkserver.lose(t, tc.lost)
+			done := c.begin(c.writer, tc.does)
 
 			lost()
 			c.endMaster(syscall.SIGKILL)
@@ -95,12 +96,12 @@ func TestAWriteWaitsForAChunkserverThatReadsItsDisk(t *testing.T) {
 
 			read()
 			done()
-			require.Equal(t, story.want, c.run(c.other, "cat f"))
+			require.Equal(t, tc.want, c.run(c.other, "cat f"))
 		})
 	}
 }
 
-func TestAChunkThatIsLostIsSaidToBe(t *testing.T) {
+func TestLostChunkReturnsENXIO(t *testing.T) {
 	c := newCluster(t, true)
 	written(c)
 	c.killChunkserver()
@@ -109,7 +110,7 @@ func TestAChunkThatIsLostIsSaidToBe(t *testing.T) {
 	require.Contains(t, c.run(c.other, "! cat f"), "No such device or address")
 }
 
-func TestADiskThatIsFullIsSaidToBe(t *testing.T) {
+func TestFullDiskReturnsENOSPC(t *testing.T) {
 	c := newCluster(t, true)
 	c.killChunkserver()
 

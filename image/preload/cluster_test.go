@@ -29,13 +29,13 @@ import (
 	"antler/services/moosefs/protocol"
 )
 
-// patience is less than the 30 s after which mfsmaster tells a client that waits for a lock to ask again.
+// timeout is shorter than the 30 s after which mfsmaster has a client that waits for a lock retry.
 const patience = 25 * time.Second
 
-// root has Debian's MooseFS for this machine, and the libraries.
+// root holds Debian's MooseFS for the host architecture, and the preload libraries.
 var root = os.Getenv("ANTLER_MOOSEFS_ROOT")
 
-// TestMain starts the tests anew with a network, mounts and processes of their own.
+// TestMain re-executes the tests in new network, mount and PID namespaces.
 func TestMain(m *testing.M) {
 	if root == "" {
 		if err := runApart(context.Background()); err != nil {
@@ -85,7 +85,7 @@ func runApart(ctx context.Context) error {
 	return cmd.Run()
 }
 
-// addresses other than loopback's own, which a chunkserver doesn't take.
+// addAddresses adds a subnet to the loopback interface, because a chunkserver rejects 127.0.0.0/8.
 func addresses() error {
 	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}
 	if err := netlink.LinkSetUp(lo); err != nil {
@@ -95,14 +95,14 @@ func addresses() error {
 	return netlink.AddrAdd(lo, &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(192, 0, 2, 1), Mask: net.CIDRMask(24, 32)}})
 }
 
-// cluster is a master, a chunkserver and two clients. What they tell the master goes over links that can lose it.
+// cluster is a master, a chunkserver and two clients. They reach the master through links that can drop packets.
 type cluster struct {
 	*testing.T
 
 	address, data, logs string
 	master              *exec.Cmd
 
-	// The chunkserver's process, and its settings.
+	// The chunkserver's process and configuration file.
 	stores         *exec.Cmd
 	storesSettings string
 
@@ -138,7 +138,7 @@ func newCluster(t *testing.T, journal bool) *cluster {
 		info, err := protocol.Probe(t.Context(), c.address+":9421")
 
 		return err == nil && info.AvailSpace > 0
-	}, patience, 50*time.Millisecond, "there is no space")
+	}, patience, 50*time.Millisecond, "the master reports no available space")
 
 	return c
 }
@@ -165,7 +165,7 @@ func (c *cluster) killChunkserver() {
 	_ = c.stores.Wait()
 }
 
-// slowDisk keeps the next chunkserver from reading its disk to the end: its list of chunks is a pipe.
+// slowDisk blocks the next chunkserver's disk scan by making its chunk list a FIFO.
 func (c *cluster) slowDisk() (read func()) {
 	list := filepath.Join(c.chunkserver.dir, ".chunkdb")
 	require.NoError(c, syscall.Mkfifo(list, 0o600))
@@ -180,7 +180,7 @@ func (c *cluster) mount(l *link) {
 		_, err := os.Stat(filepath.Join(l.dir, ".masterinfo"))
 
 		return err == nil
-	}, time.Minute, 50*time.Millisecond, "nothing is mounted")
+	}, time.Minute, 50*time.Millisecond, "mfsmount did not mount")
 }
 
 func (c *cluster) file(lines ...string) string {
@@ -194,7 +194,7 @@ func (c *cluster) settings(lines ...string) string {
 	return c.file(append(lines, "WORKING_USER=root", "WORKING_GROUP=root", "NICE_LEVEL=0")...)
 }
 
-// start a program below usr with Debian's own libraries. It ends with the test.
+// start runs a program below usr with Debian's own libraries. The process is killed when the test ends.
 func (c *cluster) start(program string, args ...string) *exec.Cmd {
 	loader, _ := filepath.Glob(root + "/usr/lib/*/ld-linux*")
 	require.NotEmpty(c, loader)
@@ -231,7 +231,8 @@ func (c *cluster) said(program string) string {
 	return string(text)
 }
 
-// begin has a shell work in a client's mount: a file that the test had open there, its next child would wait to close.
+// begin starts a shell script in a client's mount. The test must not open files there itself, because its next child
+// process would block closing the inherited descriptor.
 func (c *cluster) begin(client *link, script string) (await func() string) {
 	var out []byte
 
@@ -249,7 +250,7 @@ func (c *cluster) begin(client *link, script string) (await func() string) {
 		case err := <-done:
 			require.NoError(c, err, "%s: %s", script, out)
 		case <-time.After(patience):
-			c.Fatalf("%s: not done within %s", script, patience)
+			c.Fatalf("%s: timed out after %s", script, patience)
 		}
 
 		return string(out)
@@ -258,13 +259,13 @@ func (c *cluster) begin(client *link, script string) (await func() string) {
 
 func (c *cluster) run(client *link, script string) string { return c.begin(client, script)() }
 
-// link is the way to the master of a chunkserver or a client, which works in dir.
+// link is a proxy between the master and a chunkserver or client, whose working directory is dir.
 type link struct {
 	port, dir string
 
-	// loses is a type of packets, or 0.
+	// dropType is the packet type to drop, or 0.
 	loses atomic.Uint32
-	// away is locked while no connection is to be made.
+	// dialGate is locked to block new connections.
 	away sync.RWMutex
 
 	mu    sync.Mutex
@@ -289,10 +290,10 @@ func (c *cluster) link(to string) *link {
 	return l
 }
 
-// connect as soon as there is a master.
+// connect dials the master, retrying until it is up, and forwards packets in both directions.
 func (l *link) connect(ctx context.Context, near net.Conn, to string) {
 	for again := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-again {
-		// As antlerd does before it lets clients in: see metadata.LocalMaster.
+		// Probe the master first, as antlerd does before it admits clients; see metadata.LocalMaster.
 		if strings.HasSuffix(to, ":9421") {
 			if _, err := protocol.Probe(ctx, to); err != nil {
 				continue
@@ -319,7 +320,7 @@ func (l *link) connect(ctx context.Context, near net.Conn, to string) {
 	}
 }
 
-// carry each packet in two pieces, as a network may.
+// forward copies packets and splits each into two writes, as a network may.
 func (l *link) carry(to, from net.Conn) {
 	defer to.Close()
 
@@ -346,7 +347,7 @@ func (l *link) carry(to, from net.Conn) {
 	}
 }
 
-// expect returns what waits until the next packet of the type was carried, or lost.
+// expect returns a function that waits until the next packet of the type has been forwarded or dropped.
 func (l *link) expect(t require.TestingT, kind uint32) (await func()) {
 	seen := func() int {
 		l.mu.Lock()
@@ -361,14 +362,14 @@ func (l *link) expect(t require.TestingT, kind uint32) (await func()) {
 	}
 }
 
-// lose packets of the type from now on.
+// drop starts dropping packets of the type.
 func (l *link) lose(t require.TestingT, kind uint32) (await func()) {
 	l.loses.Store(kind)
 
 	return l.expect(t, kind)
 }
 
-// mend the link: its connections end, and the next ones lose nothing.
+// heal closes the link's connections and stops dropping packets.
 func (l *link) mend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 	"antler/services/metadata/files"
 )
 
-// These tests run Debian's MooseFS on this machine, as root: `make test-interrupted`.
+// These tests run Debian's MooseFS on the host and need root: `make test-interrupted`.
 
-// Types of packets, from MooseFS's MFSCommunication.h. That of an answer is the next one.
+// Packet types from MooseFS's MFSCommunication.h. A reply's type is that of its request plus one.
 const (
 	create     = 110
 	duplicate  = 130
@@ -26,7 +26,8 @@ const (
 	writeEnd   = 436
 )
 
-// write is a command that puts text into the file f at an offset. Root would be spared a check for space.
+// write returns a command that writes text to the file f at an offset. It drops privileges, because root bypasses a
+// free space check.
 func write(text string, at int) string {
 	return fmt.Sprintf("printf %s | setpriv --reuid 1000 dd of=f bs=1k seek=%d oflag=seek_bytes conv=notrunc,fsync status=none", text, at)
 }
@@ -35,65 +36,66 @@ func nothing(*cluster) {}
 
 func written(c *cluster) { c.run(c.writer, write("old", 0)) }
 
-// shared is a chunk that has to be copied before it is changed.
+// shared creates a chunk that a snapshot shares, so it must be duplicated before it is modified.
 func shared(c *cluster) {
 	written(c)
 	c.tool("mfsmakesnapshot", c.writer.dir+"/f", c.writer.dir+"/snapshot")
 }
 
-// inherited is a chunk of an earlier master, whose version goes up before it is changed.
+// inherited creates a chunk under an earlier master, so its version must be incremented before it is modified.
 func inherited(c *cluster) {
 	written(c)
 	c.endMaster(syscall.SIGKILL)
 	c.startMaster()
 }
 
-// Wherever in a write the master is killed, the write goes on without an error, and without waiting for a lock.
-func TestAWriteGoesOnWithTheNextMaster(t *testing.T) {
-	for _, story := range []struct {
+// At whichever step of a write the master is killed, the write resumes without an error and without waiting for a
+// lock.
+func TestWriteResumesAfterMasterRestart(t *testing.T) {
+	for _, tc := range []struct {
 		name       string
 		before     func(*cluster)
 		does, want string
 		lost       uint32
 	}{
-		{"the chunk was never made", nothing, write("new", 0), "new", create},
-		{"it was made", nothing, write("new", 0), "new", create + 1},
-		{"the client never heard of a new chunk", nothing, write("new", 0), "new", writeChunk + 1},
-		{"nor of an old one", written, write("new", 3), "oldnew", writeChunk + 1},
-		{"its version never went up", inherited, write("new", 3), "oldnew", setVersion},
-		{"it went up", inherited, write("new", 3), "oldnew", setVersion + 1},
-		{"a snapshot's chunk was never copied", shared, write("new", 3), "oldnew", duplicate},
-		{"it was copied", shared, write("new", 3), "oldnew", duplicate + 1},
-		{"the chunk was never cut", written, "truncate -s 2 f", "ol", truncate},
-		{"it was cut", written, "truncate -s 2 f", "ol", truncate + 1},
-		{"a snapshot's chunk was never cut", shared, "truncate -s 2 f", "ol", dupTrunc},
+		{"create request lost", nothing, write("new", 0), "new", create},
+		{"create reply lost", nothing, write("new", 0), "new", create + 1},
+		{"write reply lost for a new chunk", nothing, write("new", 0), "new", writeChunk + 1},
+		{"write reply lost for an existing chunk", written, write("new", 3), "oldnew", writeChunk + 1},
+		{"set version request lost", inherited, write("new", 3), "oldnew", setVersion},
+		{"set version reply lost", inherited, write("new", 3), "oldnew", setVersion + 1},
+		{"duplicate request lost", shared, write("new", 3), "oldnew", duplicate},
+		{"duplicate reply lost", shared, write("new", 3), "oldnew", duplicate + 1},
+		{"truncate request lost", written, "truncate -s 2 f", "ol", truncate},
+		{"truncate reply lost", written, "truncate -s 2 f", "ol", truncate + 1},
+		{"duplicate and truncate request lost", shared, "truncate -s 2 f", "ol", dupTrunc},
 	} {
 		for _, journal := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s journal %t", story.name, journal), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s journal %t", tc.name, journal), func(t *testing.T) {
 				c := newCluster(t, journal)
-				story.before(c)
+				tc.before(c)
 
 				link := c.chunkserver
-				if story.lost > writeChunk {
+				if tc.lost > writeChunk {
 					link = c.writer
 				}
 
-				lost := link.lose(t, story.lost)
-				done := c.begin(c.writer, story.does)
+				lost := link.lose(t, tc.lost)
+				done := c.begin(c.writer, tc.does)
 
 				lost()
 				c.endMaster(syscall.SIGKILL)
 				link.mend()
 				c.startMaster()
 				done()
-				require.Equal(t, story.want, c.run(c.other, "cat f"))
+				require.Equal(t, tc.want, c.run(c.other, "cat f"))
 			})
 		}
 	}
 }
 
-// A master that is stopped begins another changelog, and the next may be killed before it has got any further.
-func TestAWriteOutlastsTwoMasters(t *testing.T) {
+// A clean stop rotates the changelog, and the next master may be killed before it makes any progress.
+func TestWriteSurvivesTwoMasterRestarts(t *testing.T) {
 	c := newCluster(t, true)
 	shared(c)
 
@@ -113,10 +115,10 @@ func TestAWriteOutlastsTwoMasters(t *testing.T) {
 	require.Equal(t, "oldnewold", c.run(c.other, "cat f snapshot"))
 }
 
-// The changelog was mended, or the next node's disk is of the other kind.
-func TestAWriteOutlastsTheJournal(t *testing.T) {
+// The journal is retired if the changelog was repaired, or if the next node has the other kind of disk.
+func TestWriteSurvivesJournalRetirement(t *testing.T) {
 	for _, another := range []bool{true, false} {
-		t.Run(fmt.Sprintf("another %t", another), func(t *testing.T) {
+		t.Run(fmt.Sprintf("new journal %t", another), func(t *testing.T) {
 			c := newCluster(t, true)
 			lost := c.chunkserver.lose(t, create)
 			done := c.begin(c.writer, write("new", 0))
@@ -137,18 +139,18 @@ func TestAWriteOutlastsTheJournal(t *testing.T) {
 	}
 }
 
-// Two copies are asked for here, of one chunkserver.
-func TestAChunkThatLacksACopyIsWrittenToSoonAfterAStart(t *testing.T) {
+// The goal is two copies, but there is only one chunkserver.
+func TestUndergoalChunkIsWritableSoonAfterStart(t *testing.T) {
 	c := newCluster(t, true)
 	inherited(c)
 
 	started := time.Now()
 
 	c.run(c.writer, write("new", 3))
-	require.Less(t, time.Since(started), 5*time.Second, "so long MooseFS waits by itself")
+	require.Less(t, time.Since(started), 5*time.Second, "the write must skip MooseFS's 5 s startup delay")
 }
 
-func TestAClientThatWasCutOffDoesNotWaitForItself(t *testing.T) {
+func TestReconnectedClientSkipsOwnLock(t *testing.T) {
 	c := newCluster(t, true)
 	lost := c.writer.lose(t, writeChunk+1)
 	done := c.begin(c.writer, write("new", 0))
@@ -159,7 +161,7 @@ func TestAClientThatWasCutOffDoesNotWaitForItself(t *testing.T) {
 	require.Equal(t, "new", c.run(c.other, "cat f"))
 }
 
-func TestAWriterAtWorkKeepsItsLock(t *testing.T) {
+func TestActiveWriterKeepsLock(t *testing.T) {
 	for _, journal := range []bool{true, false} {
 		t.Run(fmt.Sprintf("journal %t", journal), func(t *testing.T) {
 			c := newCluster(t, journal)
@@ -174,7 +176,7 @@ func TestAWriterAtWorkKeepsItsLock(t *testing.T) {
 			second := c.begin(c.other, write("second", 5))
 
 			asked()
-			// The master takes a client's requests in their order.
+			// The master handles a client's requests in order.
 			c.run(c.other, "mkdir later")
 			require.NotContains(t, c.said("mfsmaster"), "nobody writes under its lock")
 
@@ -186,8 +188,8 @@ func TestAWriterAtWorkKeepsItsLock(t *testing.T) {
 	}
 }
 
-// MooseFS itself would take it for the end of the other client's write.
-func TestAWriteThatIsEndedTwiceEndsNoOther(t *testing.T) {
+// Unmodified MooseFS would treat the repeated request as the end of the other client's write.
+func TestRepeatedWriteEndKeepsOtherLock(t *testing.T) {
 	c := newCluster(t, true)
 	lost := c.writer.lose(t, writeEnd+1)
 	first := c.begin(c.writer, write("first", 0))

@@ -1,6 +1,11 @@
-// Package preload builds the libraries that are loaded into mfsmaster: one has it flush the changes of several clients
-// at once and go on with interrupted writes, one keeps its empty tables out of memory (and mfschunkserver's), one spares it a
-// wait after its start, one ends it with the node's lease. What each does, and why that is safe, is said in src.
+// Package preload builds the libraries that are loaded into mfsmaster with LD_PRELOAD:
+//
+//   - groupcommit flushes the changes of several clients together, and resumes interrupted writes.
+//   - tables keeps empty tables out of memory, also in mfschunkserver.
+//   - headstart skips a delay after startup.
+//   - lease terminates mfsmaster when the node's lease expires.
+//
+// The sources in src describe each library and why it is safe.
 package preload
 
 import (
@@ -16,7 +21,7 @@ import (
 	"strings"
 )
 
-// Where they are below the root.
+// Paths of the libraries, relative to the root.
 const (
 	GroupCommit = "usr/lib/antler/groupcommit.so"
 	Tables      = "usr/lib/antler/tables.so"
@@ -27,12 +32,11 @@ const (
 //go:embed src
 var sources embed.FS
 
-// compilers are Debian's names, which a machine has for itself as well.
+// compilers are Debian's compiler names by architecture. A native compiler is also installed under its name.
 var compilers = map[string]string{"arm64": "aarch64-linux-gnu-gcc", "amd64": "x86_64-linux-gnu-gcc"}
 
-// Build returns the libraries by their paths, for an architecture in Go's words, once it has seen that the
-// mfsmaster below root is what they can be loaded into. They are not linked with any libc, and take
-// from the one that is there what each has.
+// Build checks that the mfsmaster below root is compatible, compiles the libraries for arch (a GOARCH value), and
+// returns them by path. They are not linked against a libc, and use only symbols that every libc provides at run time.
 func Build(ctx context.Context, root, arch string) (map[string][]byte, error) {
 	if err := Check(filepath.Join(root, "usr/sbin/mfsmaster")); err != nil {
 		return nil, err
@@ -48,7 +52,7 @@ func Build(ctx context.Context, root, arch string) (map[string][]byte, error) {
 	return libraries, nil
 }
 
-// compile all that is in the directory of that name in src.
+// compile builds a library from the C files in src/NAME.
 func compile(ctx context.Context, name, arch string) ([]byte, error) {
 	source, err := fs.Sub(sources, "src/"+name)
 	if err != nil {
@@ -80,8 +84,8 @@ func compile(ctx context.Context, name, arch string) ([]byte, error) {
 	return os.ReadFile(library)
 }
 
-// others are ways to tell somebody of a change, to make it meanwhile or to hear a request that src/groupcommit knows
-// nothing of.
+// forbiddenSymbols are functions through which mfsmaster could announce a change, make one concurrently, or receive a
+// request without src/groupcommit noticing.
 var others = []string{
 	"pthread_create", "thrd_create", "clone", "vfork", "posix_spawn", "popen", "execve", "syscall", "fdopen",
 	"send", "sendmsg", "sendmmsg", "sendfile", "sendfile64", "splice", "vmsplice", "tee",
@@ -89,10 +93,12 @@ var others = []string{
 	"accept4", "readv", "recv", "recvmsg", "__read_chk", "dup2", "dup3",
 }
 
-// needed are what the libraries stand in for, without which they do nothing.
+// requiredSymbols are the functions that the libraries interpose. The libraries have no effect unless mfsmaster calls
+// them.
 var needed = []string{"accept", "close", "fflush", "fopen64", "fsync", "listen", "memset", "poll", "read", "time", "write", "writev"}
 
-// Check fails where mfsmaster has more threads than one, or ways out that src/groupcommit doesn't know.
+// Check fails if mfsmaster may use threads or I/O functions that src/groupcommit does not intercept, or if it does not
+// call the interposed functions.
 func Check(mfsmaster string) error {
 	file, err := elf.Open(mfsmaster)
 	if err != nil {
@@ -107,11 +113,11 @@ func Check(mfsmaster string) error {
 	for _, symbol := range symbols {
 		missing = slices.DeleteFunc(missing, func(name string) bool { return name == symbol.Name })
 		if slices.Contains(others, symbol.Name) {
-			return fmt.Errorf("%s calls %s: see whether image/preload/src/groupcommit is still right, and correct it", mfsmaster, symbol.Name)
+			return fmt.Errorf("%s calls %s: check that image/preload/src/groupcommit is still correct, and update it", mfsmaster, symbol.Name)
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%s doesn't call %s: see whether what is in image/preload/src is still right, and correct it", mfsmaster, strings.Join(missing, ", "))
+		return fmt.Errorf("%s does not call %s: check that the libraries in image/preload/src are still correct, and update them", mfsmaster, strings.Join(missing, ", "))
 	}
 	return nil
 }

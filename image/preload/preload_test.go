@@ -16,9 +16,8 @@ import (
 	"antler/services/metadata/files"
 )
 
-// What mfsmaster sends leaves after every change before it is on the disk, and one flush
-// is enough for all of them.
-func TestChangesAreFlushedOnceBeforeAnybodyIsTold(t *testing.T) {
+// mfsmaster sends a reply only after all earlier changes are on disk, and one flush covers all of them.
+func TestChangesAreFlushedOnceBeforeReplies(t *testing.T) {
 	require.Equal(t, `
 # three changes, two answers
 change
@@ -56,7 +55,7 @@ fsync changelog.0.mfs
 `, "\n"+story(t))
 }
 
-func TestNobodyIsToldOfChangesThatDontReachTheDisk(t *testing.T) {
+func TestNoReplyAfterFailedFsync(t *testing.T) {
 	require.Equal(t, `
 # three changes, two answers
 change
@@ -68,8 +67,8 @@ fsync changelog.0.mfs fails
 `, "\n"+story(t, "broken"))
 }
 
-// mfsmaster itself would go on, and append the next change to half of this one.
-func TestNobodyIsToldOfChangesThatTheDiskHasNoRoomFor(t *testing.T) {
+// Unmodified mfsmaster would continue, and append the next change to the partial one.
+func TestNoReplyWhenDiskIsFull(t *testing.T) {
 	require.Equal(t, `
 # three changes, two answers
 change
@@ -81,15 +80,15 @@ write changelog.0.mfs
 `, "\n"+story(t, "full"))
 }
 
-// mfsmaster itself would drop it, and answer.
-func TestNobodyIsToldOfAChangeForWhichThereIsNoChangelog(t *testing.T) {
+// Unmodified mfsmaster would drop the change and still reply.
+func TestNoReplyWithoutChangelog(t *testing.T) {
 	told := story(t, "many")
 	require.True(t, strings.HasSuffix(told, "fsync changelog.0.mfs\nrename changelog.0.mfs\n"), told)
 }
 
-// After a power cut antlerd finds each change that somebody was told of: in the changelog, as it was
-// flushed last, or in its journal. The next mfsmaster goes on with both.
-func TestNoAnsweredChangeIsLostInAPowerCut(t *testing.T) {
+// After a power cut, antlerd finds every acknowledged change either in the flushed part of the changelog or in its
+// journal. The next mfsmaster continues with both files.
+func TestAcknowledgedChangesSurvivePowerCut(t *testing.T) {
 	for _, answers := range []int{1, 2, 6, 7, 8, 63, 133, 134, 135, 136, 220} {
 		dir, program := compiled(t)
 		path := filepath.Join(dir, "changelog.0.mfs")
@@ -106,7 +105,7 @@ func TestNoAnsweredChangeIsLostInAPowerCut(t *testing.T) {
 			require.NoError(t, err)
 
 			if answers == 6 {
-				require.Less(t, len(left), len(all), "the changelog alone lacks some")
+				require.Less(t, len(left), len(all), "the changelog alone must lack some changes")
 			}
 
 			require.NoError(t, files.ReplayJournal(dir))
@@ -119,8 +118,8 @@ func TestNoAnsweredChangeIsLostInAPowerCut(t *testing.T) {
 	}
 }
 
-// A journal is replayed onto the changelog that it is of, and onto that only where nothing is missing between.
-func TestAJournalIsOfOneChangelog(t *testing.T) {
+// A journal is replayed only onto its own changelog, and only if there is no gap between them.
+func TestJournalReplaysOnlyOntoItsChangelog(t *testing.T) {
 	dir, program := compiled(t)
 	_, err := program("cut", "6").Output()
 	require.ErrorContains(t, err, "killed")
@@ -128,7 +127,7 @@ func TestAJournalIsOfOneChangelog(t *testing.T) {
 	path := filepath.Join(dir, "changelog.0.mfs")
 	require.NoError(t, os.Truncate(path, 20))
 	require.ErrorContains(t, files.ReplayJournal(dir), "changes are missing")
-	require.FileExists(t, filepath.Join(dir, files.Journal), "it may be needed yet")
+	require.FileExists(t, filepath.Join(dir, files.Journal), "the journal must be kept for recovery")
 
 	const next = "1234: the first change of the next changelog\n"
 
@@ -140,7 +139,7 @@ func TestAJournalIsOfOneChangelog(t *testing.T) {
 	require.Equal(t, next, string(left))
 }
 
-// Of a table that is zeroed nothing is in memory, and it holds zeros.
+// A zeroed table has no resident pages and reads as zeros.
 func TestEmptyTablesTakeNoMemory(t *testing.T) {
 	dir := t.TempDir()
 	library, path := filepath.Join(dir, "tables.so"), filepath.Join(dir, "tables")
@@ -156,8 +155,8 @@ func TestEmptyTablesTakeNoMemory(t *testing.T) {
 	require.Equal(t, "mapped: zeros, 0 MiB\nallocated: zeros, 0 MiB\nbeside it: kept\nsmall: zeros\n", string(out))
 }
 
-// Nobody else may be there to end it.
-func TestAMasterEndsWithItsLease(t *testing.T) {
+// mfsmaster must exit by itself, because antlerd may not be running to kill it.
+func TestMasterExitsWhenLeaseExpires(t *testing.T) {
 	dir := t.TempDir()
 	library, path := filepath.Join(dir, "lease.so"), filepath.Join(dir, "serve")
 
@@ -194,7 +193,7 @@ func TestAMasterEndsWithItsLease(t *testing.T) {
 	require.Contains(t, said.String(), "it is over")
 }
 
-// story of testdata/story.c with the library loaded into it: what reached the kernel.
+// trace runs testdata/story.c with the library preloaded and returns the calls that reached the kernel.
 func story(t *testing.T, args ...string) string {
 	t.Helper()
 
@@ -206,7 +205,7 @@ func story(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// compiled is testdata/story.c, to be run in a directory of its own with the library loaded into it.
+// buildFakeMaster compiles testdata/story.c. program runs it in dir with the library preloaded.
 func compiled(t *testing.T) (dir string, program func(args ...string) *exec.Cmd) {
 	t.Helper()
 
@@ -232,7 +231,7 @@ func compiled(t *testing.T) (dir string, program func(args ...string) *exec.Cmd)
 func compile(t *testing.T, args ...string) {
 	t.Helper()
 
-	// Without a look at the source the go command would take an old result for today's.
+	// Stat the source, so that the go test cache is invalidated when it changes.
 	require.FileExists(t, args[len(args)-1])
 
 	out, err := exec.CommandContext(t.Context(), "cc", args...).CombinedOutput()

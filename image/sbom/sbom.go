@@ -1,5 +1,5 @@
-// Package sbom writes what a system is made of, as SPDX: Debian's packages, and the
-// Go modules that the programs themselves say they are made of.
+// Package sbom writes a software bill of materials in SPDX format. It lists Debian packages, and the Go modules
+// recorded in each program's build information.
 package sbom
 
 import (
@@ -17,8 +17,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// The parts of SPDX 2.3 that a list of packages needs:
-// https://spdx.github.io/spdx-spec/v2.3/
+// document is the subset of SPDX 2.3 that a package list needs: https://spdx.github.io/spdx-spec/v2.3/
 type document struct {
 	SPDXVersion       string         `json:"spdxVersion"`
 	DataLicense       string         `json:"dataLicense"`
@@ -72,11 +71,10 @@ const (
 	subjectID   = "SPDXRef-subject"
 )
 
-// Document is about one subject: an image.
+// Document is the SBOM of one image.
 type Document struct{ document }
 
-// New returns a document without parts. The same parts make the same document, so created is
-// no clock's word.
+// New returns an empty document. To keep the document reproducible, created must not be the current time.
 func New(subject, version, arch string, created time.Time) *Document {
 	doc := &Document{document{
 		SPDXVersion: "SPDX-2.3", DataLicense: "CC0-1.0", SPDXID: "SPDXRef-DOCUMENT",
@@ -88,7 +86,7 @@ func New(subject, version, arch string, created time.Time) *Document {
 	return doc
 }
 
-// unknown is a package of which nothing is asserted yet.
+// newPackage returns a package whose license, copyright and download location are NOASSERTION.
 func unknown(id, name, version string) pkg {
 	return pkg{
 		SPDXID: id, Name: name, VersionInfo: version,
@@ -96,15 +94,15 @@ func unknown(id, name, version string) pkg {
 	}
 }
 
-// Debian is a package of Debian's.
+// Debian describes a Debian package.
 type Debian struct {
 	Name, Version, Suite string
-	// Arch and SHA256 of its archive may be "".
+	// Arch and SHA256 describe the package archive, and are optional.
 	Arch, SHA256 string
 	Comment      string
 }
 
-// AddDebian adds a package of Debian's.
+// AddDebian adds a Debian package.
 func (d *Document) AddDebian(p Debian) {
 	arch := ""
 	if p.Arch != "" {
@@ -117,11 +115,11 @@ func (d *Document) AddDebian(p Debian) {
 	d.contain(made)
 }
 
-// AddProgram adds a program of ours with the modules linked into it.
+// AddProgram adds an Antler program and the Go modules linked into it.
 func (d *Document) AddProgram(path, version string) error {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("read what %s is made of: %w", path, err)
+		return fmt.Errorf("read the build information of %s: %w", path, err)
 	}
 	d.addProgram(filepath.Base(path), version, info)
 	return nil
@@ -143,12 +141,12 @@ func (d *Document) addProgram(name, version string, info *debug.BuildInfo) {
 	}
 }
 
-// Whole is what is given to the build as a whole, and doesn't say what it is made of.
+// Prebuilt describes a binary that is supplied to the build and whose components are unknown.
 type Whole struct {
 	Name, Version, License, SHA256, Comment string
 }
 
-// AddWhole adds such a thing.
+// AddPrebuilt adds a prebuilt binary.
 func (d *Document) AddWhole(w Whole) {
 	made := unknown(spdxID("program", w.Name), w.Name, w.Version)
 	made.LicenseDeclared, made.Comment, made.Checksums = w.License, w.Comment, sha256(w.SHA256)
@@ -187,7 +185,7 @@ func (d *Document) relate(element, kind, related string) {
 	d.Relationships = append(d.Relationships, relationship{element, kind, related})
 }
 
-// Encode names the document after its content: the same packages are the same
+// Encode returns the document as JSON. The namespace is derived from the contents, so the same packages yield the same
 // document.
 func (d *Document) Encode() ([]byte, error) {
 	d.DocumentNamespace = ""
@@ -202,15 +200,15 @@ func (d *Document) Encode() ([]byte, error) {
 
 var notInSPDXID = regexp.MustCompile(`[^a-zA-Z0-9.-]`)
 
-// spdxID makes an identifier of what may hold any character; what it leaves out
-// must not make two names one, so it is written as a number.
+// spdxID builds an SPDX identifier from an arbitrary name. It hex-encodes disallowed characters instead of dropping
+// them, so that different names do not collide.
 func spdxID(kind, name string) string {
 	escape := func(s string) string { return fmt.Sprintf("-%x-", s) }
 	return "SPDXRef-" + kind + "-" + notInSPDXID.ReplaceAllStringFunc(name, escape)
 }
 
-// purlEscape is the percent-encoding of a package URL, in which a "+" is no
-// blank: https://github.com/package-url/purl-spec
+// purlEscape percent-encodes a package URL component, in which "+" does not mean a space:
+// https://github.com/package-url/purl-spec
 func purlEscape(text string) string {
 	return strings.ReplaceAll(url.QueryEscape(text), "%7E", "~")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestADocumentIsWholeAndTheSameEachTime(t *testing.T) {
+func TestDocumentIsCompleteAndReproducible(t *testing.T) {
 	info := &debug.BuildInfo{GoVersion: "go1.26.0", Deps: []*debug.Module{
 		{Path: "github.com/spf13/cobra", Version: "v1.10.2"},
 		{Path: "example.org/old", Version: "v1.0.0", Replace: &debug.Module{Path: "example.org/new", Version: "v1.0.1+incompatible"}},
@@ -34,16 +34,16 @@ func TestADocumentIsWholeAndTheSameEachTime(t *testing.T) {
 	ids, purls := map[string]bool{doc.SPDXID: true}, map[string]bool{}
 	for _, p := range doc.Packages {
 		require.Regexp(t, regexp.MustCompile(`^SPDXRef-[a-zA-Z0-9.-]+$`), p.SPDXID)
-		require.False(t, ids[p.SPDXID], "%s is there twice", p.SPDXID)
+		require.False(t, ids[p.SPDXID], "duplicate ID %s", p.SPDXID)
 		ids[p.SPDXID] = true
 		for _, ref := range p.ExternalRefs {
 			purls[ref.Locator] = true
 		}
 	}
 	for _, r := range doc.Relationships {
-		require.True(t, ids[r.Element] && ids[r.Related], "%v names what is not there", r)
+		require.True(t, ids[r.Element] && ids[r.Related], "%v refers to an unknown ID", r)
 	}
-	require.Len(t, doc.Packages, 1+2+1+2+3, "the subject, Debian's, k3s, two programs, and three modules once")
+	require.Len(t, doc.Packages, 1+2+1+2+3, "the subject, two Debian packages, k3s, two programs and three deduplicated modules")
 	for _, purl := range []string{
 		"pkg:golang/github.com/spf13/cobra@v1.10.2", "pkg:golang/example.org/new@v1.0.1%2Bincompatible", "pkg:golang/stdlib@1.26.0",
 		"pkg:deb/debian/libstdc%2B%2B6@14.2.0-19?arch=arm64&distro=trixie", "pkg:deb/debian/dash@0.5.12-12?distro=trixie",
@@ -53,7 +53,7 @@ func TestADocumentIsWholeAndTheSameEachTime(t *testing.T) {
 	require.Regexp(t, `^urn:uuid:[0-9a-f-]{36}$`, doc.DocumentNamespace)
 }
 
-func TestAProgramSaysWhatItIsMadeOf(t *testing.T) {
+func TestAddProgramReadsBuildInfo(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	doc := New("demo", "v1", "arm64", time.Unix(0, 0))
@@ -61,10 +61,10 @@ func TestAProgramSaysWhatItIsMadeOf(t *testing.T) {
 	out, err := doc.Encode()
 	require.NoError(t, err)
 	require.Contains(t, string(out), "pkg:golang/stdlib@")
-	require.ErrorContains(t, doc.AddProgram("sbom.go", "v1"), "read what sbom.go is made of")
+	require.ErrorContains(t, doc.AddProgram("sbom.go", "v1"), "read the build information of sbom.go")
 }
 
-func TestNames(t *testing.T) {
+func TestNameEscaping(t *testing.T) {
 	require.Equal(t, "libstdc%2B%2B6", purlEscape("libstdc++6"))
 	require.Equal(t, "1%3A1.3~rc1", purlEscape("1:1.3~rc1"))
 	require.NotEqual(t, spdxID("deb", "a+b"), spdxID("deb", "a_b"))

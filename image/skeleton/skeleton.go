@@ -1,18 +1,17 @@
-// Package skeleton is the empty root in which MooseFS processes run: mount
-// points for containerd to mount /usr and each process's own data on. The disk
-// image and the Talos extension have the same.
+// Package skeleton defines the empty root directory of the MooseFS containers. It has the mount points on which
+// containerd mounts /usr and each process's data. The disk image and the Talos extension share it.
 package skeleton
 
-// Path is where the skeleton is below the root that carries it.
+// Path is the skeleton's location, relative to the root that contains it.
 const Path = "usr/lib/antler/rootfs"
 
-// Dirs are the skeleton's directories.
+// Dirs returns the skeleton's directories.
 func Dirs() []string {
 	return []string{"dev", "etc", "mnt", "proc", "run", "sys", "tmp", "usr", "var/lib/antler", "var/lib/mfs"}
 }
 
-// Links are the skeleton's symbolic links, name to target. The loader of amd64
-// is looked for in /lib64, and is in a directory of its own there.
+// Links maps the skeleton's symbolic links to their targets. On amd64 the dynamic loader is looked up in /lib64, which
+// is a separate directory.
 func Links(arch string) map[string]string {
 	lib64 := "usr/lib"
 	if arch == "amd64" {

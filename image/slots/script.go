@@ -9,7 +9,7 @@ import (
 //go:embed boot.cmd
 var script []byte
 
-// U-Boot's form of a script, "legacy uImage": include/image.h in its source.
+// U-Boot's "legacy uImage" script format, from include/image.h in its source.
 const (
 	imageMagic   = 0x27051956
 	imageHeader  = 64
@@ -23,9 +23,9 @@ const (
 	kindAt       = 28
 )
 
-// Script is the boot loader's script as U-Boot reads it. It has no date.
+// Script returns the boot script as a uImage without a timestamp.
 func Script() []byte {
-	content := make([]byte, 8, 8+len(script)) // a list of one length
+	content := make([]byte, 8, 8+len(script)) // a zero-terminated list with one length
 	binary.BigEndian.PutUint32(content, uint32(len(script)))
 	content = append(content, script...)
 
@@ -35,7 +35,7 @@ func Script() []byte {
 	binary.BigEndian.PutUint32(header[contentSumAt:], crc32.ChecksumIEEE(content))
 	copy(header[kindAt:], []byte{osLinux, archARM64, kindScript, 0})
 	copy(header[nameAt:], "antler")
-	// Of the header with zeros where the sum goes.
+	// The header checksum is computed while its own field is zero.
 	binary.BigEndian.PutUint32(header[headerSumAt:], crc32.ChecksumIEEE(header))
 
 	return append(header, content...)

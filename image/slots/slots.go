@@ -9,53 +9,50 @@ import (
 	"antler/image/layout"
 )
 
-// Files on the boot partition; those of an entry are in a directory with the
-// slot's name.
+// Files on the boot partition. A slot's entry is in a directory named after the slot.
 const (
 	StateFile  = "slots.env"
 	ScriptFile = "boot.scr"
 
 	Kernel = "vmlinuz"
 	Initrd = "initrd.img"
-	// EntryFile is written last and removed first: without it there is nothing to
-	// start in the slot.
+	// EntryFile is written last and removed first. A slot without it is not bootable.
 	EntryFile = "entry.env"
 )
 
-// Arguments that the boot loader adds to those of the entry.
+// Kernel arguments. The boot loader adds the first three to those of the entry.
 const (
-	// SlotArgument names the slot that was started.
+	// SlotArgument names the booted slot.
 	SlotArgument = "antler.slot="
-	// LoaderArgument says that it was the boot loader of the card that chose it.
+	// LoaderArgument indicates that the card's boot loader selected the slot.
 	LoaderArgument = "antler.loader"
-	// TrialArgument says that it is tried once.
+	// TrialArgument indicates a one-time trial boot.
 	TrialArgument = "antler.trial"
-	// K3sArgument names the version of k3s that the system holds; one without k3s
-	// doesn't have it.
+	// K3sArgument names the system's k3s version. It is absent if the system has no k3s.
 	K3sArgument = "antler.k3s="
-	// BoardArgument names the board whose image the system is of, where that needs one of its own.
+	// BoardArgument names the board of a board-specific image variant.
 	BoardArgument = "antler.board="
-	// TrialTimeArgument, of an entry, has a system on trial give up earlier than others: 1m.
+	// TrialTimeArgument in an entry shortens the trial timeout, for example to 1m.
 	TrialTimeArgument = "antler.trialtime="
 )
 
-// GuardFile holds the process id of the guard that resets a machine whose system
-// on trial does not commit itself: the kernel's and systemd's part in falling back.
+// GuardFile holds the PID of the trial guard, which resets the machine if a trial system does not commit itself. The
+// guard covers the failures that the kernel and systemd do not turn into a rollback.
 const GuardFile = "/run/trial-guard"
 
-// StateSize is a sector: what a disk writes whole or not at all.
+// StateSize is the size of StateFile: one sector, which a disk writes atomically.
 const StateSize = layout.Sector
 
-// none stands for no slot, as U-Boot can't tell an empty variable from none.
+// none means "no slot", because U-Boot cannot distinguish an empty variable from an unset one.
 const none = "none"
 
-// State is what the boot loader reads.
+// State is the boot loader's persistent state.
 type State struct {
-	// Slot is the one to start; Try is to be started once before that, or "".
+	// Slot is the default slot. Try is the slot to boot once before it, or "".
 	Slot, Try string
 }
 
-// Bytes of the file.
+// Bytes returns the contents of StateFile.
 func (s State) Bytes() []byte {
 	try := s.Try
 	if try == "" {
@@ -68,8 +65,7 @@ func (s State) Bytes() []byte {
 	return out
 }
 
-// ParseState reads the file as the boot loader does: what makes no sense is the
-// first slot, and nothing to try.
+// ParseState parses StateFile as the boot loader does. Invalid values default to slot A and no trial.
 func ParseState(data []byte) State {
 	state := State{Slot: layout.SlotA}
 
@@ -92,7 +88,7 @@ func ParseState(data []byte) State {
 	return state
 }
 
-// Other is the slot that is not this one.
+// Other returns the opposite slot.
 func Other(slot string) string {
 	if slot == layout.SlotA {
 		return layout.SlotB
@@ -101,19 +97,18 @@ func Other(slot string) string {
 	return layout.SlotA
 }
 
-// Choice is what the boot loader does with a state.
+// Choice is the boot loader's decision for a State.
 type Choice struct {
-	// Order in which it looks for an entry to start; the first one that is whole
-	// is started.
+	// Order lists the slots to attempt. The first one with a complete entry is booted.
 	Order []string
-	// Trial is the slot that is started on trial, or "".
+	// Trial is the slot that is booted as a trial, or "".
 	Trial string
-	// Next is the state that it writes before it starts anything.
+	// Next is the state that the boot loader writes before it boots.
 	Next State
 }
 
-// Choose is the decision, in one place to read; boot.cmd says the same to U-Boot,
-// and qemu-tests/image compares the two for every state there is.
+// Choose is the reference implementation of the decision in boot.cmd. qemu-tests/image compares the two for every
+// possible state.
 func Choose(state State) Choice {
 	if state.Try == "" {
 		return Choice{Order: []string{state.Slot, Other(state.Slot)}, Next: state}
@@ -124,45 +119,45 @@ func Choose(state State) Choice {
 
 const entryPrefix = "arguments="
 
-// Entry is the file with the kernel's arguments.
+// Entry returns the contents of EntryFile for the given kernel arguments.
 func Entry(arguments string) []byte { return []byte(entryPrefix + arguments + "\n") }
 
-// maxEntry is far above what a kernel takes.
+// maxEntry is well above the kernel's command line limit.
 const maxEntry = 4096
 
-// ParseEntry returns the arguments.
+// ParseEntry returns the kernel arguments in an EntryFile.
 func ParseEntry(data []byte) (string, error) {
 	arguments, found := strings.CutPrefix(string(data), entryPrefix)
 	arguments, whole := strings.CutSuffix(arguments, "\n")
 
 	if !found || !whole || len(data) > maxEntry || strings.ContainsAny(arguments, "\n\x00$;\"'\\") {
-		return "", fmt.Errorf("%s is not one line with the kernel's arguments", EntryFile)
+		return "", fmt.Errorf("%s is invalid: expected a single line of kernel arguments", EntryFile)
 	}
 
 	return arguments, nil
 }
 
-// HasK3s reports whether the system with these arguments holds k3s.
+// HasK3s reports whether the system with these kernel arguments includes k3s.
 func HasK3s(arguments string) bool {
 	return slices.ContainsFunc(strings.Fields(arguments), func(word string) bool {
 		return len(word) > len(K3sArgument) && strings.HasPrefix(word, K3sArgument)
 	})
 }
 
-// Started is what the kernel's command line tells of how it was started.
+// BootInfo describes how the system was booted, according to the kernel command line.
 type Started struct {
-	// Slot that runs; "" on a system without slots.
+	// Slot is the running slot, or "" on a system without slots.
 	Slot string
-	// Loader is true if the card's boot loader chose it, Trial if only for once.
+	// Loader is true if the card's boot loader selected the slot. Trial is true for a one-time trial boot.
 	Loader, Trial bool
-	// Board is the one whose image the system is of, "" for the image that most take. Those run
-	// on the system as well.
+	// Board is the board of the image variant, or "" for the default image. A variant also runs on the default image's
+	// boards.
 	Board string
-	// TrialTime is how long the system may be on trial; 0 is as long as any.
+	// TrialTime is the trial timeout, or 0 for the default.
 	TrialTime time.Duration
 }
 
-// ParseStarted reads a kernel command line.
+// ParseBootInfo parses a kernel command line.
 func ParseStarted(cmdline string) Started {
 	words := strings.Fields(cmdline)
 	started := Started{Loader: slices.Contains(words, LoaderArgument), Trial: slices.Contains(words, TrialArgument)}

@@ -8,29 +8,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestStateReadsBack(t *testing.T) {
+func TestStateRoundTrip(t *testing.T) {
 	for _, state := range []State{{Slot: "a"}, {Slot: "b"}, {Slot: "a", Try: "b"}, {Slot: "b", Try: "a"}} {
 		require.Len(t, state.Bytes(), 512, "one sector")
 		require.Equal(t, state, ParseState(state.Bytes()))
 	}
 }
 
-func TestStateThatMakesNoSenseIsTheFirstSlot(t *testing.T) {
+func TestInvalidStateDefaultsToSlotA(t *testing.T) {
 	for _, text := range []string{"", "slot=", "slot=c\ntry=d\n", "slot=a\ntry=a\n", "\x00slot=b\n", strings.Repeat("\xff", 512), "slots=b"} {
 		require.Equal(t, State{Slot: "a"}, ParseState([]byte(text)), "%q", text)
 	}
 }
 
-func TestASlotIsTriedOnce(t *testing.T) {
+func TestTrialSlotBootsOnce(t *testing.T) {
 	first := Choose(State{Slot: "a", Try: "b"})
 	require.Equal(t, Choice{Order: []string{"b", "a"}, Trial: "b", Next: State{Slot: "a"}}, first)
 
 	second := Choose(first.Next)
-	require.Equal(t, Choice{Order: []string{"a", "b"}, Next: State{Slot: "a"}}, second, "whatever became of the trial")
+	require.Equal(t, Choice{Order: []string{"a", "b"}, Next: State{Slot: "a"}}, second, "the default slot boots, regardless of the trial's outcome")
 	require.Equal(t, second, Choose(second.Next))
 }
 
-func TestEntryReadsBack(t *testing.T) {
+func TestEntryRoundTrip(t *testing.T) {
 	arguments, err := ParseEntry(Entry("panic=5 antler.root=7:ab"))
 	require.NoError(t, err)
 	require.Equal(t, "panic=5 antler.root=7:ab", arguments)
@@ -41,7 +41,7 @@ func TestEntryReadsBack(t *testing.T) {
 	}
 }
 
-func TestParseStarted(t *testing.T) {
+func TestParseBootInfo(t *testing.T) {
 	require.Equal(t, Started{Slot: "b", Loader: true, Trial: true}, ParseStarted("quiet antler.slot=b antler.loader antler.trial\n"))
 	require.Equal(t, Started{Slot: "a"}, ParseStarted("antler.slot=a antler.trialtime=soon"))
 	require.Equal(t, Started{Board: "pi5"}, ParseStarted("antler.board=pi5"))
@@ -49,7 +49,7 @@ func TestParseStarted(t *testing.T) {
 	require.Equal(t, Started{}, ParseStarted("antler.slot=../etc antler.trials"))
 }
 
-func TestScriptIsAWholeImage(t *testing.T) {
+func TestScriptIsValidUImage(t *testing.T) {
 	image := Script()
 	require.Equal(t, "\x27\x05\x19\x56", string(image[:4]))
 	require.Equal(t, script, image[72:])

@@ -1,5 +1,4 @@
-// Package verity makes and checks the tree of hashes against which the kernel
-// checks every block that it reads of the root:
+// Package verity builds and checks the dm-verity hash tree, against which the kernel verifies every block of the root:
 // https://docs.kernel.org/admin-guide/device-mapper/verity.html
 package verity
 
@@ -17,24 +16,23 @@ import (
 // Block is the size of a data block and of a hash block in bytes.
 const Block = 4096
 
-// Argument names the root's data blocks and its hash on the kernel's command
-// line: antler.root=BLOCKS:HEX
+// Argument is the kernel argument with the root's number of data blocks and its root hash: antler.root=BLOCKS:HEX
 const Argument = "antler.root="
 
-// Root is what the kernel must know of a root. There is no salt, so that the same
-// root has the same hash.
+// Root holds the dm-verity parameters of a root file system. There is no salt, so identical contents have the same
+// hash.
 type Root struct {
 	Blocks int64
-	// Hash in hexadecimal digits.
+	// Hash is the root hash in hexadecimal.
 	Hash string
 }
 
-// Argument stands beside the kernel, in what boots it, so that a root and the
-// kernel that trusts it go together.
+// Argument returns the kernel argument for r. It is stored in the kernel's boot entry, which binds the kernel to the
+// root that it trusts.
 func (r Root) Argument() string { return fmt.Sprintf("%s%d:%s", Argument, r.Blocks, r.Hash) }
 
-// Parse returns the root that a kernel command line names. Without it there is no
-// telling this root from another.
+// Parse returns the root that a kernel command line specifies. The argument is required, because nothing else
+// identifies the root.
 func Parse(cmdline string) (Root, error) {
 	for _, word := range strings.Fields(cmdline) {
 		value, ok := strings.CutPrefix(word, Argument)
@@ -53,10 +51,10 @@ func Parse(cmdline string) (Root, error) {
 		return Root{Blocks: int64(blocks), Hash: hash}, nil
 	}
 
-	return Root{}, errors.New("the kernel has no argument " + Argument + ": start it with the cmdline of its own image")
+	return Root{}, errors.New("kernel argument " + Argument + " is missing: boot with the cmdline file of this image")
 }
 
-// Size of data and tree in bytes.
+// Size returns the combined size of the data and the hash tree, in bytes.
 func (r Root) Size() int64 {
 	blocks, level := r.Blocks, r.Blocks
 
@@ -72,9 +70,8 @@ func (r Root) Size() int64 {
 
 const perBlock = Block / sha256.Size
 
-// Tree hashes all that r holds, which are whole blocks, and returns the tree that
-// goes behind it: the block of the top level first, the hashes of the data blocks
-// last.
+// Tree hashes r, which must consist of whole blocks, and returns the hash tree to append to the data. The top level
+// comes first, and the hashes of the data blocks last.
 func Tree(r io.Reader) (Root, []byte, error) {
 	level, blocks, err := hashBlocks(r)
 	if err != nil {
@@ -97,8 +94,7 @@ func Tree(r io.Reader) (Root, []byte, error) {
 	return Root{Blocks: blocks, Hash: hex.EncodeToString(root[:])}, tree, nil
 }
 
-// Check reads a root with its tree, and fails if they are not those that want
-// names.
+// Check reads a root followed by its hash tree, and fails if either does not match want.
 func Check(r io.Reader, want Root) error {
 	got, tree, err := Tree(io.LimitReader(r, want.Blocks*Block))
 	if err != nil {
@@ -106,24 +102,24 @@ func Check(r io.Reader, want Root) error {
 	}
 
 	if got != want {
-		return fmt.Errorf("its hash is %s, and should be %s", got.Hash, want.Hash)
+		return fmt.Errorf("root hash is %s, expected %s", got.Hash, want.Hash)
 	}
 
 	stored := make([]byte, len(tree))
 
 	_, err = io.ReadFull(r, stored)
 	if err != nil {
-		return fmt.Errorf("read the tree of hashes: %w", err)
+		return fmt.Errorf("read the hash tree: %w", err)
 	}
 
 	if !bytes.Equal(stored, tree) {
-		return errors.New("the tree of hashes behind it is damaged")
+		return errors.New("the hash tree is corrupt")
 	}
 
 	return nil
 }
 
-// hashBlocks returns the hashes of the blocks, filled up to whole blocks.
+// hashBlocks returns the hashes of the data blocks, padded to a whole block.
 func hashBlocks(r io.Reader) (level []byte, blocks int64, err error) {
 	buffer := make([]byte, Block)
 
@@ -134,7 +130,7 @@ func hashBlocks(r io.Reader) (level []byte, blocks int64, err error) {
 		}
 
 		if err != nil {
-			return nil, 0, err // a part of a block as well: mksquashfs pads
+			return nil, 0, err // includes a partial block; mksquashfs pads its output
 		}
 
 		sum := sha256.Sum256(buffer)
@@ -143,7 +139,7 @@ func hashBlocks(r io.Reader) (level []byte, blocks int64, err error) {
 	}
 
 	if blocks == 0 {
-		return nil, 0, errors.New("it is empty")
+		return nil, 0, errors.New("the root is empty")
 	}
 
 	return fill(level), blocks, nil

@@ -26,7 +26,7 @@ func TestVerityTree(t *testing.T) {
 			require.NoError(t, Check(bytes.NewReader(whole), v))
 
 			whole[len(whole)-1] ^= 1
-			require.ErrorContains(t, Check(bytes.NewReader(whole), v), "tree of hashes")
+			require.ErrorContains(t, Check(bytes.NewReader(whole), v), "hash tree is corrupt")
 			whole[len(whole)-1] ^= 1
 
 			parsed, err := Parse("quiet " + v.Argument() + "\n")
@@ -37,15 +37,15 @@ func TestVerityTree(t *testing.T) {
 				require.True(t, verifies(whole, v, block), "block %d", block)
 				whole[block*Block+7] ^= 1
 				require.False(t, verifies(whole, v, block), "a flipped bit in block %d", block)
-				require.ErrorContains(t, Check(bytes.NewReader(whole), v), "its hash is")
+				require.ErrorContains(t, Check(bytes.NewReader(whole), v), "root hash is")
 				whole[block*Block+7] ^= 1
 			}
 		})
 	}
 }
 
-// verifies goes from a data block up to the root as the kernel does
-// (drivers/md/dm-verity-target.c: verity_hash_at_level, verity_verify_level).
+// verifies walks from a data block up to the root hash as the kernel does (drivers/md/dm-verity-target.c:
+// verity_hash_at_level, verity_verify_level).
 func verifies(whole []byte, v Root, block int) bool {
 	const perBlock = Block / sha256.Size
 	var counts []int
@@ -75,14 +75,14 @@ func verifies(whole []byte, v Root, block int) bool {
 	return hex.EncodeToString(sum[:]) == v.Hash
 }
 
-func TestVerityRefusesWhatItCannotHash(t *testing.T) {
+func TestTreeRejectsEmptyOrPartialBlocks(t *testing.T) {
 	for _, size := range []int{0, 100, Block + 1} {
 		_, _, err := Tree(bytes.NewReader(make([]byte, size)))
 		require.Error(t, err, "%d bytes", size)
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidArgument(t *testing.T) {
 	hash := strings.Repeat("0f", 32)
 	for _, cmdline := range []string{
 		"", "console=tty0", "antler.root=", "antler.root=12", "antler.root=12:zz", "antler.root=0:" + hash,
