@@ -30,7 +30,7 @@ var programs = []string{
 
 // excluded match programs but are omitted. They are bash scripts that only name their replacements, and the extension
 // has no bash.
-var dropped = []string{"usr/bin/mfscopygoal", "usr/bin/mfsgetgoal", "usr/bin/mfssetgoal", "usr/sbin/mfsmetarestore"}
+var excluded = []string{"usr/bin/mfscopygoal", "usr/bin/mfsgetgoal", "usr/bin/mfssetgoal", "usr/sbin/mfsmetarestore"}
 
 // files are the data files to copy. They include the licences of all packages, because nothing records which package a
 // library came from.

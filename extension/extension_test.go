@@ -111,7 +111,7 @@ func TestCopyPathsFollowsLinks(t *testing.T) {
 	require.NoError(t, link(filepath.Join(s.from, "usr/lib/real.so.1"), "real.so.1.2"))
 	require.NoError(t, link(filepath.Join(s.from, "usr/sbin/alias"), "/usr/sbin/tool"))
 
-	require.NoError(t, s.take([]string{"usr/lib/real.so.1", "usr/sbin/alias", "usr/sbin"}))
+	require.NoError(t, s.copyPaths([]string{"usr/lib/real.so.1", "usr/sbin/alias", "usr/sbin"}))
 
 	var got []string
 	require.NoError(t, walk(s.service(), func(path string, info fs.FileInfo) error {
@@ -203,17 +203,17 @@ func TestAddDRBDIncludesDependencies(t *testing.T) {
 	module("kernel/fs/ext4.ko", "depends=", "vermagic=6.18.1 SMP")
 
 	s := stage{to: filepath.Join(dir, "stage")}
-	require.NoError(t, s.drbd(kernel))
+	require.NoError(t, s.addDRBD(kernel))
 	got, err := filepath.Glob(filepath.Join(s.to, "rootfs/usr/lib/modules/6.18.1/extras/*"))
 	require.NoError(t, err)
 	require.Len(t, got, 2)
 	require.Equal(t, []string{"drbd.ko", "lru_cache.ko"}, []string{filepath.Base(got[0]), filepath.Base(got[1])})
 
 	require.NoError(t, os.Rename(filepath.Join(kernel, "kernel/lib/lru-cache.ko"), filepath.Join(kernel, "kernel/lib/lru-cache.ko.xz")))
-	require.ErrorContains(t, s.drbd(kernel), "lru-cache.ko.xz is compressed")
+	require.ErrorContains(t, s.addDRBD(kernel), "lru-cache.ko.xz is compressed")
 	require.NoError(t, os.Remove(filepath.Join(kernel, "kernel/lib/lru-cache.ko.xz")))
-	require.ErrorContains(t, s.drbd(kernel), "has no module lru_cache")
-	require.ErrorContains(t, s.drbd(filepath.Join(dir, "gone")), "list the kernel modules")
+	require.ErrorContains(t, s.addDRBD(kernel), "has no module lru_cache")
+	require.ErrorContains(t, s.addDRBD(filepath.Join(dir, "gone")), "list the kernel modules")
 }
 
 func TestUdevRulesMatchAppliance(t *testing.T) {
@@ -227,7 +227,7 @@ func TestUdevRulesPassValidation(t *testing.T) {
 	err := validate.Check([]validate.Entry{
 		{Path: "rootfs/usr/lib/udev/rules.d/", Type: tar.TypeDir, Mode: fs.ModeDir | 0o755},
 		{Path: "rootfs/" + udevRules, Type: tar.TypeReg, Mode: 0o644, Data: rules},
-	}, build{}.want("arm64"))
+	}, build{}.requirements("arm64"))
 	require.ErrorContains(t, err, "manifest.yaml: the file is missing")
 	require.NotContains(t, err.Error(), filepath.Base(udevRules))
 
@@ -247,7 +247,7 @@ func TestSBOMPathAndContents(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	b := build{version: "v1", bin: t.TempDir(), modules: "/lib/modules/6.18.1"}
-	for _, name := range ours {
+	for _, name := range antlerPrograms {
 		require.NoError(t, os.MkdirAll(filepath.Join(b.bin, "arm64"), 0o755))
 		require.NoError(t, os.Symlink(self, b.program("arm64", name)))
 	}
@@ -264,14 +264,14 @@ func TestSBOMPathAndContents(t *testing.T) {
 }
 
 func TestSizeTable(t *testing.T) {
-	require.Equal(t, "antler", part("rootfs/"+serviceRoot+"/usr/bin/antlerd"))
-	require.Equal(t, "MooseFS", part("rootfs/"+serviceRoot+"/usr/sbin/mfsmaster"))
-	require.Equal(t, "libraries", part("rootfs/"+serviceRoot+"/usr/lib/libz.so.1.3"))
-	require.Equal(t, "licences", part("rootfs/"+serviceRoot+"/usr/share/doc/mfs/copyright"))
-	require.Equal(t, "kernel modules", part("rootfs/usr/lib/modules/1/extras/drbd.ko"))
-	require.Equal(t, "other", part("manifest.yaml"))
+	require.Equal(t, "antler", componentOf("rootfs/"+serviceRoot+"/usr/bin/antlerd"))
+	require.Equal(t, "MooseFS", componentOf("rootfs/"+serviceRoot+"/usr/sbin/mfsmaster"))
+	require.Equal(t, "libraries", componentOf("rootfs/"+serviceRoot+"/usr/lib/libz.so.1.3"))
+	require.Equal(t, "licences", componentOf("rootfs/"+serviceRoot+"/usr/share/doc/mfs/copyright"))
+	require.Equal(t, "kernel modules", componentOf("rootfs/usr/lib/modules/1/extras/drbd.ko"))
+	require.Equal(t, "other", componentOf("manifest.yaml"))
 
-	text := table(map[string]int64{"small": 1 << 20, "large": 3 << 20})
+	text := sizeTable(map[string]int64{"small": 1 << 20, "large": 3 << 20})
 	require.Less(t, strings.Index(text, "large"), strings.Index(text, "small"))
 	require.Contains(t, text, "4.00 MiB  total")
 }

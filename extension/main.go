@@ -80,7 +80,7 @@ func (b build) check() error {
 		if arch != "arm64" && arch != "amd64" {
 			return fmt.Errorf("unknown architecture %q: use arm64, amd64 or both", arch)
 		}
-		for _, name := range ours {
+		for _, name := range antlerPrograms {
 			if _, err := os.Stat(b.program(arch, name)); err != nil {
 				return fmt.Errorf("%w: run \"make extension\", which builds it first", err)
 			}
@@ -96,7 +96,7 @@ func (b build) check() error {
 }
 
 // antlerPrograms are Antler's own binaries in the extension.
-var ours = []string{"antlerd", "antler-fence"}
+var antlerPrograms = []string{"antlerd", "antler-fence"}
 
 func (b build) program(arch, name string) string { return filepath.Join(b.bin, arch, name) }
 
@@ -109,11 +109,11 @@ func (b build) run(ctx context.Context, out *os.File) error {
 	}
 	var images []image
 	for _, arch := range slices.Compact(slices.Sorted(slices.Values(b.archs))) {
-		made, err := b.image(ctx, arch)
+		built, err := b.image(ctx, arch)
 		if err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
-		images = append(images, made)
+		images = append(images, built)
 	}
 	if err := writeImages(b.out, b.tag(), images); err != nil {
 		return err
@@ -128,26 +128,26 @@ func (b build) image(ctx context.Context, arch string) (image, error) {
 		return image{}, err
 	}
 	s := stage{from: filepath.Join(base, "root"), to: filepath.Join(b.out, "stage-"+arch), arch: arch}
-	if err := b.fill(ctx, s, base); err != nil {
+	if err := b.populate(ctx, s, base); err != nil {
 		return image{}, err
 	}
 	content := filepath.Join(b.out, "antler-"+arch+".content.tar")
 	if err := writeContent(s.to, content); err != nil {
 		return image{}, err
 	}
-	made := image{arch: arch, content: content}
-	if made.sizes, err = b.accept(s, content); err != nil {
+	built := image{arch: arch, content: content}
+	if built.sizes, err = b.verify(s, content); err != nil {
 		return image{}, err
 	}
-	return made, os.RemoveAll(s.to)
+	return built, os.RemoveAll(s.to)
 }
 
 // populate writes all files to the staging directory.
-func (b build) fill(ctx context.Context, s stage, base string) error {
-	if err := errors.Join(s.programs(), s.files(), s.ours(), s.libraries(ctx)); err != nil {
+func (b build) populate(ctx context.Context, s stage, base string) error {
+	if err := errors.Join(s.addPrograms(), s.addFiles(), s.addSkeleton(), s.addPreloadLibraries(ctx)); err != nil {
 		return err
 	}
-	for _, name := range ours {
+	for _, name := range antlerPrograms {
 		program, err := os.ReadFile(b.program(s.arch, name))
 		if err != nil {
 			return err
@@ -169,7 +169,7 @@ func (b build) fill(ctx context.Context, s stage, base string) error {
 		return err
 	}
 	if b.modules != "" {
-		if err := s.drbd(b.modules); err != nil {
+		if err := s.addDRBD(b.modules); err != nil {
 			return err
 		}
 	}

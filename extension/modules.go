@@ -13,7 +13,7 @@ import (
 
 // addDRBD copies the DRBD module and its dependencies from a kernel modules directory. It reads the dependencies from
 // each module's modinfo.
-func (s stage) drbd(dir string) error {
+func (s stage) addDRBD(dir string) error {
 	files, err := moduleFiles(dir)
 	if err != nil {
 		return err

@@ -105,29 +105,29 @@ func writeImages(out, tag string, images []image) error {
 		return err
 	}
 	for i := range images {
-		made := &images[i]
-		img, err := assemble(made.content, made.arch)
+		built := &images[i]
+		img, err := assemble(built.content, built.arch)
 		if err != nil {
 			return err
 		}
-		err = path.AppendImage(img, layout.WithPlatform(v1.Platform{OS: "linux", Architecture: made.arch}))
+		err = path.AppendImage(img, layout.WithPlatform(v1.Platform{OS: "linux", Architecture: built.arch}))
 		if err != nil {
 			return fmt.Errorf("write the OCI layout: %w", err)
 		}
-		err = tarball.WriteToFile(filepath.Join(out, "antler-"+made.arch+".tar"), ref, img)
+		err = tarball.WriteToFile(filepath.Join(out, "antler-"+built.arch+".tar"), ref, img)
 		if err != nil {
 			return fmt.Errorf("write the image's archive: %w", err)
 		}
-		if err := made.measure(img); err != nil {
+		if err := built.measure(img); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (made *image) measure(img v1.Image) error {
+func (built *image) measure(img v1.Image) error {
 	var err error
-	if made.digest, err = img.Digest(); err != nil {
+	if built.digest, err = img.Digest(); err != nil {
 		return err
 	}
 	layers, err := img.Layers()
@@ -139,7 +139,7 @@ func (made *image) measure(img v1.Image) error {
 		if err != nil {
 			return err
 		}
-		made.size += size
+		built.size += size
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 
 // These tests build the extension from Debian's packages: `make test-extension`.
 
-func made(t *testing.T) string {
+func built(t *testing.T) string {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "extension")
 	b := build{out: out, cache: "../build/cache", bin: "../build/bin", version: "test", archs: []string{"arm64", "amd64"}}
@@ -36,7 +36,7 @@ func made(t *testing.T) string {
 }
 
 func TestBuildIsReproducible(t *testing.T) {
-	first, second := made(t), made(t)
+	first, second := built(t), built(t)
 	for _, arch := range []string{"arm64", "amd64"} {
 		a, imageA := index(t, first, arch)
 		b, imageB := index(t, second, arch)
@@ -52,7 +52,7 @@ func TestBuildIsReproducible(t *testing.T) {
 // TestEveryProgramFindsItsLibraries resolves each program's libraries with the image's own dynamic loader, for the
 // host architecture.
 func TestEveryProgramFindsItsLibraries(t *testing.T) {
-	root := filepath.Join(unpack(t, made(t)), "rootfs", serviceRoot)
+	root := filepath.Join(unpack(t, built(t)), "rootfs", serviceRoot)
 	loader := map[string]string{"amd64": "/lib64/ld-linux-x86-64.so.2", "arm64": "/lib/ld-linux-aarch64.so.1"}[runtime.GOARCH]
 	count := 0
 	for _, pattern := range []string{"usr/bin/*", "usr/sbin/*", "usr/lib/drbd/*"} {
@@ -60,7 +60,7 @@ func TestEveryProgramFindsItsLibraries(t *testing.T) {
 		require.NoError(t, err)
 		for _, program := range programs {
 			inside := strings.TrimPrefix(program, root)
-			if slices.Contains(ours, filepath.Base(inside)) { // static
+			if slices.Contains(antlerPrograms, filepath.Base(inside)) { // static
 				continue
 			}
 			out, err := exec.CommandContext(t.Context(), "chroot", root, loader, "--list", inside).CombinedOutput()
@@ -83,7 +83,7 @@ func TestDrbdadmMatchesDRBD9Driver(t *testing.T) {
 	if _, err := os.Stat("/sys/module/drbd"); err == nil {
 		t.Skip("drbdadm would use the syntax of the DRBD module loaded on this host")
 	}
-	root := filepath.Join(unpack(t, made(t)), "rootfs", serviceRoot)
+	root := filepath.Join(unpack(t, built(t)), "rootfs", serviceRoot)
 	config, err := os.ReadFile("../services/replication/testdata/nine/n1.res")
 	require.NoError(t, err)
 	require.NoError(t, put(filepath.Join(root, "tmp/n1.res"), config, 0o644))

@@ -25,9 +25,9 @@ func (b build) sbom(arch, packages string) ([]byte, error) {
 		})
 	}
 	if b.modules != "" {
-		doc.AddWhole(sbom.Whole{Name: "drbd.ko", Version: b.kernel(), License: "GPL-2.0-only", Comment: "The kernel's modules for DRBD, of that release."})
+		doc.AddPrebuilt(sbom.Prebuilt{Name: "drbd.ko", Version: b.kernel(), License: "GPL-2.0-only", Comment: "The kernel's modules for DRBD, of that release."})
 	}
-	for _, name := range ours {
+	for _, name := range antlerPrograms {
 		if err := doc.AddProgram(b.program(arch, name), b.version); err != nil {
 			return nil, err
 		}

@@ -34,7 +34,7 @@ const (
 )
 
 // addPrograms copies the programs and the libraries that they need.
-func (s stage) programs() error {
+func (s stage) addPrograms() error {
 	found, err := s.match(programs)
 	if err != nil {
 		return err
@@ -43,16 +43,16 @@ func (s stage) programs() error {
 	if err != nil {
 		return err
 	}
-	return s.take(append(found, needed...))
+	return s.copyPaths(append(found, needed...))
 }
 
 // addFiles copies the data files.
-func (s stage) files() error {
+func (s stage) addFiles() error {
 	found, err := s.match(files)
 	if err != nil {
 		return err
 	}
-	return s.take(found)
+	return s.copyPaths(found)
 }
 
 // match expands the patterns to paths relative to the Debian root.
@@ -71,7 +71,7 @@ func (s stage) match(patterns []string) ([]string, error) {
 			if err != nil {
 				return nil, err
 			}
-			if !slices.Contains(dropped, path) {
+			if !slices.Contains(excluded, path) {
 				out = append(out, path)
 			}
 		}
@@ -80,7 +80,7 @@ func (s stage) match(patterns []string) ([]string, error) {
 }
 
 // copyPaths copies files from the Debian root. It preserves symbolic links and also copies their targets.
-func (s stage) take(paths []string) error {
+func (s stage) copyPaths(paths []string) error {
 	for len(paths) > 0 {
 		path := paths[0]
 		paths = paths[1:]
@@ -97,7 +97,7 @@ func (s stage) take(paths []string) error {
 			}
 			continue
 		}
-		next, err := s.takeLink(path)
+		next, err := s.copyLink(path)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (s stage) copy(path string, info fs.FileInfo) error {
 }
 
 // copyLink recreates a symbolic link and returns the path of its target.
-func (s stage) takeLink(path string) (string, error) {
+func (s stage) copyLink(path string) (string, error) {
 	target, err := os.Readlink(filepath.Join(s.from, path))
 	if err != nil {
 		return "", err
@@ -136,7 +136,7 @@ func (s stage) takeLink(path string) (string, error) {
 
 // addSkeleton creates the entries that no package provides: mount points, links and the root directory of the MooseFS
 // containers.
-func (s stage) ours() error {
+func (s stage) addSkeleton() error {
 	inner := filepath.Join(s.service(), skeleton.Path)
 	for _, list := range []struct {
 		root  string
@@ -161,7 +161,7 @@ func (s stage) ours() error {
 }
 
 // addPreloadLibraries builds the libraries that are preloaded into mfsmaster.
-func (s stage) libraries(ctx context.Context) error {
+func (s stage) addPreloadLibraries(ctx context.Context) error {
 	libraries, err := preload.Build(ctx, s.from, s.arch)
 	if err != nil {
 		return fmt.Errorf("build the libraries for mfsmaster: %w", err)

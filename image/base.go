@@ -18,7 +18,7 @@ import (
 func makeBase(ctx context.Context, cache string, debs debCache, set lock) (string, error) {
 	key := hashStrings(set.String(), pruned, keptUdevRules, keptWants)
 	base := filepath.Join(cache, "base-"+key)
-	return base, debian.Kept(base, func(dir string) error {
+	return base, debian.CacheDir(base, func(dir string) error {
 		root := filepath.Join(dir, "root")
 		if err := os.Mkdir(root, 0o755); err != nil {
 			return err
@@ -26,7 +26,7 @@ func makeBase(ctx context.Context, cache string, debs debCache, set lock) (strin
 		if err := debs.unpack(ctx, set, root); err != nil {
 			return err
 		}
-		if err := kernel.Arrange(root); err != nil {
+		if err := kernel.NormalizeLayout(root); err != nil {
 			return err
 		}
 		if err := prune(root); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // component is a part of the image with its size limit.
-type share struct {
+type component struct {
 	name string
 	// prefixes are path prefixes relative to the root. A file belongs to the first component that matches it.
 	prefixes []string
@@ -23,7 +23,7 @@ type share struct {
 // budget limits the size of each component of the root. Exceeding a limit fails the build, so that growth is a
 // deliberate change with a reason in the commit, and is not discovered when a card is full. The limits leave 10 % of
 // headroom, and more for antler, which is still growing.
-var budget = []share{
+var budget = []component{
 	{"kernel modules", []string{"usr/lib/modules/"}, 204},
 	{"device trees", []string{"usr/lib/linux-image-"}, 1},
 	{"containerd and runc", []string{"usr/bin/containerd", "usr/bin/ctr", "usr/sbin/runc"}, 85},
@@ -61,21 +61,21 @@ func measure(root string) ([]int64, error) {
 		if err != nil {
 			return err
 		}
-		parts[shareOf(path[len(root)+1:])] += info.Size()
+		parts[componentOf(path[len(root)+1:])] += info.Size()
 		return nil
 	})
 	return parts, err
 }
 
-func shareOf(path string) int {
-	return slices.IndexFunc(budget, func(s share) bool {
+func componentOf(path string) int {
+	return slices.IndexFunc(budget, func(s component) bool {
 		return slices.ContainsFunc(s.prefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 	})
 }
 
 // squashBudget returns the limit of the squashfs, which is higher if the image includes k3s.
 func (u usage) squashBudget() int {
-	if u.parts[shareOf("usr/local/bin/k3s")] > 0 {
+	if u.parts[componentOf("usr/local/bin/k3s")] > 0 {
 		return squashBudget + k3sBudget
 	}
 	return squashBudget
@@ -118,7 +118,7 @@ func (u usage) check() error {
 func mibs(bytes int64) float64 { return float64(bytes) / mib }
 
 // checkBudget prints the size table, writes it to sizes.txt, and fails if a budget is exceeded.
-func (b build) weigh(root string, bootBudget float64) error {
+func (b build) checkBudget(root string, bootBudget float64) error {
 	parts, err := measure(root)
 	if err != nil {
 		return err

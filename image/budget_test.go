@@ -51,14 +51,14 @@ func TestK3sRaisesSquashBudget(t *testing.T) {
 	u := usage{parts: make([]int64, len(budget)), squash: (squashBudget + 1) * mib}
 	require.ErrorContains(t, u.check(), "the root, packed")
 
-	u.parts[shareOf("usr/local/bin/k3s")] = 70 * mib
+	u.parts[componentOf("usr/local/bin/k3s")] = 70 * mib
 	require.NoError(t, u.check())
 	u.squash = (squashBudget + k3sBudget + 1) * mib
 	require.ErrorContains(t, u.check(), "the root, packed")
 }
 
 func TestBudgetCoversAllFilesAndFitsPartitions(t *testing.T) {
-	require.Equal(t, "all else", budget[shareOf("anything/at/all")].name)
+	require.Equal(t, "all else", budget[componentOf("anything/at/all")].name)
 	require.Less(t, (squashBudget+k3sBudget)*mib*129/128, rootSize, "the root must fit with its verity hash tree")
 	for _, v := range variants {
 		require.Less(t, 2*v.bootBudget-6, float64(v.bootSize), "the boot partition must fit both slots' entries and one copy of the shared files")

@@ -33,6 +33,6 @@ func (v variant) arguments(root verity.Root, k3s string) string {
 }
 
 // directBootArguments returns the command line for booting the kernel without a boot loader.
-func (v variant) byHand(root verity.Root, k3s string) string {
+func (v variant) directBootArguments(root verity.Root, k3s string) string {
 	return "console=ttyAMA0 " + v.arguments(root, k3s) + " " + slots.SlotArgument + layout.SlotA
 }

@@ -20,7 +20,7 @@ type debCache struct {
 	sources []string
 }
 
-func (c debCache) path(p locked) string { return filepath.Join(c.dir, p.sha256+".deb") }
+func (c debCache) path(p lockedPackage) string { return filepath.Join(c.dir, p.sha256+".deb") }
 
 // resolve has apt choose versions of the named packages and their dependencies, caches the archives, and returns their
 // lock. apt verifies the signatures of the Debian archive; later builds rely on the locked hashes instead.
@@ -84,7 +84,7 @@ func (c debCache) fetch(ctx context.Context, l lock) error {
 	for _, p := range l.packages {
 		if _, err := os.Stat(c.path(p)); err != nil {
 			return fmt.Errorf("downloaded package %s %s does not match the lock: %w", p.name, p.version,
-				errors.Join(errChanged, changedHash(got, p)))
+				errors.Join(errHashMismatch, hashMismatchDetail(got, p)))
 		}
 	}
 	return nil
@@ -92,9 +92,9 @@ func (c debCache) fetch(ctx context.Context, l lock) error {
 
 // errHashMismatch means that the locked version now has different contents from those that were reviewed. Unlike a
 // version that is no longer available, this always stops the build.
-var errChanged = errors.New("SHA-256 mismatch; find the cause before running \"make image-lock\"")
+var errHashMismatch = errors.New("SHA-256 mismatch; find the cause before running \"make image-lock\"")
 
-func changedHash(got lock, want locked) error {
+func hashMismatchDetail(got lock, want lockedPackage) error {
 	for _, p := range got.packages {
 		if p.name == want.name {
 			return fmt.Errorf("locked %s, found %s", want.sha256, p.sha256)
@@ -106,10 +106,10 @@ func changedHash(got lock, want locked) error {
 // unpack extracts the lock's packages into root without running maintainer scripts. base-files is extracted first
 // because it provides links such as /bin to /usr/bin.
 func (c debCache) unpack(ctx context.Context, l lock, root string) error {
-	order := []locked{}
+	order := []lockedPackage{}
 	for _, p := range l.packages {
 		if p.name == "base-files" {
-			order = append([]locked{p}, order...)
+			order = append([]lockedPackage{p}, order...)
 			continue
 		}
 		order = append(order, p)
@@ -126,12 +126,12 @@ func (c debCache) unpack(ctx context.Context, l lock, root string) error {
 			return fmt.Errorf("unpack %s %s: %w", p.name, p.version, err)
 		}
 	}
-	return merged(root)
+	return checkMergedUsr(root)
 }
 
 // checkMergedUsr fails if a package replaced a link such as /lib with a directory, which would split the system's
 // files between two locations.
-func merged(root string) error {
+func checkMergedUsr(root string) error {
 	for _, name := range []string{"bin", "sbin", "lib"} {
 		info, err := os.Lstat(filepath.Join(root, name))
 		if err != nil {

@@ -34,10 +34,10 @@ func (v variant) checkDrivers(root, release string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", board, err)
 		}
-		if err := d.findCard(tree); err != nil {
+		if err := d.checkCard(tree); err != nil {
 			errs = append(errs, fmt.Errorf("%s cannot read its SD card: %w", board, err))
 		}
-		if err := d.findNetwork(tree); err != nil {
+		if err := d.checkNetwork(tree); err != nil {
 			errs = append(errs, fmt.Errorf("%s has no network: %w", board, err))
 		}
 	}
@@ -69,16 +69,16 @@ func readDrivers(root, release string, initrd []string) (drivers, error) {
 }
 
 // checkCard returns an error for each device that the board's SD card slot needs and that has no driver.
-func (d drivers) findCard(tree devicetree.Tree) error {
+func (d drivers) checkCard(tree devicetree.Tree) error {
 	slot := slices.IndexFunc(tree, isCardSlot)
 	if slot < 0 {
 		return errors.New("the device tree has no SD card slot")
 	}
-	return d.reach(tree, tree[slot], true)
+	return d.checkDependencies(tree, tree[slot], true)
 }
 
 // checkNetwork is like checkCard for the Ethernet port, whose modules are loaded from the root.
-func (d drivers) findNetwork(tree devicetree.Tree) error {
+func (d drivers) checkNetwork(tree devicetree.Tree) error {
 	port := slices.IndexFunc(tree, isNetwork)
 	if port < 0 {
 		return errors.New("the device tree has no Ethernet port")
@@ -86,16 +86,16 @@ func (d drivers) findNetwork(tree devicetree.Tree) error {
 	if onUSB(tree[port]) {
 		return nil // USB devices identify themselves
 	}
-	return d.reach(tree, tree[port], false)
+	return d.checkDependencies(tree, tree[port], false)
 }
 
 // checkDependencies returns an error for each device without a driver among to and its dependencies. early means that
 // the device is needed before the root is mounted.
-func (d drivers) reach(tree devicetree.Tree, to *devicetree.Node, early bool) error {
+func (d drivers) checkDependencies(tree devicetree.Tree, to *devicetree.Node, early bool) error {
 	var errs []error
-	for _, device := range tree.Needs(to) {
+	for _, device := range tree.Dependencies(to) {
 		if device.Parent != nil { // the root node has no driver
-			errs = append(errs, d.drive(device, early))
+			errs = append(errs, d.checkDevice(device, early))
 		}
 	}
 	return errors.Join(errs...)
@@ -104,10 +104,12 @@ func (d drivers) reach(tree devicetree.Tree, to *devicetree.Node, early bool) er
 // isCardSlot reports whether n is an enabled MMC slot. It excludes soldered devices such as Wi-Fi.
 func isCardSlot(n *devicetree.Node) bool {
 	_, soldered := n.Properties["non-removable"]
-	return strings.HasPrefix(n.Name, "mmc@") && !soldered && !n.Off()
+	return strings.HasPrefix(n.Name, "mmc@") && !soldered && !n.Disabled()
 }
 
-func isNetwork(n *devicetree.Node) bool { return strings.HasPrefix(n.Name, "ethernet@") && !n.Off() }
+func isNetwork(n *devicetree.Node) bool {
+	return strings.HasPrefix(n.Name, "ethernet@") && !n.Disabled()
+}
 
 func onUSB(n *devicetree.Node) bool {
 	return slices.ContainsFunc(n.Strings("compatible"), func(name string) bool { return strings.HasPrefix(name, "usb") })
@@ -115,7 +117,7 @@ func onUSB(n *devicetree.Node) bool {
 
 // checkDevice fails if no driver matches any of the device's compatible strings. A node without one is part of another
 // device.
-func (d drivers) drive(device *devicetree.Node, early bool) error {
+func (d drivers) checkDevice(device *devicetree.Node, early bool) error {
 	names := device.Strings("compatible")
 	for _, name := range names {
 		modules := d.modules[name]

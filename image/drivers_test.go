@@ -27,14 +27,14 @@ func TestCheckCardPi4(t *testing.T) {
 		modules: map[string][]string{"brcm,bcm2711-emmc2": {"sdhci_iproc"}, "regulator-fixed": {"fixed"}},
 		initrd:  piModules,
 	}
-	require.NoError(t, d.findCard(tree))
+	require.NoError(t, d.checkCard(tree))
 
 	d.initrd = []string{"sdhci_iproc"}
-	require.EqualError(t, d.findCard(tree), "regulator-sd-vcc (regulator-fixed) needs the module fixed: add it to the initrd modules (modules.go)")
+	require.EqualError(t, d.checkCard(tree), "regulator-sd-vcc (regulator-fixed) needs the module fixed: add it to the initrd modules (modules.go)")
 
 	d.initrd, d.vmlinuz = piModules, nil
-	require.EqualError(t, d.findCard(tree), "the kernel has no driver for clk-osc (fixed-clock): use a kernel that has one (packages.lock)")
-	require.ErrorContains(t, d.findCard(tree[:2]), "no SD card slot")
+	require.EqualError(t, d.checkCard(tree), "the kernel has no driver for clk-osc (fixed-clock): use a kernel that has one (packages.lock)")
+	require.ErrorContains(t, d.checkCard(tree[:2]), "no SD card slot")
 }
 
 // TestCheckNetworkPi5 covers devices behind PCIe, whose modules are loaded from the root.
@@ -45,12 +45,12 @@ func TestCheckNetworkPi5(t *testing.T) {
 	tree := devicetree.Tree{board, chip, port}
 
 	d := drivers{modules: map[string][]string{"raspberrypi,rp1-gem": {"macb"}, "pci1de4,1": {"rp1_pci"}}}
-	require.NoError(t, d.findNetwork(tree))
+	require.NoError(t, d.checkNetwork(tree))
 
 	delete(d.modules, "pci1de4,1")
-	require.ErrorContains(t, d.findNetwork(tree), "no driver for dev@0,0 (pci1de4,1)")
+	require.ErrorContains(t, d.checkNetwork(tree), "no driver for dev@0,0 (pci1de4,1)")
 
 	port.Properties["compatible"] = []byte("usb424,ec00\x00")
-	require.NoError(t, d.findNetwork(tree), "USB devices are not checked")
-	require.ErrorContains(t, d.findNetwork(tree[:2]), "no Ethernet port")
+	require.NoError(t, d.checkNetwork(tree), "USB devices are not checked")
+	require.ErrorContains(t, d.checkNetwork(tree[:2]), "no Ethernet port")
 }

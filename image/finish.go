@@ -72,7 +72,7 @@ func (b build) finish(v variant, set lock, root string) error {
 	if err := b.writeSBOM(set); err != nil {
 		return err
 	}
-	if err := b.weigh(root, v.bootBudget); err != nil {
+	if err := b.checkBudget(root, v.bootBudget); err != nil {
 		return err
 	}
 	key, err := b.inputs()

@@ -120,7 +120,7 @@ func TestArgumentsIncludeVerityRoot(t *testing.T) {
 	require.Contains(t, variant{}.arguments(root, "")+" ", " antler.root=7:ab ")
 	require.NotContains(t, variant{}.arguments(root, ""), "console=", "the boot loader adds the board's console")
 	require.Equal(t, "pi5", slots.ParseStarted(variants["pi5"].arguments(root, "")).Board)
-	require.Regexp(t, "^console=ttyAMA0 .* antler.slot=a$", variant{}.byHand(root, ""))
+	require.Regexp(t, "^console=ttyAMA0 .* antler.slot=a$", variant{}.directBootArguments(root, ""))
 }
 
 func TestArgumentsIncludeK3sVersion(t *testing.T) {
@@ -130,6 +130,6 @@ func TestArgumentsIncludeK3sVersion(t *testing.T) {
 
 	_, err := slots.ParseEntry(slots.Entry(variant{}.arguments(root, "v1.33.1+k3s1")))
 	require.NoError(t, err)
-	require.True(t, slots.HasK3s(variant{}.byHand(root, "v1.33.1+k3s1")))
+	require.True(t, slots.HasK3s(variant{}.directBootArguments(root, "v1.33.1+k3s1")))
 	require.False(t, slots.HasK3s("antler.k3s= x.antler.k3s=v1"), "neither argument names a k3s version")
 }

@@ -33,7 +33,7 @@ func (v variant) makeBoot(ctx context.Context, base, out string, hash verity.Roo
 	if err := os.WriteFile(filepath.Join(out, "vmlinuz"), vmlinuz, 0o644); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(out, "cmdline"), []byte(v.byHand(hash, k3s)+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(out, "cmdline"), []byte(v.directBootArguments(hash, k3s)+"\n"), 0o644); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(out, "boot")); err != nil {

@@ -36,14 +36,14 @@ var (
 // k3sLinks are the other commands that the k3s multi-call binary provides.
 var k3sLinks = []string{"kubectl", "crictl"}
 
-func (k k3s) given() bool { return k.from != "" }
+func (k k3s) enabled() bool { return k.from != "" }
 
 // check validates the k3s settings before the build starts.
 func (k k3s) check() error {
 	switch {
-	case !k.given() && k != (k3s{}):
+	case !k.enabled() && k != (k3s{}):
 		return errors.New("k3s options are set without a k3s binary: give its file or URL (K3S)")
-	case !k.given():
+	case !k.enabled():
 		return nil
 	case !k3sVersion.MatchString(k.version):
 		return fmt.Errorf("k3s %s: %q is not a k3s version: give the expected version, such as v1.33.1+k3s1 (K3S_VERSION)", k.from, k.version)
@@ -76,7 +76,7 @@ func (k k3s) inputs() ([]string, error) {
 }
 
 // resolve downloads the binary if necessary, verifies it, and returns its path.
-func (k k3s) take(ctx context.Context, cache string) (string, error) {
+func (k k3s) resolve(ctx context.Context, cache string) (string, error) {
 	path, err := k.from, error(nil)
 	if strings.HasPrefix(k.from, "https://") || strings.HasPrefix(k.from, "http://") {
 		path, err = k.fetch(ctx, filepath.Join(cache, "k3s"))
@@ -127,13 +127,13 @@ func (k k3s) fetch(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return "", err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("download failed with status %q: correct the URL, or give a local file", answer.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("download failed with status %q: correct the URL, or give a local file", response.Status)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
@@ -144,7 +144,7 @@ func (k k3s) fetch(ctx context.Context, dir string) (string, error) {
 	}
 	defer func() { _ = os.Remove(file.Name()) }()
 	sum := sha256.New()
-	_, err = io.Copy(io.MultiWriter(file, sum), io.LimitReader(answer.Body, maxK3s))
+	_, err = io.Copy(io.MultiWriter(file, sum), io.LimitReader(response.Body, maxK3s))
 	if err = errors.Join(err, file.Close()); err != nil {
 		return "", err
 	}

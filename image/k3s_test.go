@@ -43,32 +43,32 @@ func localK3s(t *testing.T, content []byte) k3s {
 func TestK3sResolveVerifiesBinary(t *testing.T) {
 	good := program(t, elf.EM_AARCH64)
 	k := localK3s(t, good)
-	path, err := k.take(t.Context(), t.TempDir())
+	path, err := k.resolve(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	require.Equal(t, k.from, path)
 
 	damaged := localK3s(t, append(good, 'x'))
 	damaged.sha256 = hexSum(good)
-	_, err = damaged.take(t.Context(), t.TempDir())
+	_, err = damaged.resolve(t.Context(), t.TempDir())
 	require.ErrorContains(t, err, damaged.from+": SHA-256 is "+hexSum(append(good, 'x'))+", expected "+hexSum(good)+" for "+testK3s)
 
-	_, err = localK3s(t, program(t, elf.EM_X86_64)).take(t.Context(), t.TempDir())
+	_, err = localK3s(t, program(t, elf.EM_X86_64)).resolve(t.Context(), t.TempDir())
 	require.ErrorContains(t, err, "for EM_X86_64, but the image is for arm64")
 
-	_, err = localK3s(t, []byte("#!/bin/sh\n")).take(t.Context(), t.TempDir())
+	_, err = localK3s(t, []byte("#!/bin/sh\n")).resolve(t.Context(), t.TempDir())
 	require.ErrorContains(t, err, "not an ELF executable")
 
 	gone := k
 	gone.from += "-gone"
-	_, err = gone.take(t.Context(), t.TempDir())
+	_, err = gone.resolve(t.Context(), t.TempDir())
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
 func TestK3sDownloadIsCached(t *testing.T) {
 	good := program(t, elf.EM_AARCH64)
-	asked := 0
+	requests := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked++
+		requests++
 		if r.URL.Path != "/k3s-arm64" {
 			http.NotFound(w, r)
 			return
@@ -79,28 +79,28 @@ func TestK3sDownloadIsCached(t *testing.T) {
 	cache := t.TempDir()
 	k := k3s{from: server.URL + "/k3s-arm64", version: testK3s, sha256: hexSum(good)}
 	for range 2 {
-		path, err := k.take(t.Context(), cache)
+		path, err := k.resolve(t.Context(), cache)
 		require.NoError(t, err)
 		got, err := os.ReadFile(path)
 		require.NoError(t, err)
 		require.Equal(t, good, got)
 	}
-	require.Equal(t, 1, asked)
+	require.Equal(t, 1, requests)
 
 	other := k
 	other.sha256 = hexSum([]byte("other"))
-	_, err := other.take(t.Context(), cache)
+	_, err := other.resolve(t.Context(), cache)
 	require.ErrorContains(t, err, "SHA-256 is "+k.sha256)
 	left, err := os.ReadDir(filepath.Join(cache, "k3s"))
 	require.NoError(t, err)
 	require.Len(t, left, 1, "a download with the wrong checksum must not be cached")
 
 	require.NoError(t, os.WriteFile(filepath.Join(cache, "k3s", k.sha256), good[:10], 0o644))
-	_, err = k.take(t.Context(), cache)
+	_, err = k.resolve(t.Context(), cache)
 	require.NoError(t, err, "a corrupt cached copy is replaced")
 
 	k.from = server.URL + "/elsewhere"
-	_, err = k.take(t.Context(), t.TempDir())
+	_, err = k.resolve(t.Context(), t.TempDir())
 	require.ErrorContains(t, err, "404")
 }
 
@@ -150,7 +150,7 @@ func TestK3sInstall(t *testing.T) {
 
 	parts, err := measure(root)
 	require.NoError(t, err)
-	require.Equal(t, int64(len(good)), parts[shareOf("usr/local/bin/k3s")])
+	require.Equal(t, int64(len(good)), parts[componentOf("usr/local/bin/k3s")])
 }
 
 // Unit tests cannot run systemd, so this test only checks that the unit refers to the right paths.

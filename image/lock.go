@@ -26,7 +26,7 @@ func (v variant) lockText() string {
 }
 
 // lockedPackage is one line of the lock file: a Debian package and the checksum of its archive.
-type locked struct {
+type lockedPackage struct {
 	name, version, arch, sha256 string
 }
 
@@ -34,7 +34,7 @@ type locked struct {
 type lock struct {
 	// wanted is the hash of the package list (packages.go) from which the set was resolved.
 	wanted   string
-	packages []locked
+	packages []lockedPackage
 }
 
 const lockHead = `# Every Debian package of the image, and the SHA-256 of its archive. Written by
@@ -64,7 +64,7 @@ func parseLock(text string) (lock, error) {
 		case len(f) == 2 && f[0] == "wanted":
 			l.wanted = f[1]
 		case len(f) == 4 && isSHA256(f[3]):
-			l.packages = append(l.packages, locked{f[0], f[1], f[2], f[3]})
+			l.packages = append(l.packages, lockedPackage{f[0], f[1], f[2], f[3]})
 		default:
 			return lock{}, fmt.Errorf("line %d is not \"name version architecture sha256\": run \"make image-lock\"", n)
 		}
@@ -113,9 +113,9 @@ func lockOf(dir, wanted string) (lock, error) {
 		if err != nil {
 			return lock{}, err
 		}
-		l.packages = append(l.packages, locked{name, version, arch, sum})
+		l.packages = append(l.packages, lockedPackage{name, version, arch, sum})
 	}
-	slices.SortFunc(l.packages, func(a, b locked) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(l.packages, func(a, b lockedPackage) int { return strings.Compare(a.name, b.name) })
 	if len(l.packages) == 0 {
 		return lock{}, errors.New("apt downloaded no package archives")
 	}
@@ -192,7 +192,7 @@ func (v variant) packageSet(ctx context.Context, debs debCache, strict bool) (lo
 		return debs.newerSet(ctx, l, string(text))
 	}
 	err = debs.fetch(ctx, l)
-	if err == nil || strict || errors.Is(err, errChanged) {
+	if err == nil || strict || errors.Is(err, errHashMismatch) {
 		return l, err
 	}
 	now, resolveErr := debs.resolve(ctx, v.wanted(), v.packages())

@@ -67,7 +67,7 @@ func TestLockOfReadsArchives(t *testing.T) {
 	}
 	got, err := lockOf(dir, "w")
 	require.NoError(t, err)
-	require.Equal(t, lock{wanted: "w", packages: []locked{
+	require.Equal(t, lock{wanted: "w", packages: []lockedPackage{
 		{"adduser", "3.152", "all", sumOf("adduser_3.152_all.deb")},
 		{"fuse3", "1:3.17-1+b1", "arm64", sumOf("fuse3_1%3a3.17-1+b1_arm64.deb")},
 		{"iproute2", "6.15.0-1", "arm64", sumOf("iproute2_6.15.0-1_arm64.deb")},
@@ -78,16 +78,16 @@ func TestLockOfReadsArchives(t *testing.T) {
 }
 
 func TestLockChanges(t *testing.T) {
-	before := lock{packages: []locked{{name: "a", version: "1"}, {name: "b", version: "1"}, {name: "c", version: "1"}}}
-	after := lock{packages: []locked{{name: "a", version: "1"}, {name: "b", version: "2"}, {name: "d", version: "1"}}}
+	before := lock{packages: []lockedPackage{{name: "a", version: "1"}, {name: "b", version: "1"}, {name: "c", version: "1"}}}
+	after := lock{packages: []lockedPackage{{name: "a", version: "1"}, {name: "b", version: "2"}, {name: "d", version: "1"}}}
 	require.Equal(t, []string{"changed  b 1 -> 2", "new      d 1", "removed  c 1"}, before.changes(after))
 }
 
 func TestUnpackRejectsChecksumMismatch(t *testing.T) {
 	debs := debCache{dir: t.TempDir()}
-	p := locked{"kmod", "1", "arm64", sumOf("the real one")}
+	p := lockedPackage{"kmod", "1", "arm64", sumOf("the real one")}
 	require.NoError(t, os.WriteFile(debs.path(p), []byte("another"), 0o644))
-	err := debs.unpack(context.Background(), lock{packages: []locked{p}}, t.TempDir())
+	err := debs.unpack(context.Background(), lock{packages: []lockedPackage{p}}, t.TempDir())
 	require.ErrorContains(t, err, "is corrupt")
 }
 
@@ -97,7 +97,7 @@ func TestCheckMergedUsrRequiresLinks(t *testing.T) {
 		require.NoError(t, os.Symlink("usr/"+name, filepath.Join(root, name)))
 	}
 	require.NoError(t, os.Mkdir(filepath.Join(root, "lib"), 0o755))
-	err := merged(root)
+	err := checkMergedUsr(root)
 	require.ErrorContains(t, err, "/lib")
 	require.True(t, strings.Contains(err.Error(), "/usr/lib"), err)
 }

@@ -86,9 +86,9 @@ func (b build) run(ctx context.Context) error {
 		return err
 	}
 	k3s := ""
-	if b.k3s.given() {
+	if b.k3s.enabled() {
 		// Verify k3s even if the image is up to date.
-		path, err := b.k3s.take(ctx, b.cache)
+		path, err := b.k3s.resolve(ctx, b.cache)
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (b build) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if b.k3s.given() {
+	if b.k3s.enabled() {
 		step("k3s " + b.k3s.version)
 		if err := b.k3s.install(k3s, root); err != nil {
 			return err

@@ -98,7 +98,7 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 		installPrograms(bin, root),
 		installLibraries(ctx, root),
 		os.Chmod(filepath.Join(root, "root"), 0o700),
-		refuseUnwanted(root),
+		checkForbiddenPrograms(root),
 	)
 }
 

@@ -9,7 +9,7 @@ import (
 
 // writeSBOM writes the image's SBOM: the locked Debian packages, Antler's programs and k3s.
 func (b build) writeSBOM(set lock) error {
-	doc := b.parts(set)
+	doc := b.thirdPartySBOM(set)
 	files := []string{filepath.Join(b.out, "init")}
 	for _, name := range programs {
 		files = append(files, filepath.Join(b.bin, name))
@@ -27,7 +27,7 @@ func (b build) writeSBOM(set lock) error {
 }
 
 // thirdPartySBOM returns an SBOM with the third-party components.
-func (b build) parts(set lock) *sbom.Document {
+func (b build) thirdPartySBOM(set lock) *sbom.Document {
 	doc := sbom.New("antler-image", b.version, "arm64", buildTime())
 	for _, p := range set.packages {
 		doc.AddDebian(sbom.Debian{
@@ -35,8 +35,8 @@ func (b build) parts(set lock) *sbom.Document {
 			Comment: "Licence and copyright: usr/share/doc/" + p.name + "/copyright in the image. What an appliance has no use for was removed.",
 		})
 	}
-	if b.k3s.given() {
-		doc.AddWhole(sbom.Whole{
+	if b.k3s.enabled() {
+		doc.AddPrebuilt(sbom.Prebuilt{
 			Name: "k3s", Version: b.k3s.version, License: "Apache-2.0", SHA256: b.k3s.sha256,
 			Comment: "Given to the build with this version and SHA-256. It packs other programs, which are not listed here.",
 		})

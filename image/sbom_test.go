@@ -10,7 +10,7 @@ func TestSBOMListsThirdPartyComponents(t *testing.T) {
 	set, err := parseLock(variants[""].lockText())
 	require.NoError(t, err)
 	text := func(k k3s) string {
-		out, err := build{version: "v1", k3s: k}.parts(set).Encode()
+		out, err := build{version: "v1", k3s: k}.thirdPartySBOM(set).Encode()
 		require.NoError(t, err)
 		return string(out)
 	}

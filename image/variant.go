@@ -18,7 +18,7 @@ type variant struct {
 	// kernelSuite is the Debian suite that provides the kernel, or "" for the suite of all other packages.
 	kernelSuite string
 	// extraPackages satisfy dependencies of this kernel for which apt would otherwise choose other packages.
-	alongside []string
+	extraPackages []string
 	// trees are the device trees of the boards whose drivers the build checks.
 	trees []string
 	// early are the modules that the initrd loads on every machine. A Raspberry Pi loads earlyPi before them.
@@ -45,9 +45,9 @@ var variants = map[string]variant{
 		board:       "pi5",
 		kernelSuite: suite + "-backports",
 		// apt would otherwise choose dracut as the initrd generator, which is larger and equally unused.
-		alongside: []string{"initramfs-tools"},
-		trees:     slices.Concat(piTrees, []string{"bcm2712-rpi-5-b", "bcm2712-d-rpi-5-b"}),
-		early:     bootModules, earlyPi: slices.Concat(piModules, pi5Modules), latePi: slices.Concat(piRootModules, pi5RootModules),
+		extraPackages: []string{"initramfs-tools"},
+		trees:         slices.Concat(piTrees, []string{"bcm2712-rpi-5-b", "bcm2712-d-rpi-5-b"}),
+		early:         bootModules, earlyPi: slices.Concat(piModules, pi5Modules), latePi: slices.Concat(piRootModules, pi5RootModules),
 		// The kernel is 50 MiB and grows with each version. The partition fits two of the largest bootable kernels
 		// (package upgrade).
 		bootSize: 192, bootBudget: 70,
@@ -79,7 +79,7 @@ func (v variant) packages() []string {
 	if v.kernelSuite != "" {
 		all[at] += "/" + v.kernelSuite
 	}
-	return slices.Insert(all, at+1, v.alongside...)
+	return slices.Insert(all, at+1, v.extraPackages...)
 }
 
 // debs returns the package cache with the variant's apt sources.

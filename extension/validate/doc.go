@@ -15,7 +15,7 @@ import (
 )
 
 // Requirements describes the expected extension.
-type Want struct {
+type Requirements struct {
 	// Name is the name of the extension, its service and the service's directory.
 	Name string
 	// Arch is the architecture of every program: arm64 or amd64.
@@ -27,8 +27,8 @@ type Want struct {
 }
 
 // Check returns all of the extension's problems as config.Problems, or nil if there are none.
-func Check(content []Entry, want Want) error {
-	c := &checker{Want: want, files: map[string]Entry{}}
+func Check(content []Entry, want Requirements) error {
+	c := &checker{Requirements: want, files: map[string]Entry{}}
 	for _, entry := range content {
 		c.entry(entry)
 	}
@@ -49,12 +49,12 @@ func Check(content []Entry, want Want) error {
 
 // checker collects problems.
 type checker struct {
-	Want
+	Requirements
 	files    map[string]Entry
 	problems config.Problems
 }
 
-func (c *checker) refuse(path, hint, reason string, args ...any) {
+func (c *checker) reject(path, hint, reason string, args ...any) {
 	c.problems = append(c.problems, config.Problem{Path: path, Reason: fmt.Sprintf(reason, args...), Hint: hint})
 }
 

@@ -51,16 +51,16 @@ func Read(r io.Reader) ([]Entry, error) {
 func (c *checker) entry(e Entry) {
 	name := strings.TrimSuffix(e.Path, "/")
 	if reason := badName(name); reason != "" {
-		c.refuse(fmt.Sprintf("%q", e.Path), "rename it", "%s", reason)
+		c.reject(fmt.Sprintf("%q", e.Path), "rename it", "%s", reason)
 		return
 	}
 	if _, twice := c.files[name]; twice {
-		c.refuse(name, "keep one", "duplicate entry")
+		c.reject(name, "keep one", "duplicate entry")
 		return
 	}
 	e.Path = name
 	c.files[name] = e
-	c.place(e)
+	c.location(e)
 	c.permissions(e)
 }
 
@@ -78,17 +78,19 @@ func badName(name string) string {
 			return "a whiteout entry would remove a file"
 		case len(part) > 255:
 			return "a name has more than 255 bytes"
-		case strings.ContainsFunc(part, odd):
+		case strings.ContainsFunc(part, invalidRune):
 			return "a name has characters other than printable ASCII, or a space"
 		}
 	}
 	return ""
 }
 
-func odd(r rune) bool { return r > unicode.MaxASCII || !unicode.IsGraphic(r) || unicode.IsSpace(r) }
+func invalidRune(r rune) bool {
+	return r > unicode.MaxASCII || !unicode.IsGraphic(r) || unicode.IsSpace(r)
+}
 
 // location checks that the entry's path is allowed for this kind of extension.
-func (c *checker) place(e Entry) {
+func (c *checker) location(e Entry) {
 	if e.Path == manifestFile || e.Path == c.specFile() || e.Path == c.sbomFile() {
 		return
 	}
@@ -101,7 +103,7 @@ func (c *checker) place(e Entry) {
 	}
 	inside := within(c.root(), e.Path) || c.ruleFile(e.Path) || c.Kernel != "" && within(c.extras(), e.Path)
 	if !inside {
-		c.refuse(e.Path, "put it below "+c.root(), "path not allowed in an extension")
+		c.reject(e.Path, "put it below "+c.root(), "path not allowed in an extension")
 	}
 }
 
@@ -112,20 +114,20 @@ func within(dir, name string) bool { return name == dir || strings.HasPrefix(nam
 // permissions checks that the entry is world-readable and writable only by root.
 func (c *checker) permissions(e Entry) {
 	if e.UID != 0 || e.GID != 0 {
-		c.refuse(e.Path, "change the owner to root", "owned by %d:%d", e.UID, e.GID)
+		c.reject(e.Path, "change the owner to root", "owned by %d:%d", e.UID, e.GID)
 	}
 	switch e.Type {
 	case tar.TypeDir:
 		if mode := e.Mode &^ fs.ModeDir; mode != 0o755 {
-			c.refuse(e.Path, "use 0755", "a directory has mode %v", e.Mode)
+			c.reject(e.Path, "use 0755", "a directory has mode %v", e.Mode)
 		}
 	case tar.TypeReg:
 		if e.Mode != 0o644 && e.Mode != 0o755 {
-			c.refuse(e.Path, "use 0644 or 0755", "a file has mode %v", e.Mode)
+			c.reject(e.Path, "use 0644 or 0755", "a file has mode %v", e.Mode)
 		}
 	case tar.TypeSymlink:
 	default:
-		c.refuse(e.Path, "use files, directories and symbolic links", "unsupported file type %q", e.Type)
+		c.reject(e.Path, "use files, directories and symbolic links", "unsupported file type %q", e.Type)
 	}
 }
 
@@ -134,12 +136,12 @@ func (c *checker) permissions(e Entry) {
 func (c *checker) layout() {
 	for _, path := range []string{manifestFile, c.specFile(), c.sbomFile()} {
 		if e, found := c.files[path]; !found || e.Type != tar.TypeReg {
-			c.refuse(path, "add it", "the file is missing")
+			c.reject(path, "add it", "the file is missing")
 		}
 	}
 	for _, path := range []string{rootfs, c.root()} {
 		if e, found := c.files[path]; !found || e.Type != tar.TypeDir {
-			c.refuse(path, "add it", "the directory is missing")
+			c.reject(path, "add it", "the directory is missing")
 		}
 	}
 	for _, name := range c.sorted() {
@@ -148,7 +150,7 @@ func (c *checker) layout() {
 			continue
 		}
 		if e, found := c.files[parent]; !found || e.Type != tar.TypeDir {
-			c.refuse(name, "add a directory entry for "+parent, "the parent is missing or not a directory")
+			c.reject(name, "add a directory entry for "+parent, "the parent is missing or not a directory")
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (c *checker) links() {
 		}
 		inner, found := strings.CutPrefix(name, c.root()+"/")
 		if !found {
-			c.refuse(name, "replace it with the file", "symbolic link outside the service's root")
+			c.reject(name, "replace it with the file", "symbolic link outside the service's root")
 			continue
 		}
 		// In the root for the service's own containers, /usr is empty in the image. At run time it is the service's
@@ -29,7 +29,7 @@ func (c *checker) links() {
 			target = path.Dir(inner) + "/" + target
 		}
 		if _, found := c.resolve(c.root(), target); !found {
-			c.refuse(name, "add the target or remove the link", "dangling link in the service's root: %s", e.Link)
+			c.reject(name, "add the target or remove the link", "dangling link in the service's root: %s", e.Link)
 		}
 	}
 }

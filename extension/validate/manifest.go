@@ -28,24 +28,24 @@ func (c *checker) manifest() {
 	}
 	var m extensions.Manifest
 	if err := decode(e.Data, &m); err != nil {
-		c.refuse(manifestFile, "see Talos's documentation of extensions", "%v", err)
+		c.reject(manifestFile, "see Talos's documentation of extensions", "%v", err)
 		return
 	}
 	data := m.Metadata
 	if m.Version != "v1alpha1" {
-		c.refuse("manifest.version", "write v1alpha1", "unknown version %q", m.Version)
+		c.reject("manifest.version", "write v1alpha1", "unknown version %q", m.Version)
 	}
 	if !names.MatchString(data.Name) || data.Name != c.Name {
-		c.refuse("manifest.metadata.name", "write "+c.Name, "%q is not the extension's name", data.Name)
+		c.reject("manifest.metadata.name", "write "+c.Name, "%q is not the extension's name", data.Name)
 	}
 	if !versions.MatchString(data.Version) {
-		c.refuse("manifest.metadata.version", "use a valid image tag", "invalid version %q", data.Version)
+		c.reject("manifest.metadata.version", "use a valid image tag", "invalid version %q", data.Version)
 	}
 	if strings.TrimSpace(data.Author) == "" {
-		c.refuse("manifest.metadata.author", "name the author", "must not be empty")
+		c.reject("manifest.metadata.author", "name the author", "must not be empty")
 	}
 	if strings.TrimSpace(data.Description) == "" {
-		c.refuse("manifest.metadata.description", "describe the extension", "must not be empty")
+		c.reject("manifest.metadata.description", "describe the extension", "must not be empty")
 	}
 	c.compatibility(data.Compatibility.Talos.Version)
 }
@@ -55,12 +55,12 @@ func (c *checker) manifest() {
 func (c *checker) compatibility(constraint string) {
 	const path = "manifest.metadata.compatibility.talos.version"
 	if strings.TrimSpace(constraint) == "" {
-		c.refuse(path, `write ">= v1.13.0", for example`, "must not be empty")
+		c.reject(path, `write ">= v1.13.0", for example`, "must not be empty")
 		return
 	}
 	_, err := semver.ParseRange(strings.ReplaceAll(constraint, "v", ""))
 	if err != nil {
-		c.refuse(path, `write ">= v1.13.0", for example`, "invalid constraint %q: %v", constraint, err)
+		c.reject(path, `write ">= v1.13.0", for example`, "invalid constraint %q: %v", constraint, err)
 	}
 }
 

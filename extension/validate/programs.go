@@ -32,14 +32,14 @@ func (c *checker) programs() {
 func (c *checker) binary(e Entry) {
 	file, err := elf.NewFile(bytes.NewReader(e.Data))
 	if err != nil {
-		c.refuse(e.Path, "rebuild it", "invalid ELF file: %v", err)
+		c.reject(e.Path, "rebuild it", "invalid ELF file: %v", err)
 		return
 	}
 	if want := machines()[c.Arch]; file.Machine != want {
-		c.refuse(e.Path, "use the build for "+c.Arch, "built for %s", file.Machine)
+		c.reject(e.Path, "use the build for "+c.Arch, "built for %s", file.Machine)
 	}
 	if loader := interpreter(file); loader != "" {
-		c.startedBy(e, loader)
+		c.requireInterpreter(e, loader)
 	}
 }
 
@@ -49,19 +49,19 @@ func (c *checker) script(e Entry) {
 	line, _, _ = bytes.Cut(line, []byte("\n"))
 	words := strings.Fields(string(line))
 	if !found || len(words) == 0 {
-		c.refuse(e.Path, "use 0644", "executable, but neither a binary nor a script")
+		c.reject(e.Path, "use 0644", "executable, but neither a binary nor a script")
 		return
 	}
 	if path.Base(words[0]) == "env" && len(words) > 1 {
-		c.refuse(e.Path, "use the interpreter's absolute path", "the interpreter is looked up in PATH: %s", words[1])
+		c.reject(e.Path, "use the interpreter's absolute path", "the interpreter is looked up in PATH: %s", words[1])
 		return
 	}
-	c.startedBy(e, words[0])
+	c.requireInterpreter(e, words[0])
 }
 
-func (c *checker) startedBy(e Entry, program string) {
+func (c *checker) requireInterpreter(e Entry, program string) {
 	if _, found := c.program(program); !found {
-		c.refuse(e.Path, "add "+program, "needs %s, which is not in the service's root", program)
+		c.reject(e.Path, "add "+program, "needs %s, which is not in the service's root", program)
 	}
 }
 
@@ -95,15 +95,15 @@ func (c *checker) modules() {
 		}
 		count++
 		if path.Ext(name) != ".ko" {
-			c.refuse(name, "decompress it to a .ko", "only uncompressed modules are allowed here, because Talos loads no others")
+			c.reject(name, "decompress it to a .ko", "only uncompressed modules are allowed here, because Talos loads no others")
 			continue
 		}
 		if release, err := KernelOf(e.Data); err != nil || release != c.Kernel {
-			c.refuse(name, "build it for "+c.Kernel, "the module is for kernel %q", release)
+			c.reject(name, "build it for "+c.Kernel, "the module is for kernel %q", release)
 		}
 	}
 	if count == 0 {
-		c.refuse(c.extras(), "add them", "the modules are missing")
+		c.reject(c.extras(), "add them", "the modules are missing")
 	}
 }
 
@@ -114,7 +114,7 @@ func (c *checker) budget() {
 		total += int64(len(e.Data))
 	}
 	if total > c.Budget {
-		c.refuse(rootfs, "see the size table", "%d bytes exceed the budget of %d", total, c.Budget)
+		c.reject(rootfs, "see the size table", "%d bytes exceed the budget of %d", total, c.Budget)
 	}
 }
 

@@ -16,7 +16,7 @@ func (c *checker) sbom() {
 		Packages []struct{ Name string }
 	}
 	if err := json.Unmarshal(e.Data, &doc); err != nil {
-		c.refuse(c.sbomFile(), "write SPDX as JSON", "%v", err)
+		c.reject(c.sbomFile(), "write SPDX as JSON", "%v", err)
 		return
 	}
 	for _, p := range doc.Packages {
@@ -24,5 +24,5 @@ func (c *checker) sbom() {
 			return
 		}
 	}
-	c.refuse(c.sbomFile(), "list the extension's packages", "the SBOM lists no packages")
+	c.reject(c.sbomFile(), "list the extension's packages", "the SBOM lists no packages")
 }

@@ -19,17 +19,17 @@ func (c *checker) service() {
 	}
 	var spec services.Spec
 	if err := decode(e.Data, &spec); err != nil {
-		c.refuse(c.specFile(), "see Talos's documentation of extension services", "%v", err)
+		c.reject(c.specFile(), "see Talos's documentation of extension services", "%v", err)
 		return
 	}
 	if spec.Name != c.Name {
-		c.refuse("service.name", "write "+c.Name, "%q is not the name of the service's directory", spec.Name)
+		c.reject("service.name", "write "+c.Name, "%q is not the name of the service's directory", spec.Name)
 	}
 	if spec.Restart != services.RestartUntilSuccess {
-		c.refuse("service.restart", "write untilSuccess", "the service would stay down after a failure, or never receive its first configuration")
+		c.reject("service.restart", "write untilSuccess", "the service would stay down after a failure, or never receive its first configuration")
 	}
 	if err := spec.Validate(); err != nil {
-		c.refuse("service", "", "rejected by Talos: %v", err)
+		c.reject("service", "", "rejected by Talos: %v", err)
 	}
 	c.container(spec.Container)
 	c.mounts(spec.Container)
@@ -39,23 +39,23 @@ func (c *checker) service() {
 // container checks the entrypoint, environment and security settings.
 func (c *checker) container(container services.Container) {
 	if !path.IsAbs(container.Entrypoint) {
-		c.refuse("service.container.entrypoint", "write an absolute path", "%q would be looked up in PATH, which Talos does not set for a service", container.Entrypoint)
+		c.reject("service.container.entrypoint", "write an absolute path", "%q would be looked up in PATH, which Talos does not set for a service", container.Entrypoint)
 	} else if _, found := c.program(container.Entrypoint); !found {
-		c.refuse("service.container.entrypoint", "add the program", "%s is not in the service's root, or is not executable", container.Entrypoint)
+		c.reject("service.container.entrypoint", "add the program", "%s is not in the service's root, or is not executable", container.Entrypoint)
 	}
 	if !slices.ContainsFunc(container.Environment, func(v string) bool { return strings.HasPrefix(v, "PATH=/") }) {
-		c.refuse("service.container.environment", `add "PATH=/usr/sbin:/usr/bin"`, "a service gets no PATH, so it would find no program")
+		c.reject("service.container.environment", `add "PATH=/usr/sbin:/usr/bin"`, "a service gets no PATH, so it would find no program")
 	}
 	for i, v := range container.Environment {
 		if name, _, found := strings.Cut(v, "="); !found || name == "" {
-			c.refuse(fmt.Sprintf("service.container.environment[%d]", i), "write NAME=value", "invalid variable %q", v)
+			c.reject(fmt.Sprintf("service.container.environment[%d]", i), "write NAME=value", "invalid variable %q", v)
 		}
 	}
 	if container.EnvironmentFile != "" {
-		c.refuse("service.container.environmentFile", "use an ExtensionServiceConfig", "a node without the file waits for it at every boot")
+		c.reject("service.container.environmentFile", "use an ExtensionServiceConfig", "a node without the file waits for it at every boot")
 	}
 	if container.Security.WriteableRootfs {
-		c.refuse("service.container.security.writeableRootfs", "mount the writable directories", "the service could change its own programs")
+		c.reject("service.container.security.writeableRootfs", "mount the writable directories", "the service could change its own programs")
 	}
 }
 
@@ -67,23 +67,23 @@ func (c *checker) mounts(container services.Container) {
 	for i, m := range container.Mounts {
 		at := fmt.Sprintf("service.container.mounts[%d]", i)
 		if !clean(m.Destination) || m.Destination == "/" || seen[m.Destination] {
-			c.refuse(at+".destination", "use a unique absolute path", "invalid mount point %q", m.Destination)
+			c.reject(at+".destination", "use a unique absolute path", "invalid mount point %q", m.Destination)
 		}
 		seen[m.Destination] = true
 		if m.Type != "bind" || !clean(m.Source) || m.Source == "/" {
-			c.refuse(at, "bind a directory of the node", "type %q with source %q", m.Type, m.Source)
+			c.reject(at, "bind a directory of the node", "type %q with source %q", m.Type, m.Source)
 		}
 		if !slices.Contains(m.Options, "bind") && !slices.Contains(m.Options, "rbind") {
-			c.refuse(at+".options", "add bind or rbind", "without it runc mounts nothing")
+			c.reject(at+".options", "add bind or rbind", "without it runc mounts nothing")
 		}
 		shares = shares || shared(m)
 		if slices.Contains(m.Options, "shared") {
-			c.refuse(at+".options", "write rshared", "a FUSE mount below a mount would not propagate to the node")
+			c.reject(at+".options", "write rshared", "a FUSE mount below a mount would not propagate to the node")
 		}
 	}
 	// Observed on Talos 1.13: a mount propagates to the node only with both settings.
 	if propagation := container.Security.RootfsPropagation; shares != (propagation == "shared") {
-		c.refuse("service.container.security.rootfsPropagation", "write shared and mount with rshared, or neither",
+		c.reject("service.container.security.rootfsPropagation", "write shared and mount with rshared, or neither",
 			"%q: a mount of the service would not propagate to the node", propagation)
 	}
 }
@@ -94,7 +94,7 @@ func clean(p string) bool { return path.IsAbs(p) && path.Clean(p) == p }
 
 // bootServices returns the services that run on every node and start without a network, time sync or a cluster. Talos
 // does not finish booting until the dependencies of an extension service are satisfied.
-func atBoot() []string { return []string{"containerd", "cri", "machined", "syslogd", "udevd"} }
+func bootServices() []string { return []string{"containerd", "cri", "machined", "syslogd", "udevd"} }
 
 // depends rejects dependencies that may never be satisfied.
 func (c *checker) depends(spec services.Spec) {
@@ -103,25 +103,25 @@ func (c *checker) depends(spec services.Spec) {
 		at := fmt.Sprintf("service.depends[%d]", i)
 		cri = cri || d.Service == "cri"
 		if d.Configuration {
-			c.refuse(at+".configuration", "remove it; the service waits by itself", "a node without the document would never finish booting")
+			c.reject(at+".configuration", "remove it; the service waits by itself", "a node without the document would never finish booting")
 		}
 		if d.Time {
-			c.refuse(at+".time", "remove it", "a node that cannot reach a time server would never finish booting")
+			c.reject(at+".time", "remove it", "a node that cannot reach a time server would never finish booting")
 		}
 		if d.Path != "" {
-			c.refuse(at+".path", "remove it; the service waits by itself", "a node on which %s does not appear would never finish booting", d.Path)
+			c.reject(at+".path", "remove it; the service waits by itself", "a node on which %s does not appear would never finish booting", d.Path)
 		}
-		if d.Service != "" && !slices.Contains(atBoot(), d.Service) {
-			c.refuse(at+".service", "use one of "+strings.Join(atBoot(), ", "), "%s does not run on every node, or waits for the cluster", d.Service)
+		if d.Service != "" && !slices.Contains(bootServices(), d.Service) {
+			c.reject(at+".service", "use one of "+strings.Join(bootServices(), ", "), "%s does not run on every node, or waits for the cluster", d.Service)
 		}
 		for _, status := range []nethelpers.Status{nethelpers.StatusAddresses, nethelpers.StatusConnectivity} {
 			if slices.Contains(d.Network, status) {
-				c.refuse(at+".network", "remove "+status.String(), "a node whose network is down would never finish booting")
+				c.reject(at+".network", "remove "+status.String(), "a node whose network is down would never finish booting")
 			}
 		}
 	}
 	needs := slices.ContainsFunc(spec.Container.Mounts, func(m specs.Mount) bool { return within("/var", m.Source) })
 	if needs && !cri {
-		c.refuse("service.depends", "add service: cri", "the service mounts from /var, which is available only once cri is up")
+		c.reject("service.depends", "add service: cri", "the service mounts from /var, which is available only once cri is up")
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func TestService(t *testing.T) {
 	s := func(old, replacement string) func([]Entry) []Entry { return text(spec, old, replacement) }
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"wrong name", s("name: demo", "name: other"), "service.name"},
 		{"restart never", s("restart: untilSuccess", "restart: never"), "service.restart"},
 		{"restart always", s("restart: untilSuccess", "restart: always"), "service.restart"},
@@ -28,7 +28,7 @@ func TestService(t *testing.T) {
 
 func TestMounts(t *testing.T) {
 	s := func(old, replacement string) func([]Entry) []Entry { return text(spec, old, replacement) }
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"destination is the root", s("destination: /var/lib/demo", "destination: /"), `invalid mount point "/"`},
 		{"relative destination", s("destination: /var/lib/demo", "destination: var"), `invalid mount point "var"`},
 		{"unclean destination", s("destination: /var/lib/demo", "destination: /var/../etc"), "invalid mount point"},
@@ -46,7 +46,7 @@ func TestMounts(t *testing.T) {
 // TestDependencies covers dependencies that could block a node's boot forever.
 func TestDependencies(t *testing.T) {
 	d := func(replacement string) func([]Entry) []Entry { return text(spec, "- service: cri", replacement) }
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"/var without cri", d("- service: containerd"), "mounts from /var"},
 		{"configuration", d("- service: cri\n  - configuration: true"), "depends[1].configuration: a node without the document"},
 		{"time", d("- service: cri\n  - time: true"), "depends[1].time"},
@@ -67,7 +67,7 @@ func TestPrograms(t *testing.T) {
 	data := func(content []byte) func([]Entry) []Entry {
 		return change(demo, func(e *Entry) { e.Data = content })
 	}
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"wrong architecture", data(header(62)), "demo: built for EM_X86_64: use the build for arm64"},
 		{"invalid ELF", data([]byte("\x7fELF")), "invalid ELF file"},
 		{"missing loader", data(loadedBy("/lib/ld.so")), "demo: needs /lib/ld.so, which is not in the service's root"},
@@ -101,7 +101,7 @@ func TestModules(t *testing.T) {
 	built := func(release string) string { return string(module("vermagic=" + release + " SMP aarch64")) }
 
 	require.NoError(t, Check(with(file(extras+"/drbd.ko", built(kernel.Kernel)))(good()), kernel))
-	refuses(t, kernel, []refusal{
+	requireRejections(t, kernel, []rejection{
 		{"none", with(), "extras: the modules are missing"},
 		{"for another kernel", with(file(extras+"/drbd.ko", built("6.1.0"))), `drbd.ko: the module is for kernel "6.1.0": build it for 6.18.1-talos`},
 		{"compressed", with(file(extras+"/drbd.ko.xz", "")), "decompress it to a .ko"},

@@ -34,7 +34,7 @@ func (c *checker) udev() {
 		}
 		e := c.files[name]
 		if e.Type != tar.TypeReg || e.Mode != 0o644 {
-			c.refuse(name, "use a file with mode 0644", "rules must be a regular, non-executable file")
+			c.reject(name, "use a file with mode 0644", "rules must be a regular, non-executable file")
 			continue
 		}
 		c.rules(e)
@@ -49,13 +49,13 @@ func (c *checker) rules(e Entry) {
 		case line == "" || strings.HasPrefix(line, "#"):
 			continue
 		case !ruleLine.MatchString(line):
-			c.refuse(e.Path, "see udev(7)", "udev would ignore this invalid rule: %s", line)
+			c.reject(e.Path, "see udev(7)", "udev would ignore this invalid rule: %s", line)
 		case runs.MatchString(line):
-			c.refuse(e.Path, "remove it", "udev cannot run the service's programs: %s", line)
+			c.reject(e.Path, "remove it", "udev cannot run the service's programs: %s", line)
 		}
 		found = true
 	}
 	if !found {
-		c.refuse(e.Path, "remove the file", "the file has no rules")
+		c.reject(e.Path, "remove the file", "the file has no rules")
 	}
 }

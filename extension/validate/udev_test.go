@@ -23,7 +23,7 @@ func TestUdevRules(t *testing.T) {
 
 	const at = "61-demo-drbd.rules"
 
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"name of another extension", rules("61-other.rules", goodRule), "61-other.rules: path not allowed"},
 		{"name with the same prefix", rules("61-demolition.rules", goodRule), "61-demolition.rules: path not allowed"},
 		{"no number", rules("demo.rules", goodRule), "demo.rules: path not allowed"},

@@ -18,7 +18,7 @@ const (
 	sbom = "rootfs/usr/local/share/spdx/demo.spdx.json"
 )
 
-func want() Want { return Want{Name: "demo", Arch: "arm64", Budget: 1 << 20} }
+func want() Requirements { return Requirements{Name: "demo", Arch: "arm64", Budget: 1 << 20} }
 
 // good returns a valid extension.
 func good() []Entry {
@@ -113,21 +113,21 @@ func text(path, old, replacement string) func([]Entry) []Entry {
 	})
 }
 
-type refusal struct {
-	name   string
-	change func([]Entry) []Entry
-	says   string
+type rejection struct {
+	name    string
+	change  func([]Entry) []Entry
+	wantErr string
 }
 
-func refuses(t *testing.T, want Want, list []refusal) {
+func requireRejections(t *testing.T, want Requirements, list []rejection) {
 	t.Helper()
 	for _, r := range list {
-		t.Run(r.name, func(t *testing.T) { require.ErrorContains(t, Check(r.change(good()), want), r.says) })
+		t.Run(r.name, func(t *testing.T) { require.ErrorContains(t, Check(r.change(good()), want), r.wantErr) })
 	}
 }
 
 func TestLayoutAndPaths(t *testing.T) {
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"no manifest", remove("manifest.yaml"), "manifest.yaml: the file is missing"},
 		{"no rootfs", remove("rootfs"), "rootfs: the directory is missing"},
 		{"no service", remove(spec), "demo.yaml: the file is missing"},
@@ -164,7 +164,7 @@ func TestPermissions(t *testing.T) {
 		return change(path, func(e *Entry) { e.Mode = mode })
 	}
 	demo := root + "/usr/bin/demo"
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"world-writable", mode(demo, 0o757), "demo: a file has mode -rwxr-xrwx"},
 		{"group-writable", mode(demo, 0o775), "a file has mode"},
 		{"setuid", mode(demo, fs.ModeSetuid|0o755), "a file has mode u"},
@@ -180,7 +180,7 @@ func TestPermissions(t *testing.T) {
 }
 
 func TestLinks(t *testing.T) {
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"dangling", add(link(root+"/x", "nowhere")), "x: dangling link in the service's root: nowhere"},
 		{"escapes the root", add(link(root+"/x", "../../../../../../../etc/passwd")), "x: dangling link"},
 		{"host path", add(link(root+"/x", "/usr/lib/modules")), "x: dangling link"},
@@ -194,7 +194,7 @@ func TestLinks(t *testing.T) {
 
 func TestManifest(t *testing.T) {
 	m := func(old, replacement string) func([]Entry) []Entry { return text("manifest.yaml", old, replacement) }
-	refuses(t, want(), []refusal{
+	requireRejections(t, want(), []rejection{
 		{"no name", m("name: demo", "name: ''"), "manifest.metadata.name"},
 		{"wrong name", m("name: demo", "name: other"), `"other" is not the extension's name`},
 		{"unknown format version", m("v1alpha1", "v1"), `manifest.version: unknown version "v1"`},

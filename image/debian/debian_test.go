@@ -74,12 +74,12 @@ func TestCacheDirIsAtomic(t *testing.T) {
 		}
 	}
 
-	require.Error(t, Kept(dir, fill(errors.New("network is unreachable"))))
+	require.Error(t, CacheDir(dir, fill(errors.New("network is unreachable"))))
 	require.NoDirExists(t, dir)
 
 	// The failed attempt's files do not block a retry, and an existing directory is reused.
-	require.NoError(t, Kept(dir, fill(nil)))
-	require.NoError(t, Kept(dir, fill(nil)))
+	require.NoError(t, CacheDir(dir, fill(nil)))
+	require.NoError(t, CacheDir(dir, fill(nil)))
 	require.FileExists(t, filepath.Join(dir, "file"))
 	require.NoDirExists(t, dir+".new")
 	require.Equal(t, 2, filled)

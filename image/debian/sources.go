@@ -9,7 +9,7 @@ import (
 )
 
 // unstableSuite is Debian's development suite. It has neither updates nor a security archive.
-const unreleased = "sid"
+const unstableSuite = "sid"
 
 // Sources returns sources.list lines for the suite's components ("main", or a space-separated list) on the Debian
 // mirror that the host's apt uses, so that a local mirror is honored. It returns nil, which selects mmdebstrap's
@@ -35,16 +35,16 @@ func suiteSources(targets, suite, components string) []string {
 		}
 		switch f[3] {
 		case "Debian":
-			archive = first(archive, f[0])
+			archive = firstNonEmpty(archive, f[0])
 		case "Debian-Security":
-			security = first(security, f[0])
+			security = firstNonEmpty(security, f[0])
 		}
 	}
 	if archive == "" {
 		return nil
 	}
 	sources := []string{fmt.Sprintf("deb %s %s %s", archive, suite, components)}
-	if suite == unreleased {
+	if suite == unstableSuite {
 		return sources
 	}
 	sources = append(sources, fmt.Sprintf("deb %s %s-updates %s", archive, suite, components))
@@ -69,7 +69,7 @@ func Backports(sources []string, suite, components string) []string {
 	return append(slices.Clone(sources), strings.Replace(sources[0], " "+suite+" ", " "+suite+"-backports ", 1))
 }
 
-func first(have, next string) string {
+func firstNonEmpty(have, next string) string {
 	if have != "" {
 		return have
 	}

@@ -114,7 +114,7 @@ func (n *Node) Strings(name string) []string {
 }
 
 // Disabled reports whether the device is disabled on this board.
-func (n *Node) Off() bool {
+func (n *Node) Disabled() bool {
 	status := n.Strings("status")
 	return len(status) == 1 && status[0] != "okay" && status[0] != "ok"
 }

@@ -56,15 +56,15 @@ func TestParse(t *testing.T) {
 	require.Same(t, tree[1], tree[2].Parent)
 	require.Equal(t, []string{"new", "old"}, tree[2].Strings("compatible"))
 	require.Empty(t, tree[2].Strings("status"))
-	require.True(t, tree[4].Off())
-	require.False(t, tree[2].Off())
+	require.True(t, tree[4].Disabled())
+	require.False(t, tree[2].Disabled())
 }
 
 func TestDependencies(t *testing.T) {
 	tree, err := Parse(board)
 	require.NoError(t, err)
 	var names []string
-	for _, n := range tree.Needs(tree[2]) {
+	for _, n := range tree.Dependencies(tree[2]) {
 		names = append(names, n.Name)
 	}
 	require.Equal(t, []string{"mmc@1", "clock", "power", "soc", "", "pins"}, names, "specifier cells and disabled devices are not dependencies")
@@ -84,7 +84,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, data []byte) {
 		tree, _ := Parse(data)
 		for _, n := range tree {
-			tree.Needs(n)
+			tree.Dependencies(n)
 		}
 	})
 }

@@ -162,7 +162,7 @@ func (j job) write(f *os.File, from io.Reader) ([]byte, error) {
 
 		sum.Write(buffer[:n])
 
-		if j.target.disk || !zero(buffer[:n]) {
+		if j.target.disk || !allZero(buffer[:n]) {
 			_, err = f.WriteAt(buffer[:n], at)
 			if err != nil {
 				return nil, err
@@ -185,7 +185,7 @@ func (j job) write(f *os.File, from io.Reader) ([]byte, error) {
 
 // verify reads the data back from the device, bypassing the page cache, and compares the checksum.
 func (j job) verify(f *os.File, want []byte) error {
-	forget(f, j.target.disk)
+	dropCaches(f, j.target.disk)
 
 	sum, buffer := sha256.New(), make([]byte, block)
 
@@ -212,7 +212,7 @@ func (j job) verify(f *os.File, want []byte) error {
 }
 
 // dropCaches evicts the file from the kernel's caches. It ignores errors, which only weaken the verification.
-func forget(f *os.File, disk bool) {
+func dropCaches(f *os.File, disk bool) {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 
 	if disk {
@@ -221,4 +221,4 @@ func forget(f *os.File, disk bool) {
 }
 
 // allZero reports whether b is all zeros. Comparing b with itself at an offset of one byte runs at memory speed.
-func zero(b []byte) bool { return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]) }
+func allZero(b []byte) bool { return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]) }

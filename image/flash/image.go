@@ -76,7 +76,7 @@ func readImage(f io.Reader) (*image, error) {
 // readTable locates the boot and root partitions and the end of the image, whose last sector belongs to the backup
 // table.
 func (img *image) readTable() error {
-	table, err := gpt.Read(memory{bytes.NewReader(img.table)}, layout.Sector, layout.Sector)
+	table, err := gpt.Read(memoryFile{bytes.NewReader(img.table)}, layout.Sector, layout.Sector)
 	if err != nil {
 		return err
 	}
@@ -167,13 +167,13 @@ func putFile(fat *os.File, size int64, name string, content []byte) error {
 
 	_, err = f.Write(content)
 
-	return errors.Join(err, f.Close(), forgetFree(fat))
+	return errors.Join(err, f.Close(), invalidateFreeCount(fat))
 }
 
 // invalidateFreeCount marks the FAT's free cluster count as unknown. The library does not update it, so an operating
 // system would offer to repair the card. See "FSInfo" in Microsoft's FAT specification: offset 48 of the boot sector
 // gives the FSInfo sector, which has the count at offset 488.
-func forgetFree(fat *os.File) error {
+func invalidateFreeCount(fat *os.File) error {
 	var number [2]byte
 
 	_, err := fat.ReadAt(number[:], 48)
@@ -187,12 +187,12 @@ func forgetFree(fat *os.File) error {
 }
 
 // memoryFile adapts a bytes.Reader to the file interface that gpt.Read needs.
-type memory struct{ *bytes.Reader }
+type memoryFile struct{ *bytes.Reader }
 
-func (memory) Close() error                 { return nil }
-func (m memory) Stat() (fs.FileInfo, error) { return m, nil }
-func (memory) Name() string                 { return "image" }
-func (memory) Mode() fs.FileMode            { return 0 }
-func (memory) ModTime() time.Time           { return time.Time{} }
-func (memory) IsDir() bool                  { return false }
-func (memory) Sys() any                     { return nil }
+func (memoryFile) Close() error                 { return nil }
+func (m memoryFile) Stat() (fs.FileInfo, error) { return m, nil }
+func (memoryFile) Name() string                 { return "image" }
+func (memoryFile) Mode() fs.FileMode            { return 0 }
+func (memoryFile) ModTime() time.Time           { return time.Time{} }
+func (memoryFile) IsDir() bool                  { return false }
+func (memoryFile) Sys() any                     { return nil }

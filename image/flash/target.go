@@ -154,7 +154,7 @@ func usersOf(root, disk string) ([]string, error) {
 		return nil, err
 	}
 
-	devices, held, err := family(disk)
+	devices, held, err := relatedDevices(disk)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func usersOf(root, disk string) ([]string, error) {
 
 // relatedDevices maps device numbers to names for the disk, its partitions and all devices stacked on them. It also
 // returns a description of each holder.
-func family(disk string) (map[string]string, []string, error) {
+func relatedDevices(disk string) (map[string]string, []string, error) {
 	devices := map[string]string{}
 
 	var held []string
@@ -264,7 +264,7 @@ func checkBlank(device string) error {
 		return fmt.Errorf("check whether %s is blank: %w", device, err)
 	}
 
-	if !zero(head) {
+	if !allZero(head) {
 		return fmt.Errorf("%s is not blank: add --erase to overwrite all data on it", device)
 	}
 

@@ -10,7 +10,7 @@ import (
 
 // fakeHost creates /sys and /proc for a host with a 4 GiB disk sdx (8:16) and its partitions sdx1 (8:17) and sdx2
 // (8:18).
-func machine(t *testing.T) string {
+func fakeHost(t *testing.T) string {
 	t.Helper()
 
 	root := t.TempDir()
@@ -46,7 +46,7 @@ func link(t *testing.T, to, path string) {
 }
 
 func TestCheckDiskAcceptsUnusedDisk(t *testing.T) {
-	size, err := checkDisk(machine(t), "/dev/sdx", "8:16", 1<<30)
+	size, err := checkDisk(fakeHost(t), "/dev/sdx", "8:16", 1<<30)
 	require.NoError(t, err)
 	require.Equal(t, int64(4<<30), size)
 }
@@ -94,7 +94,7 @@ func TestCheckDiskRejectsUnsuitableDisk(t *testing.T) {
 		"no such disk":    {func(*testing.T, string) {}, "8:99", "inspect /dev/sdx"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			root := machine(t)
+			root := fakeHost(t)
 			tc.edit(t, root)
 
 			_, err := checkDisk(root, "/dev/sdx", tc.number, need)

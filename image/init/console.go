@@ -11,7 +11,7 @@ const shellConsole = "ttyAMA0"
 
 // configureShellTTY moves the debug shell to the kernel's console if that is not shellConsole, as with a Raspberry
 // Pi's screen. It must run before systemd starts, because systemd reads its units only once.
-func placeShell(active, run string) error {
+func configureShellTTY(active, run string) error {
 	text, err := os.ReadFile(active)
 	if err != nil {
 		return err
@@ -27,5 +27,5 @@ func placeShell(active, run string) error {
 	if console == shellConsole {
 		return nil
 	}
-	return keep(filepath.Join(run, "systemd/system/antler-console.service.d/console.conf"), []byte("[Service]\nTTYPath=/dev/"+console+"\n"))
+	return writeAtomic(filepath.Join(run, "systemd/system/antler-console.service.d/console.conf"), []byte("[Service]\nTTYPath=/dev/"+console+"\n"))
 }

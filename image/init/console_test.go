@@ -18,7 +18,7 @@ func TestShellUsesKernelConsole(t *testing.T) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "active")
 		require.NoError(t, os.WriteFile(file, []byte(active), 0o600))
-		require.NoError(t, placeShell(file, dir))
+		require.NoError(t, configureShellTTY(file, dir))
 
 		got, err := os.ReadFile(filepath.Join(dir, "systemd/system/antler-console.service.d/console.conf"))
 		require.Equal(t, want != "", err == nil, active)

@@ -12,14 +12,14 @@ import (
 )
 
 // waitForParts polls until one disk has all of Antler's partitions.
-func waitForParts(block string, patience time.Duration) (map[string]string, error) {
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+func waitForParts(block string, timeout time.Duration) (map[string]string, error) {
+	for end := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
 		parts, err := findParts(block)
 		if err != nil || parts != nil {
 			return parts, err
 		}
 		if time.Now().After(end) {
-			return nil, fmt.Errorf("no disk with partitions %s after %v: flash the image again", strings.Join(layout.Labels(), ", "), patience)
+			return nil, fmt.Errorf("no disk with partitions %s after %v: flash the image again", strings.Join(layout.Labels(), ", "), timeout)
 		}
 	}
 }

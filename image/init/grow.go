@@ -21,7 +21,7 @@ const (
 	sector = layout.Sector
 	// minGrowth is the smallest gain that justifies rewriting the partition table. It excludes space that is left over
 	// by rounding.
-	worthIt = 16 << 20
+	minGrowth = 16 << 20
 	// alignment of the partition's new end, the same as for every other boundary on the disk.
 	alignment = 1 << 20
 )
@@ -32,7 +32,7 @@ const (
 func growState(class, name string) error {
 	device := "/dev/" + name
 	head, err := readHead(device)
-	if err != nil || judge(head) != blank {
+	if err != nil || classify(head) != blank {
 		return err
 	}
 	part, err := filepath.EvalSymlinks(filepath.Join(class, name))
@@ -83,7 +83,7 @@ func growTable(disk backend.Storage, number int) (*gpt.Partition, error) {
 	table.Resize(uint64(size))
 	end := (table.LastDataSector() + 1) / (alignment / sector) * (alignment / sector)
 	// If the table was recovered from the backup, an earlier write was torn: rewrite it.
-	if end < last.End+1+worthIt/sector && !table.RecoveredFromBackup {
+	if end < last.End+1+minGrowth/sector && !table.RecoveredFromBackup {
 		return nil, nil
 	}
 	last.End = max(last.End, end-1)

@@ -13,7 +13,7 @@ import (
 )
 
 // flashedDisk creates a disk of the given size with a 64 MiB image: a 16 MiB partition, then the state partition.
-func flashed(t *testing.T, size int64) string {
+func flashedDisk(t *testing.T, size int64) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "disk")
 	disk, err := file.CreateFromPath(path, 64<<20)
@@ -52,7 +52,7 @@ func stateOn(t *testing.T, path string) (start, end uint64) {
 }
 
 func TestGrowTableFillsDisk(t *testing.T) {
-	path := flashed(t, 1<<30)
+	path := flashedDisk(t, 1<<30)
 	grown, err := growTable(open(t, path), 2)
 	require.NoError(t, err)
 	require.Equal(t, uint64(1<<30-17<<20-1<<20), grown.Size)
@@ -67,7 +67,7 @@ func TestGrowTableFillsDisk(t *testing.T) {
 }
 
 func TestGrowTableSkipsFullDiskAndInnerPartition(t *testing.T) {
-	exact := flashed(t, 64<<20)
+	exact := flashedDisk(t, 64<<20)
 	before, err := os.ReadFile(exact)
 	require.NoError(t, err)
 	grown, err := growTable(open(t, exact), 2)
@@ -77,7 +77,7 @@ func TestGrowTableSkipsFullDiskAndInnerPartition(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 
-	grown, err = growTable(open(t, flashed(t, 1<<30)), 1)
+	grown, err = growTable(open(t, flashedDisk(t, 1<<30)), 1)
 	require.NoError(t, err)
 	require.Nil(t, grown, "not the last partition")
 }
@@ -110,7 +110,7 @@ func (f cutFile) WriteAt(p []byte, off int64) (int, error) {
 
 func TestGrowTableSurvivesAPowerCutAtEveryWrite(t *testing.T) {
 	for writes := 0; ; writes++ {
-		path, left := flashed(t, 1<<30), writes
+		path, left := flashedDisk(t, 1<<30), writes
 		_, err := growTable(cutDisk{open(t, path), &left}, 2)
 		if err == nil {
 			require.Positive(t, writes)

@@ -18,7 +18,7 @@ const guardArgument = "guard"
 // upgrade); the guard covers a system in which antlerd cannot. The guard runs from the initrd's memory and outlives
 // init. init is itself part of the new system, so a kernel that hangs before it starts init needs a manual power
 // cycle.
-const trialTime = 20 * time.Minute
+const trialTimeout = 20 * time.Minute
 
 // startGuard starts the trial guard and records its PID, so that committing the system can stop it.
 func startGuard() error {

@@ -9,7 +9,7 @@ import (
 
 func TestGuardResetsAfterTimeout(t *testing.T) {
 	var steps []string
-	guard(trialTime,
+	guard(trialTimeout,
 		func(d time.Duration) { steps = append(steps, "slept "+d.String()) },
 		func() error { steps = append(steps, "reset"); return nil })
 	require.Equal(t, []string{"slept 20m0s", "reset"}, steps)

@@ -56,8 +56,8 @@ func TestFindPartsRefusesTwoSystems(t *testing.T) {
 func TestClassify(t *testing.T) {
 	ext4 := func(state uint16) []byte {
 		head := make([]byte, 4096)
-		binary.LittleEndian.PutUint16(head[magicAt:], ext4Magic)
-		binary.LittleEndian.PutUint16(head[stateAt:], state)
+		binary.LittleEndian.PutUint16(head[magicOffset:], ext4Magic)
+		binary.LittleEndian.PutUint16(head[stateOffset:], state)
 		return head
 	}
 	foreignHead := make([]byte, 4096)
@@ -75,7 +75,7 @@ func TestClassify(t *testing.T) {
 		"invalid UTF-8":     {bytes.Repeat([]byte{0xa5}, 4096), foreign},
 		"one bit set":       {append(make([]byte, 4095), 1), foreign},
 	} {
-		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, judge(c.head)) })
+		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, classify(c.head)) })
 	}
 }
 
@@ -88,36 +88,36 @@ func TestResetRunsOncePerRequest(t *testing.T) {
 	write(dir, "antler.yaml", "key: \"PRIVATE KEY\"")
 
 	// Simulate a power cut during the wipe.
-	require.Error(t, beginAnew(dir, resetFile(dir), func() error { return os.ErrDeadlineExceeded }))
-	asked := resetFile(dir)
-	require.NotEmpty(t, asked, "the request must survive, so that the next boot retries")
+	require.Error(t, applyReset(dir, resetFile(dir), func() error { return os.ErrDeadlineExceeded }))
+	request := resetFile(dir)
+	require.NotEmpty(t, request, "the request must survive, so that the next boot retries")
 
-	emptied := 0
-	require.NoError(t, beginAnew(dir, asked, func() error { emptied++; return nil }))
-	require.Equal(t, 1, emptied)
+	wipes := 0
+	require.NoError(t, applyReset(dir, request, func() error { wipes++; return nil }))
+	require.Equal(t, 1, wipes)
 	require.Empty(t, resetFile(dir))
 
 	// The secrets exist only on the state partition, so a reset would lose them.
 	write(dir, "antler-reset", "")
 	write(dir, "antler.yaml", "key: \"(kept on the node)\"")
-	require.NoError(t, beginAnew(dir, resetFile(dir), func() error { emptied++; return nil }))
-	require.Equal(t, 1, emptied)
+	require.NoError(t, applyReset(dir, resetFile(dir), func() error { wipes++; return nil }))
+	require.Equal(t, 1, wipes)
 	require.Empty(t, resetFile(dir))
-	why, err := os.ReadFile(filepath.Join(dir, refusedFile))
+	reason, err := os.ReadFile(filepath.Join(dir, refusedFile))
 	require.NoError(t, err)
-	require.Contains(t, string(why), "would be lost")
+	require.Contains(t, string(reason), "would be lost")
 }
 
 // Some operating systems hide file name extensions.
 func TestResetFileNames(t *testing.T) {
-	for name, asks := range map[string]bool{
+	for name, isRequest := range map[string]bool{
 		"antler-reset.txt": true, "antler-reset": true, "antler-reset.txt.txt": true,
 		"antler-reset.txt.off": false, refusedFile: false, "antler-status.txt": false, "antler.yaml": false, "reset.txt": false,
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
-			require.Equal(t, asks, resetFile(dir) != "")
+			require.Equal(t, isRequest, resetFile(dir) != "")
 		})
 	}
 }
@@ -125,10 +125,10 @@ func TestResetFileNames(t *testing.T) {
 func TestWipeLeavesPartitionBlank(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "partition")
 	require.NoError(t, os.WriteFile(path, bytes.Repeat([]byte{7}, 3*headSize), 0o600))
-	require.NoError(t, empty(path))
+	require.NoError(t, wipe(path))
 	head, err := readHead(path)
 	require.NoError(t, err)
-	require.Equal(t, blank, judge(head))
+	require.Equal(t, blank, classify(head))
 }
 
 func TestSeedPreservesExistingEntries(t *testing.T) {
@@ -166,8 +166,8 @@ func TestSetSysctls(t *testing.T) {
 
 func TestWriteAtomicReplacesFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a/machine-id")
-	require.NoError(t, keep(path, []byte("first")))
-	require.NoError(t, keep(path, []byte("second")))
+	require.NoError(t, writeAtomic(path, []byte("first")))
+	require.NoError(t, writeAtomic(path, []byte("second")))
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, "second", string(got))

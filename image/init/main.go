@@ -29,12 +29,12 @@ const (
 	systemd = "/usr/lib/systemd/systemd"
 	// diskTimeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes up to 10
 	// s.
-	patience = 20 * time.Second
+	timeout = 20 * time.Second
 )
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == guardArgument {
-		guard(trialTime, time.Sleep, reset)
+		guard(trialTimeout, time.Sleep, reset)
 		return
 	}
 	err := boot()
@@ -55,7 +55,7 @@ func boot() error {
 	if err := loadModules("/modules"); err != nil {
 		return err
 	}
-	parts, err := waitForParts("/sys/class/block", patience)
+	parts, err := waitForParts("/sys/class/block", timeout)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func boot() error {
 	fat, state := "/dev/"+parts[layout.Boot], "/dev/"+parts[layout.State]
 	if err := resetState(fat, state); err != nil {
 		err = fmt.Errorf("reset the node as requested on the boot partition: %w", err)
-		tellOnCard(fat, err)
+		reportBootFailure(fat, err)
 		return err
 	}
 	if err := growState("/sys/class/block", parts[layout.State]); err != nil {
@@ -86,13 +86,13 @@ func boot() error {
 		fmt.Fprintln(os.Stderr, "antler init: cannot grow the state partition:", err)
 	}
 	if err := mountState(state, filepath.Join(newRoot, "var")); err != nil {
-		tellOnCard(fat, err)
+		reportBootFailure(fat, err)
 		return err
 	}
-	if err := seed("/run", run); err != nil {
+	if err := seed("/run", runNodes); err != nil {
 		return err
 	}
-	if err := placeShell("/sys/class/tty/console/active", "/run"); err != nil {
+	if err := configureShellTTY("/sys/class/tty/console/active", "/run"); err != nil {
 		// The debug shell is not worth failing the boot for.
 		fmt.Fprintln(os.Stderr, "antler init: the debug shell opens on "+shellConsole+":", err)
 	}
@@ -110,10 +110,10 @@ func boot() error {
 			return err
 		}
 	}
-	if err := identify(newRoot); err != nil {
+	if err := setMachineID(newRoot); err != nil {
 		return err
 	}
-	return becomeSystemd()
+	return switchRoot()
 }
 
 // mountRoot mounts the root through dm-verity, which verifies every block on read.
@@ -180,7 +180,7 @@ func loadModule(file string) error {
 }
 
 // switchRoot moves the mounts into the new root, makes that the root directory and executes systemd.
-func becomeSystemd() error {
+func switchRoot() error {
 	// Free the memory that init and the modules occupy in the initramfs.
 	if err := errors.Join(os.RemoveAll("/modules"), os.RemoveAll("/modules-pi"), os.Remove("/init")); err != nil {
 		return err

@@ -15,37 +15,37 @@ import (
 
 const (
 	// bootMount is the temporary mount point of the boot partition.
-	card      = "/tmp/boot"
-	cardFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME
+	bootMount      = "/tmp/boot"
+	bootMountFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME
 )
 
 // withBootPartition calls do with the boot partition mounted. The operator can read and write that partition on any
 // computer, and it is the only place where a headless node can report a boot failure.
-func onCard(boot string, flags uintptr, do func(dir string) error) error {
-	if err := os.MkdirAll(card, 0o700); err != nil {
+func withBootPartition(boot string, flags uintptr, do func(dir string) error) error {
+	if err := os.MkdirAll(bootMount, 0o700); err != nil {
 		return err
 	}
-	if err := mount(boot, card, "vfat", cardFlags|flags, "umask=0077"); err != nil {
+	if err := mount(boot, bootMount, "vfat", bootMountFlags|flags, "umask=0077"); err != nil {
 		return err
 	}
-	return errors.Join(do(card), unix.Unmount(card, 0))
+	return errors.Join(do(bootMount), unix.Unmount(bootMount, 0))
 }
 
 // resetState wipes the state partition if the operator requested a reset with a file on the boot partition.
 func resetState(boot, state string) error {
-	asked := ""
-	err := onCard(boot, unix.MS_RDONLY, func(dir string) error {
-		asked = resetFile(dir)
+	request := ""
+	err := withBootPartition(boot, unix.MS_RDONLY, func(dir string) error {
+		request = resetFile(dir)
 		return nil
 	})
 	if err != nil {
 		// A normal boot does not need the boot partition, so continue.
 		fmt.Fprintln(os.Stderr, "antler init: cannot check for a reset request:", err)
 	}
-	if asked == "" {
+	if request == "" {
 		return nil
 	}
-	return onCard(boot, 0, func(dir string) error { return beginAnew(dir, asked, func() error { return empty(state) }) })
+	return withBootPartition(boot, 0, func(dir string) error { return applyReset(dir, request, func() error { return wipe(state) }) })
 }
 
 // resetNames are the accepted names of a reset request. Some operating systems hide the extension and append another
@@ -68,27 +68,27 @@ func resetFile(dir string) string {
 // applyReset carries out a reset request. Renaming the request before the wipe proves that the card is writable;
 // otherwise the node would reset on every boot. The request is removed last, so that a reset interrupted by a power
 // cut is retried.
-func beginAnew(dir, asked string, empty func() error) error {
-	if err := missingSecrets(dir); err != nil {
+func applyReset(dir, request string, wipeState func() error) error {
+	if err := checkSecrets(dir); err != nil {
 		fmt.Fprintln(os.Stderr, "antler init: refusing to wipe the state partition:", err)
 		text := fmt.Sprintf("Nothing was emptied: %v\n", err)
-		return errors.Join(os.WriteFile(filepath.Join(dir, refusedFile), []byte(text), 0o600), os.Remove(filepath.Join(dir, asked)))
+		return errors.Join(os.WriteFile(filepath.Join(dir, refusedFile), []byte(text), 0o600), os.Remove(filepath.Join(dir, request)))
 	}
-	begun := filepath.Join(dir, resetNames[len(resetNames)-1])
-	if err := os.Rename(filepath.Join(dir, asked), begun); err != nil {
+	inProgress := filepath.Join(dir, resetNames[len(resetNames)-1])
+	if err := os.Rename(filepath.Join(dir, request), inProgress); err != nil {
 		return err
 	}
 	unix.Sync()
-	fmt.Fprintln(os.Stderr, "antler init: wiping the state partition as requested by", asked)
-	if err := empty(); err != nil {
+	fmt.Fprintln(os.Stderr, "antler init: wiping the state partition as requested by", request)
+	if err := wipeState(); err != nil {
 		return err
 	}
-	return os.Remove(begun)
+	return os.Remove(inProgress)
 }
 
 // checkSecrets fails if the node has moved its secrets from the card to the state partition, where a reset would
 // destroy them.
-func missingSecrets(dir string) error {
+func checkSecrets(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, layout.ConfigFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // no configuration is needed to decommission a card
@@ -102,7 +102,7 @@ func missingSecrets(dir string) error {
 
 // wipe makes a partition blank (see classify). It discards all blocks if the device supports that; otherwise old data
 // remains until it is overwritten.
-func empty(device string) error {
+func wipe(device string) error {
 	f, err := os.OpenFile(device, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -119,21 +119,21 @@ func empty(device string) error {
 
 // reportBootFailure writes the cause of a boot failure and the recovery steps to the boot partition. The node reboots
 // in a loop, so the file is written only if its text changes.
-func tellOnCard(boot string, why error) {
+func reportBootFailure(boot string, reason error) {
 	text := fmt.Sprintf("This node does not start: %v\n\n"+
 		"Everything that it may not forget is on its card's partition %s, which can't be used. To have it begin anew,\n"+
 		"without that, put an empty file named %s here, and the node's own %s as\n"+
 		"`antlerctl gen config` made it; then start the node again. Disks with chunks are taken over. A disk with a replica\n"+
 		"of the metadata is refused until it was wiped on another machine. `antlerctl node replace` says what the other\n"+
-		"nodes have to know.\n", why, layout.State, layout.ResetFile, layout.ConfigFile)
-	path := filepath.Join(card, layout.StatusFile)
+		"nodes have to know.\n", reason, layout.State, layout.ResetFile, layout.ConfigFile)
+	path := filepath.Join(bootMount, layout.StatusFile)
 	var last []byte
-	err := onCard(boot, unix.MS_RDONLY, func(string) error {
+	err := withBootPartition(boot, unix.MS_RDONLY, func(string) error {
 		last, _ = os.ReadFile(path) // the file may not exist yet
 		return nil
 	})
 	if err == nil && string(last) != text {
-		err = onCard(boot, 0, func(string) error { return os.WriteFile(path, []byte(text), 0o600) })
+		err = withBootPartition(boot, 0, func(string) error { return os.WriteFile(path, []byte(text), 0o600) })
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "antler init: cannot write the status file to the boot partition:", err)

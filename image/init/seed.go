@@ -10,7 +10,7 @@ import (
 
 // mfsUID is the UID and GID of the MooseFS user, as in the image's passwd. It must never change, because every state
 // partition stores it.
-const mfs = 942
+const mfsUID = 942
 
 // node is a directory or symbolic link to create.
 type node struct {
@@ -32,7 +32,7 @@ func stateNodes() []node {
 		{name: "lib/drbd", mode: 0o755},
 		{name: "lib/rancher", mode: 0o755},
 		{name: "lib/rancher/etc", mode: 0o700}, // /etc/rancher
-		{name: "lib/mfs", mode: 0o750, owner: mfs},
+		{name: "lib/mfs", mode: 0o750, owner: mfsUID},
 		{name: "lib/systemd", mode: 0o755},
 		{name: "log", mode: 0o755},
 		{name: "tmp", mode: 0o777 | fs.ModeSticky},
@@ -42,7 +42,7 @@ func stateNodes() []node {
 }
 
 // runNodes returns the entries for /run, which is empty on every boot.
-func run() []node {
+func runNodes() []node {
 	return []node{
 		{name: "antler", mode: 0o755},
 		{name: "antler/log", mode: 0o750},

@@ -34,23 +34,23 @@ const headSize = 1 << 20
 // Offsets in an ext4 superblock, which lies 1024 bytes into the device:
 // https://docs.kernel.org/filesystems/ext4/super.html
 const (
-	superblock = 1024
-	magicAt    = superblock + 0x38
-	stateAt    = superblock + 0x3A
-	ext4Magic  = 0xEF53
-	errorsSeen = 0x2
+	superblock  = 1024
+	magicOffset = superblock + 0x38
+	stateOffset = superblock + 0x3A
+	ext4Magic   = 0xEF53
+	errorsSeen  = 0x2
 )
 
 // classify returns the condition of a partition from its first bytes.
-func judge(head []byte) condition {
-	if len(head) >= stateAt+2 && binary.LittleEndian.Uint16(head[magicAt:]) == ext4Magic {
-		if binary.LittleEndian.Uint16(head[stateAt:])&errorsSeen != 0 {
+func classify(head []byte) condition {
+	if len(head) >= stateOffset+2 && binary.LittleEndian.Uint16(head[magicOffset:]) == ext4Magic {
+		if binary.LittleEndian.Uint16(head[stateOffset:])&errorsSeen != 0 {
 			return damaged
 		}
 		return clean
 	}
 	// Some cards return ones for erased blocks.
-	if only(head, 0x00) || only(head, 0xff) {
+	if allBytes(head, 0x00) || allBytes(head, 0xff) {
 		return blank
 	}
 	return foreign
@@ -58,7 +58,7 @@ func judge(head []byte) condition {
 
 // allBytes reports whether every byte of data is b. bytes.Trim is unsuitable: it works on runes, and would treat every
 // invalid UTF-8 byte as equal to 0xff.
-func only(data []byte, b byte) bool { return bytes.Count(data, []byte{b}) == len(data) }
+func allBytes(data []byte, b byte) bool { return bytes.Count(data, []byte{b}) == len(data) }
 
 // mountState mounts the state partition on where, which is in the new root. It formats a blank partition. It refuses a
 // partition with unknown contents and never overwrites it.
@@ -67,7 +67,7 @@ func mountState(device, where string) error {
 	if err != nil {
 		return err
 	}
-	switch judge(head) {
+	switch classify(head) {
 	case foreign:
 		return fmt.Errorf("%s (%s) is neither blank nor an ext4 file system", device, layout.State)
 	case blank:
@@ -80,17 +80,17 @@ func mountState(device, where string) error {
 	if err != nil {
 		return err
 	}
-	mounted := func() error {
+	tryMount := func() error {
 		return mount(device, where, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, "errors=remount-ro")
 	}
-	if mounted() == nil {
+	if tryMount() == nil {
 		return nil
 	}
 	// The file system may have damage that the kernel has not recorded.
 	if err := repair(device); err != nil {
 		return err
 	}
-	return mounted()
+	return tryMount()
 }
 
 // repair runs e2fsck in preen mode, which makes only lossless repairs and leaves anything that needs the operator's
@@ -147,20 +147,20 @@ func inNewRoot(program string, args ...string) error {
 // setMachineID provides the node's persistent machine-id, and generates it on the first boot. systemd reads it from
 // /etc, which is read-only and identical on every node, so a file in /run is bind-mounted there. A bind mount directly
 // from /var would prevent unmounting /var.
-func identify(root string) error {
+func setMachineID(root string) error {
 	kept := filepath.Join(root, "var/lib/antler/machine-id")
 	id, err := os.ReadFile(kept)
 	if err != nil || len(id) != 33 {
 		id = newMachineID()
-		if err := keep(kept, id); err != nil {
+		if err := writeAtomic(kept, id); err != nil {
 			return fmt.Errorf("save the new machine-id: %w", err)
 		}
 	}
-	const shown = "/run/machine-id"
-	if err := os.WriteFile(shown, id, 0o444); err != nil {
+	const runtimePath = "/run/machine-id"
+	if err := os.WriteFile(runtimePath, id, 0o444); err != nil {
 		return err
 	}
-	return mount(shown, filepath.Join(root, "etc/machine-id"), "", unix.MS_BIND, "")
+	return mount(runtimePath, filepath.Join(root, "etc/machine-id"), "", unix.MS_BIND, "")
 }
 
 // newMachineID returns 32 hexadecimal digits and a newline; see machine-id(5).
@@ -171,7 +171,7 @@ func newMachineID() []byte {
 }
 
 // writeAtomic writes a file so that a power cut never leaves it partially written.
-func keep(path string, data []byte) error {
+func writeAtomic(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}

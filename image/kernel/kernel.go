@@ -29,7 +29,7 @@ func Release(root string) (string, error) {
 
 // NormalizeLayout moves the files that newer packages install in the modules directory to their older locations: the
 // kernel and its configuration to boot, and device trees to usr/lib/linux-image-RELEASE.
-func Arrange(root string) error {
+func NormalizeLayout(root string) error {
 	release, err := Release(root)
 	if err != nil {
 		return err

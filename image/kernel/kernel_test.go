@@ -59,14 +59,14 @@ func TestNormalizeLayout(t *testing.T) {
 	root := t.TempDir()
 	modules := filepath.Join(root, "usr/lib/modules/7.3")
 	require.NoError(t, os.MkdirAll(filepath.Join(modules, "kernel"), 0o755))
-	require.NoError(t, Arrange(root), "the older layout needs no change")
+	require.NoError(t, NormalizeLayout(root), "the older layout needs no change")
 
 	require.NoError(t, os.MkdirAll(filepath.Join(modules, "dtb/broadcom"), 0o755))
 	require.NoError(t, os.Symlink("modules/7.3/dtb", filepath.Join(root, "usr/lib/linux-image-7.3")))
 	for _, name := range []string{"vmlinuz", "config", "System.map"} {
 		require.NoError(t, os.WriteFile(filepath.Join(modules, name), nil, 0o644))
 	}
-	require.NoError(t, Arrange(root))
+	require.NoError(t, NormalizeLayout(root))
 	require.FileExists(t, filepath.Join(root, "boot/vmlinuz-7.3"))
 	require.DirExists(t, filepath.Join(root, "usr/lib/linux-image-7.3/broadcom"))
 

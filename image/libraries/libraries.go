@@ -51,7 +51,7 @@ func (t Tree) Check() error {
 		missing = append(missing, lacks...)
 		return err
 	})
-	return errors.Join(err, lacking(missing))
+	return errors.Join(err, missingError(missing))
 }
 
 // Needed returns the libraries and loaders that the programs need, directly or transitively, without the programs
@@ -73,10 +73,10 @@ func (t Tree) Needed(programs []string) ([]string, error) {
 		}
 	}
 	slices.Sort(found)
-	return found, lacking(missing)
+	return found, missingError(missing)
 }
 
-func lacking(missing []string) error {
+func missingError(missing []string) error {
 	if len(missing) == 0 {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (t Tree) needs(path string) (found, missing []string, err error) {
 		return nil, nil, fmt.Errorf("read /%s: %w", path, err)
 	}
 	if file.loader != "" {
-		found = append(found, merged(file.loader))
+		found = append(found, mergedPath(file.loader))
 	}
 	for _, lib := range file.needs {
 		at := t.find(m, filepath.Dir(path), file.runpath, lib)
@@ -109,7 +109,7 @@ func (t Tree) needs(path string) (found, missing []string, err error) {
 }
 
 // mergedPath returns the location of a path in a tree with merged /usr.
-func merged(path string) string {
+func mergedPath(path string) string {
 	path = strings.TrimPrefix(path, "/")
 	top, _, _ := strings.Cut(path, "/")
 	if slices.Contains([]string{"bin", "sbin", "lib", "lib64"}, top) {
@@ -126,7 +126,7 @@ func (t Tree) find(m machine, origin string, runpath []string, lib string) strin
 			dirs = append(dirs, origin+rest)
 			continue
 		}
-		dirs = append(dirs, merged(p))
+		dirs = append(dirs, mergedPath(p))
 	}
 	dirs = append(dirs, m.dirs...)
 	// A private library may depend on another one in the same directory, which their program has already loaded.

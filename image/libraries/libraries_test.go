@@ -50,9 +50,9 @@ func TestFind(t *testing.T) {
 }
 
 func TestMergedPath(t *testing.T) {
-	require.Equal(t, "usr/lib/ld-linux-aarch64.so.1", merged("/lib/ld-linux-aarch64.so.1"))
-	require.Equal(t, "usr/lib64/ld-linux-x86-64.so.2", merged("/lib64/ld-linux-x86-64.so.2"))
-	require.Equal(t, "opt/lib", merged("/opt/lib"))
+	require.Equal(t, "usr/lib/ld-linux-aarch64.so.1", mergedPath("/lib/ld-linux-aarch64.so.1"))
+	require.Equal(t, "usr/lib64/ld-linux-x86-64.so.2", mergedPath("/lib64/ld-linux-x86-64.so.2"))
+	require.Equal(t, "opt/lib", mergedPath("/opt/lib"))
 }
 
 // TestNeededIsCompleteForHostProgram copies a host program and its reported dependencies into an empty root, and

@@ -18,10 +18,10 @@ const (
 
 // commands are the chunk operations that a chunkserver receives before a write.
 var commands = []struct {
-	name       string
-	before     func(*cluster)
-	does, want string
-	lost       uint32
+	name         string
+	before       func(*cluster)
+	script, want string
+	lost         uint32
 }{
 	{"create", nothing, write("new", 0), "new", create},
 	{"set version", inherited, write("new", 3), "oldnew", setVersion},
@@ -36,11 +36,11 @@ func TestWriteResumesAfterChunkserverReconnects(t *testing.T) {
 			c := newCluster(t, true)
 			tc.before(c)
 
-			lost := c.chunkserver.lose(t, tc.lost)
-			done := c.begin(c.writer, tc.does)
+			lost := c.chunkserver.drop(t, tc.lost)
+			done := c.begin(c.writer, tc.script)
 
 			lost()
-			c.chunkserver.mend()
+			c.chunkserver.heal()
 			done()
 			require.Equal(t, tc.want, c.run(c.other, "cat f"))
 		})
@@ -52,16 +52,16 @@ func TestFailedTruncateLeavesChunkIntact(t *testing.T) {
 	c := newCluster(t, true)
 	written(c)
 
-	lost := c.chunkserver.lose(t, truncate)
+	lost := c.chunkserver.drop(t, truncate)
 	refused := c.writer.expect(t, truncateFile+1)
 	done := c.begin(c.writer, "truncate -s 2 f")
 
 	lost()
-	c.chunkserver.away.Lock()
-	c.chunkserver.mend()
+	c.chunkserver.dialGate.Lock()
+	c.chunkserver.heal()
 	refused()
 	c.tool("mfsmakesnapshot", c.other.dir+"/f", c.other.dir+"/snapshot")
-	c.chunkserver.away.Unlock()
+	c.chunkserver.dialGate.Unlock()
 	done()
 	require.Equal(t, "old", c.run(c.other, "cat snapshot"))
 }
@@ -74,11 +74,11 @@ func TestWriteWaitsForChunkserverDiskScan(t *testing.T) {
 			c := newCluster(t, true)
 			tc.before(c)
 
-			lost := c.chunkserver.lose(t, tc.lost)
-			done := c.begin(c.writer, tc.does)
+			lost := c.chunkserver.drop(t, tc.lost)
+			done := c.begin(c.writer, tc.script)
 
 			lost()
-			c.endMaster(syscall.SIGKILL)
+			c.stopMaster(syscall.SIGKILL)
 			c.killChunkserver()
 
 			read := c.slowDisk()
@@ -89,7 +89,7 @@ func TestWriteWaitsForChunkserverDiskScan(t *testing.T) {
 			for range 3 {
 				registered := c.chunkserver.expect(t, register)
 
-				c.chunkserver.mend()
+				c.chunkserver.heal()
 				registered()
 				c.chunkserver.expect(t, load)()
 			}

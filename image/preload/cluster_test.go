@@ -30,7 +30,7 @@ import (
 )
 
 // timeout is shorter than the 30 s after which mfsmaster has a client that waits for a lock retry.
-const patience = 25 * time.Second
+const timeout = 25 * time.Second
 
 // root holds Debian's MooseFS for the host architecture, and the preload libraries.
 var root = os.Getenv("ANTLER_MOOSEFS_ROOT")
@@ -38,21 +38,21 @@ var root = os.Getenv("ANTLER_MOOSEFS_ROOT")
 // TestMain re-executes the tests in new network, mount and PID namespaces.
 func TestMain(m *testing.M) {
 	if root == "" {
-		if err := runApart(context.Background()); err != nil {
+		if err := runIsolated(context.Background()); err != nil {
 			log.Fatal(err)
 		}
 
 		return
 	}
 
-	if err := addresses(); err != nil {
+	if err := addAddresses(); err != nil {
 		log.Fatal(err)
 	}
 
 	m.Run()
 }
 
-func runApart(ctx context.Context) error {
+func runIsolated(ctx context.Context) error {
 	tree := debian.Tree{
 		Suite: "trixie", Arch: runtime.GOARCH, Sources: debian.Sources("trixie", "main"),
 		Packages: []string{"moosefs-master", "moosefs-chunkserver", "moosefs-client"},
@@ -86,7 +86,7 @@ func runApart(ctx context.Context) error {
 }
 
 // addAddresses adds a subnet to the loopback interface, because a chunkserver rejects 127.0.0.0/8.
-func addresses() error {
+func addAddresses() error {
 	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}
 	if err := netlink.LinkSetUp(lo); err != nil {
 		return err
@@ -103,8 +103,8 @@ type cluster struct {
 	master              *exec.Cmd
 
 	// The chunkserver's process and configuration file.
-	stores         *exec.Cmd
-	storesSettings string
+	chunkserverCmd    *exec.Cmd
+	chunkserverConfig string
 
 	chunkserver, writer, other *link
 }
@@ -123,13 +123,13 @@ func newCluster(t *testing.T, journal bool) *cluster {
 
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(c.said("mfsmaster"), c.said("mfschunkserver"), c.said("mfsmount"))
+			t.Log(c.output("mfsmaster"), c.output("mfschunkserver"), c.output("mfsmount"))
 		}
 	})
 
 	c.chunkserver, c.writer, c.other = c.link("9420"), c.link("9421"), c.link("9421")
 	c.startMaster()
-	c.storesSettings = c.settings("DATA_PATH="+t.TempDir(), "HDD_CONF_FILENAME="+c.file(c.chunkserver.dir), "MASTER_HOST="+c.address,
+	c.chunkserverConfig = c.settings("DATA_PATH="+t.TempDir(), "HDD_CONF_FILENAME="+c.file(c.chunkserver.dir), "MASTER_HOST="+c.address,
 		"MASTER_PORT="+c.chunkserver.port, "MASTER_RECONNECTION_DELAY=1", "CSSERV_LISTEN_HOST="+c.address)
 	c.startChunkserver()
 	c.mount(c.writer)
@@ -138,7 +138,7 @@ func newCluster(t *testing.T, journal bool) *cluster {
 		info, err := protocol.Probe(t.Context(), c.address+":9421")
 
 		return err == nil && info.AvailSpace > 0
-	}, patience, 50*time.Millisecond, "the master reports no available space")
+	}, timeout, 50*time.Millisecond, "the master reports no available space")
 
 	return c
 }
@@ -151,18 +151,18 @@ func (c *cluster) startMaster() {
 		"MATOCL_LISTEN_HOST="+c.address, "MATOCS_LISTEN_HOST="+c.address, "MATOML_LISTEN_HOST="+c.address), "start")
 }
 
-func (c *cluster) endMaster(by syscall.Signal) {
+func (c *cluster) stopMaster(by syscall.Signal) {
 	require.NoError(c, c.master.Process.Signal(by))
 	_ = c.master.Wait()
 }
 
 func (c *cluster) startChunkserver() {
-	c.stores = c.start("sbin/mfschunkserver", "-f", "-c", c.storesSettings, "start")
+	c.chunkserverCmd = c.start("sbin/mfschunkserver", "-f", "-c", c.chunkserverConfig, "start")
 }
 
 func (c *cluster) killChunkserver() {
-	require.NoError(c, c.stores.Process.Kill())
-	_ = c.stores.Wait()
+	require.NoError(c, c.chunkserverCmd.Process.Kill())
+	_ = c.chunkserverCmd.Wait()
 }
 
 // slowDisk blocks the next chunkserver's disk scan by making its chunk list a FIFO.
@@ -222,10 +222,10 @@ func (c *cluster) start(program string, args ...string) *exec.Cmd {
 }
 
 func (c *cluster) tool(name string, args ...string) {
-	require.NoError(c, c.start("bin/"+name, args...).Wait(), c.said(name))
+	require.NoError(c, c.start("bin/"+name, args...).Wait(), c.output(name))
 }
 
-func (c *cluster) said(program string) string {
+func (c *cluster) output(program string) string {
 	text, _ := os.ReadFile(filepath.Join(c.logs, program))
 
 	return string(text)
@@ -249,8 +249,8 @@ func (c *cluster) begin(client *link, script string) (await func() string) {
 		select {
 		case err := <-done:
 			require.NoError(c, err, "%s: %s", script, out)
-		case <-time.After(patience):
-			c.Fatalf("%s: timed out after %s", script, patience)
+		case <-time.After(timeout):
+			c.Fatalf("%s: timed out after %s", script, timeout)
 		}
 
 		return string(out)
@@ -264,9 +264,9 @@ type link struct {
 	port, dir string
 
 	// dropType is the packet type to drop, or 0.
-	loses atomic.Uint32
+	dropType atomic.Uint32
 	// dialGate is locked to block new connections.
-	away sync.RWMutex
+	dialGate sync.RWMutex
 
 	mu    sync.Mutex
 	seen  map[uint32]int
@@ -300,9 +300,9 @@ func (l *link) connect(ctx context.Context, near net.Conn, to string) {
 			}
 		}
 
-		l.away.RLock()
+		l.dialGate.RLock()
 		far, err := new(net.Dialer).DialContext(ctx, "tcp", to)
-		l.away.RUnlock()
+		l.dialGate.RUnlock()
 
 		if err != nil {
 			continue
@@ -312,16 +312,16 @@ func (l *link) connect(ctx context.Context, near net.Conn, to string) {
 		l.conns = append(l.conns, near)
 		l.mu.Unlock()
 
-		go l.carry(near, far)
+		go l.forward(near, far)
 
-		l.carry(far, near)
+		l.forward(far, near)
 
 		return
 	}
 }
 
 // forward copies packets and splits each into two writes, as a network may.
-func (l *link) carry(to, from net.Conn) {
+func (l *link) forward(to, from net.Conn) {
 	defer to.Close()
 
 	for {
@@ -336,7 +336,7 @@ func (l *link) carry(to, from net.Conn) {
 		}
 
 		kind := binary.BigEndian.Uint32(packet)
-		if kind == 0 || kind != l.loses.Load() {
+		if kind == 0 || kind != l.dropType.Load() {
 			_, _ = to.Write(packet[:len(packet)/2])
 			_, _ = to.Write(packet[len(packet)/2:])
 		}
@@ -358,23 +358,23 @@ func (l *link) expect(t require.TestingT, kind uint32) (await func()) {
 	before := seen()
 
 	return func() {
-		require.Eventually(t, func() bool { return seen() > before }, patience, 10*time.Millisecond, "no packet of type %d", kind)
+		require.Eventually(t, func() bool { return seen() > before }, timeout, 10*time.Millisecond, "no packet of type %d", kind)
 	}
 }
 
 // drop starts dropping packets of the type.
-func (l *link) lose(t require.TestingT, kind uint32) (await func()) {
-	l.loses.Store(kind)
+func (l *link) drop(t require.TestingT, kind uint32) (await func()) {
+	l.dropType.Store(kind)
 
 	return l.expect(t, kind)
 }
 
 // heal closes the link's connections and stops dropping packets.
-func (l *link) mend() {
+func (l *link) heal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	l.loses.Store(0)
+	l.dropType.Store(0)
 
 	for _, conn := range l.conns {
 		_ = conn.Close()

@@ -45,7 +45,7 @@ func shared(c *cluster) {
 // inherited creates a chunk under an earlier master, so its version must be incremented before it is modified.
 func inherited(c *cluster) {
 	written(c)
-	c.endMaster(syscall.SIGKILL)
+	c.stopMaster(syscall.SIGKILL)
 	c.startMaster()
 }
 
@@ -53,10 +53,10 @@ func inherited(c *cluster) {
 // lock.
 func TestWriteResumesAfterMasterRestart(t *testing.T) {
 	for _, tc := range []struct {
-		name       string
-		before     func(*cluster)
-		does, want string
-		lost       uint32
+		name         string
+		before       func(*cluster)
+		script, want string
+		lost         uint32
 	}{
 		{"create request lost", nothing, write("new", 0), "new", create},
 		{"create reply lost", nothing, write("new", 0), "new", create + 1},
@@ -80,12 +80,12 @@ func TestWriteResumesAfterMasterRestart(t *testing.T) {
 					link = c.writer
 				}
 
-				lost := link.lose(t, tc.lost)
-				done := c.begin(c.writer, tc.does)
+				lost := link.drop(t, tc.lost)
+				done := c.begin(c.writer, tc.script)
 
 				lost()
-				c.endMaster(syscall.SIGKILL)
-				link.mend()
+				c.stopMaster(syscall.SIGKILL)
+				link.heal()
 				c.startMaster()
 				done()
 				require.Equal(t, tc.want, c.run(c.other, "cat f"))
@@ -99,17 +99,17 @@ func TestWriteSurvivesTwoMasterRestarts(t *testing.T) {
 	c := newCluster(t, true)
 	shared(c)
 
-	lost := c.chunkserver.lose(t, duplicate)
+	lost := c.chunkserver.drop(t, duplicate)
 	done := c.begin(c.writer, write("new", 3))
 
 	lost()
-	c.endMaster(syscall.SIGKILL)
+	c.stopMaster(syscall.SIGKILL)
 
 	lost = c.chunkserver.expect(t, duplicate)
 	c.startMaster()
 	lost()
-	c.endMaster(syscall.SIGTERM)
-	c.chunkserver.mend()
+	c.stopMaster(syscall.SIGTERM)
+	c.chunkserver.heal()
 	c.startMaster()
 	done()
 	require.Equal(t, "oldnewold", c.run(c.other, "cat f snapshot"))
@@ -120,11 +120,11 @@ func TestWriteSurvivesJournalRetirement(t *testing.T) {
 	for _, another := range []bool{true, false} {
 		t.Run(fmt.Sprintf("new journal %t", another), func(t *testing.T) {
 			c := newCluster(t, true)
-			lost := c.chunkserver.lose(t, create)
+			lost := c.chunkserver.drop(t, create)
 			done := c.begin(c.writer, write("new", 0))
 
 			lost()
-			c.endMaster(syscall.SIGKILL)
+			c.stopMaster(syscall.SIGKILL)
 			require.NoError(t, files.ReplayJournal(c.data))
 			require.NoError(t, files.RetireJournal(c.data))
 
@@ -132,7 +132,7 @@ func TestWriteSurvivesJournalRetirement(t *testing.T) {
 				require.NoError(t, files.MakeJournal(c.data))
 			}
 
-			c.chunkserver.mend()
+			c.chunkserver.heal()
 			c.startMaster()
 			done()
 		})
@@ -152,11 +152,11 @@ func TestUndergoalChunkIsWritableSoonAfterStart(t *testing.T) {
 
 func TestReconnectedClientSkipsOwnLock(t *testing.T) {
 	c := newCluster(t, true)
-	lost := c.writer.lose(t, writeChunk+1)
+	lost := c.writer.drop(t, writeChunk+1)
 	done := c.begin(c.writer, write("new", 0))
 
 	lost()
-	c.writer.mend()
+	c.writer.heal()
 	done()
 	require.Equal(t, "new", c.run(c.other, "cat f"))
 }
@@ -165,11 +165,11 @@ func TestActiveWriterKeepsLock(t *testing.T) {
 	for _, journal := range []bool{true, false} {
 		t.Run(fmt.Sprintf("journal %t", journal), func(t *testing.T) {
 			c := newCluster(t, journal)
-			lost := c.writer.lose(t, writeEnd)
+			lost := c.writer.drop(t, writeEnd)
 			first := c.begin(c.writer, write("first", 0))
 
 			lost()
-			c.endMaster(syscall.SIGKILL)
+			c.stopMaster(syscall.SIGKILL)
 			c.startMaster()
 
 			asked := c.other.expect(t, writeChunk)
@@ -178,9 +178,9 @@ func TestActiveWriterKeepsLock(t *testing.T) {
 			asked()
 			// The master handles a client's requests in order.
 			c.run(c.other, "mkdir later")
-			require.NotContains(t, c.said("mfsmaster"), "nobody writes under its lock")
+			require.NotContains(t, c.output("mfsmaster"), "nobody writes under its lock")
 
-			c.writer.mend()
+			c.writer.heal()
 			first()
 			second()
 			require.Equal(t, "firstsecond", c.run(c.other, "cat f"))
@@ -191,20 +191,20 @@ func TestActiveWriterKeepsLock(t *testing.T) {
 // Unmodified MooseFS would treat the repeated request as the end of the other client's write.
 func TestRepeatedWriteEndKeepsOtherLock(t *testing.T) {
 	c := newCluster(t, true)
-	lost := c.writer.lose(t, writeEnd+1)
+	lost := c.writer.drop(t, writeEnd+1)
 	first := c.begin(c.writer, write("first", 0))
 
 	lost()
 
-	lost = c.other.lose(t, writeEnd)
+	lost = c.other.drop(t, writeEnd)
 	second := c.begin(c.other, write("second", 5))
 
 	lost()
-	c.writer.mend()
+	c.writer.heal()
 	first()
 	require.Equal(t, "1\n", c.run(c.writer, "grep -c UNLOCK "+c.data+"/changelog.0.mfs"))
 
-	c.other.mend()
+	c.other.heal()
 	second()
 	require.Equal(t, "firstsecond", c.run(c.other, "cat f"))
 }

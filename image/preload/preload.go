@@ -86,7 +86,7 @@ func compile(ctx context.Context, name, arch string) ([]byte, error) {
 
 // forbiddenSymbols are functions through which mfsmaster could announce a change, make one concurrently, or receive a
 // request without src/groupcommit noticing.
-var others = []string{
+var forbiddenSymbols = []string{
 	"pthread_create", "thrd_create", "clone", "vfork", "posix_spawn", "popen", "execve", "syscall", "fdopen",
 	"send", "sendmsg", "sendmmsg", "sendfile", "sendfile64", "splice", "vmsplice", "tee",
 	"pwritev", "pwritev2", "pwritev64", "pwritev64v2",
@@ -95,7 +95,7 @@ var others = []string{
 
 // requiredSymbols are the functions that the libraries interpose. The libraries have no effect unless mfsmaster calls
 // them.
-var needed = []string{"accept", "close", "fflush", "fopen64", "fsync", "listen", "memset", "poll", "read", "time", "write", "writev"}
+var requiredSymbols = []string{"accept", "close", "fflush", "fopen64", "fsync", "listen", "memset", "poll", "read", "time", "write", "writev"}
 
 // Check fails if mfsmaster may use threads or I/O functions that src/groupcommit does not intercept, or if it does not
 // call the interposed functions.
@@ -109,10 +109,10 @@ func Check(mfsmaster string) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", mfsmaster, err)
 	}
-	missing := slices.Clone(needed)
+	missing := slices.Clone(requiredSymbols)
 	for _, symbol := range symbols {
 		missing = slices.DeleteFunc(missing, func(name string) bool { return name == symbol.Name })
-		if slices.Contains(others, symbol.Name) {
+		if slices.Contains(forbiddenSymbols, symbol.Name) {
 			return fmt.Errorf("%s calls %s: check that image/preload/src/groupcommit is still correct, and update it", mfsmaster, symbol.Name)
 		}
 	}

@@ -52,7 +52,7 @@ change
 write changelog.journal
 write changelog.0.mfs
 fsync changelog.0.mfs
-`, "\n"+story(t))
+`, "\n"+trace(t))
 }
 
 func TestNoReplyAfterFailedFsync(t *testing.T) {
@@ -64,7 +64,7 @@ change
 write changelog.journal
 write changelog.0.mfs
 fsync changelog.0.mfs fails
-`, "\n"+story(t, "broken"))
+`, "\n"+trace(t, "broken"))
 }
 
 // Unmodified mfsmaster would continue, and append the next change to the partial one.
@@ -77,29 +77,29 @@ change
 write changelog.journal
 write changelog.0.mfs
 write changelog.0.mfs
-`, "\n"+story(t, "full"))
+`, "\n"+trace(t, "full"))
 }
 
 // Unmodified mfsmaster would drop the change and still reply.
 func TestNoReplyWithoutChangelog(t *testing.T) {
-	told := story(t, "many")
-	require.True(t, strings.HasSuffix(told, "fsync changelog.0.mfs\nrename changelog.0.mfs\n"), told)
+	out := trace(t, "many")
+	require.True(t, strings.HasSuffix(out, "fsync changelog.0.mfs\nrename changelog.0.mfs\n"), out)
 }
 
 // After a power cut, antlerd finds every acknowledged change either in the flushed part of the changelog or in its
 // journal. The next mfsmaster continues with both files.
 func TestAcknowledgedChangesSurvivePowerCut(t *testing.T) {
 	for _, answers := range []int{1, 2, 6, 7, 8, 63, 133, 134, 135, 136, 220} {
-		dir, program := compiled(t)
+		dir, program := buildFakeMaster(t)
 		path := filepath.Join(dir, "changelog.0.mfs")
 
 		var all string
 
 		for _, answers := range []int{answers, 6, answers} {
-			told, err := program("cut", strconv.Itoa(answers)).Output()
+			out, err := program("cut", strconv.Itoa(answers)).Output()
 			require.ErrorContains(t, err, "killed")
 
-			all += string(told)
+			all += string(out)
 
 			left, err := os.ReadFile(path)
 			require.NoError(t, err)
@@ -120,7 +120,7 @@ func TestAcknowledgedChangesSurvivePowerCut(t *testing.T) {
 
 // A journal is replayed only onto its own changelog, and only if there is no gap between them.
 func TestJournalReplaysOnlyOntoItsChangelog(t *testing.T) {
-	dir, program := compiled(t)
+	dir, program := buildFakeMaster(t)
 	_, err := program("cut", "6").Output()
 	require.ErrorContains(t, err, "killed")
 
@@ -165,39 +165,39 @@ func TestMasterExitsWhenLeaseExpires(t *testing.T) {
 
 	lease := authority.LeaseFile(filepath.Join(dir, "lease"))
 	serve := func() (*exec.Cmd, *bufio.Reader, *strings.Builder) {
-		var said strings.Builder
+		var output strings.Builder
 
 		cmd := exec.CommandContext(t.Context(), path)
-		cmd.Env, cmd.Stderr = append(os.Environ(), "LD_PRELOAD="+library, "ANTLER_LEASE="+string(lease)), &said
+		cmd.Env, cmd.Stderr = append(os.Environ(), "LD_PRELOAD="+library, "ANTLER_LEASE="+string(lease)), &output
 
 		out, err := cmd.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, cmd.Start())
 
-		return cmd, bufio.NewReader(out), &said
+		return cmd, bufio.NewReader(out), &output
 	}
 
-	cmd, _, said := serve()
+	cmd, _, output := serve()
 	require.Error(t, cmd.Wait())
-	require.Contains(t, said.String(), "it can't see for how long it may serve")
+	require.Contains(t, output.String(), "it can't see for how long it may serve")
 
 	require.NoError(t, lease.Remember(time.Hour))
 
-	cmd, out, said := serve()
+	cmd, out, output := serve()
 	line, err := out.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "serves\n", line)
 
 	require.NoError(t, lease.Remember(0))
 	require.Error(t, cmd.Wait())
-	require.Contains(t, said.String(), "it is over")
+	require.Contains(t, output.String(), "it is over")
 }
 
 // trace runs testdata/story.c with the library preloaded and returns the calls that reached the kernel.
-func story(t *testing.T, args ...string) string {
+func trace(t *testing.T, args ...string) string {
 	t.Helper()
 
-	_, program := compiled(t)
+	_, program := buildFakeMaster(t)
 
 	out, err := program(args...).Output()
 	require.Equal(t, len(args) > 0, err != nil, "%v", err)
@@ -206,7 +206,7 @@ func story(t *testing.T, args ...string) string {
 }
 
 // buildFakeMaster compiles testdata/story.c. program runs it in dir with the library preloaded.
-func compiled(t *testing.T) (dir string, program func(args ...string) *exec.Cmd) {
+func buildFakeMaster(t *testing.T) (dir string, program func(args ...string) *exec.Cmd) {
 	t.Helper()
 
 	dir = t.TempDir()

@@ -81,13 +81,13 @@ func New(subject, version, arch string, created time.Time) *Document {
 		Name:         subject + "-" + version + "-" + arch,
 		CreationInfo: creation{Created: created.UTC().Format(time.RFC3339), Creators: []string{"Tool: " + subject + "-" + version}},
 	}}
-	doc.Packages = append(doc.Packages, unknown(subjectID, subject, version))
+	doc.Packages = append(doc.Packages, newPackage(subjectID, subject, version))
 	doc.relate(doc.SPDXID, "DESCRIBES", subjectID)
 	return doc
 }
 
 // newPackage returns a package whose license, copyright and download location are NOASSERTION.
-func unknown(id, name, version string) pkg {
+func newPackage(id, name, version string) pkg {
 	return pkg{
 		SPDXID: id, Name: name, VersionInfo: version,
 		DownloadLocation: noAssertion, LicenseConcluded: noAssertion, LicenseDeclared: noAssertion, CopyrightText: noAssertion,
@@ -108,11 +108,11 @@ func (d *Document) AddDebian(p Debian) {
 	if p.Arch != "" {
 		arch = "arch=" + p.Arch + "&"
 	}
-	made := unknown(spdxID("deb", p.Name), p.Name, p.Version)
-	made.Supplier, made.Comment, made.Checksums = "Organization: Debian", p.Comment, sha256(p.SHA256)
-	made.ExternalRefs = []reference{{"PACKAGE-MANAGER", "purl",
+	added := newPackage(spdxID("deb", p.Name), p.Name, p.Version)
+	added.Supplier, added.Comment, added.Checksums = "Organization: Debian", p.Comment, sha256(p.SHA256)
+	added.ExternalRefs = []reference{{"PACKAGE-MANAGER", "purl",
 		fmt.Sprintf("pkg:deb/debian/%s@%s?%sdistro=%s", purlEscape(p.Name), purlEscape(p.Version), arch, p.Suite)}}
-	d.contain(made)
+	d.contain(added)
 }
 
 // AddProgram adds an Antler program and the Go modules linked into it.
@@ -126,9 +126,9 @@ func (d *Document) AddProgram(path, version string) error {
 }
 
 func (d *Document) addProgram(name, version string, info *debug.BuildInfo) {
-	made := unknown(spdxID("program", name), name, version)
-	made.LicenseConcluded, made.LicenseDeclared = "Apache-2.0", "Apache-2.0"
-	d.contain(made)
+	added := newPackage(spdxID("program", name), name, version)
+	added.LicenseConcluded, added.LicenseDeclared = "Apache-2.0", "Apache-2.0"
+	d.contain(added)
 	modules := []*debug.Module{{Path: "stdlib", Version: strings.TrimPrefix(info.GoVersion, "go")}}
 	for _, m := range info.Deps {
 		if m.Replace != nil {
@@ -137,20 +137,20 @@ func (d *Document) addProgram(name, version string, info *debug.BuildInfo) {
 		modules = append(modules, m)
 	}
 	for _, m := range modules {
-		d.relate(made.SPDXID, "STATIC_LINK", d.addModule(m))
+		d.relate(added.SPDXID, "STATIC_LINK", d.addModule(m))
 	}
 }
 
 // Prebuilt describes a binary that is supplied to the build and whose components are unknown.
-type Whole struct {
+type Prebuilt struct {
 	Name, Version, License, SHA256, Comment string
 }
 
 // AddPrebuilt adds a prebuilt binary.
-func (d *Document) AddWhole(w Whole) {
-	made := unknown(spdxID("program", w.Name), w.Name, w.Version)
-	made.LicenseDeclared, made.Comment, made.Checksums = w.License, w.Comment, sha256(w.SHA256)
-	d.contain(made)
+func (d *Document) AddPrebuilt(w Prebuilt) {
+	added := newPackage(spdxID("program", w.Name), w.Name, w.Version)
+	added.LicenseDeclared, added.Comment, added.Checksums = w.License, w.Comment, sha256(w.SHA256)
+	d.contain(added)
 }
 
 func sha256(sum string) []checksum {
@@ -175,9 +175,9 @@ func (d *Document) addModule(m *debug.Module) string {
 	for i, s := range segments {
 		segments[i] = purlEscape(s)
 	}
-	made := unknown(id, m.Path, m.Version)
-	made.ExternalRefs = []reference{{"PACKAGE-MANAGER", "purl", fmt.Sprintf("pkg:golang/%s@%s", strings.Join(segments, "/"), purlEscape(m.Version))}}
-	d.Packages = append(d.Packages, made)
+	added := newPackage(id, m.Path, m.Version)
+	added.ExternalRefs = []reference{{"PACKAGE-MANAGER", "purl", fmt.Sprintf("pkg:golang/%s@%s", strings.Join(segments, "/"), purlEscape(m.Version))}}
+	d.Packages = append(d.Packages, added)
 	return id
 }
 

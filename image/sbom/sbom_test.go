@@ -20,7 +20,7 @@ func TestDocumentIsCompleteAndReproducible(t *testing.T) {
 		doc := New("demo", "v1", "arm64", time.Unix(0, 0))
 		doc.AddDebian(Debian{Name: "libstdc++6", Version: "14.2.0-19", Suite: "trixie", Arch: "arm64", SHA256: "abc"})
 		doc.AddDebian(Debian{Name: "dash", Version: "0.5.12-12", Suite: "trixie"})
-		doc.AddWhole(Whole{Name: "k3s", Version: "v1.33.1+k3s1", License: "Apache-2.0", SHA256: "def"})
+		doc.AddPrebuilt(Prebuilt{Name: "k3s", Version: "v1.33.1+k3s1", License: "Apache-2.0", SHA256: "def"})
 		doc.addProgram("antlerd", "v1", info)
 		doc.addProgram("antlerctl", "v1", info)
 		out, err := doc.Encode()

@@ -142,7 +142,7 @@ func hashBlocks(r io.Reader) (level []byte, blocks int64, err error) {
 		return nil, 0, errors.New("the root is empty")
 	}
 
-	return fill(level), blocks, nil
+	return padToBlock(level), blocks, nil
 }
 
 // hashLevel returns the hashes of a level's blocks.
@@ -154,9 +154,9 @@ func hashLevel(below []byte) []byte {
 		level = append(level, sum[:]...)
 	}
 
-	return fill(level)
+	return padToBlock(level)
 }
 
-func fill(level []byte) []byte {
+func padToBlock(level []byte) []byte {
 	return append(level, make([]byte, -len(level)&(Block-1))...)
 }

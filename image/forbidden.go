@@ -8,13 +8,13 @@ import (
 
 // forbiddenPrograms must not be in the image, whichever package provides them: remote access other than the API and
 // the console, and interpreters that Antler does not need.
-var unwanted = []string{"python*", "perl*", "ssh", "sshd", "ssh-*", "sftp", "dropbear*", "telnetd", "inetd*"}
+var forbiddenPrograms = []string{"python*", "perl*", "ssh", "sshd", "ssh-*", "sftp", "dropbear*", "telnetd", "inetd*"}
 
 // checkForbiddenPrograms returns an error for each forbidden program in the root.
-func refuseUnwanted(root string) error {
+func checkForbiddenPrograms(root string) error {
 	var errs []error
 	for _, dir := range []string{"bin", "sbin", "lib/openssh"} {
-		for _, pattern := range unwanted {
+		for _, pattern := range forbiddenPrograms {
 			found, err := filepath.Glob(filepath.Join(root, "usr", dir, pattern))
 			if err != nil {
 				return err

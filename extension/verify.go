@@ -27,8 +27,8 @@ var rules []byte
 // budget limits the size of the unpacked root. A node reads it into memory at boot, and the smallest nodes have 1 GiB.
 const budget = 64 << 20
 
-func (b build) want(arch string) validate.Want {
-	return validate.Want{Name: extension, Arch: arch, Kernel: b.kernel(), Budget: budget}
+func (b build) requirements(arch string) validate.Requirements {
+	return validate.Requirements{Name: extension, Arch: arch, Kernel: b.kernel(), Budget: budget}
 }
 
 // manifest returns the extension's manifest.yaml, which Talos displays.
@@ -48,7 +48,7 @@ func (b build) manifest() ([]byte, error) {
 }
 
 // verify checks the packed extension against Antler's rules and Talos's own, and returns its size by component.
-func (b build) accept(s stage, content string) (map[string]int64, error) {
+func (b build) verify(s stage, content string) (map[string]int64, error) {
 	file, err := os.Open(content)
 	if err != nil {
 		return nil, err
@@ -58,9 +58,9 @@ func (b build) accept(s stage, content string) (map[string]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	sizes := validate.Sizes(entries, part)
-	if err := validate.Check(entries, b.want(s.arch)); err != nil {
-		return nil, fmt.Errorf("the extension is %w\n%s", err, table(sizes))
+	sizes := validate.Sizes(entries, componentOf)
+	if err := validate.Check(entries, b.requirements(s.arch)); err != nil {
+		return nil, fmt.Errorf("the extension is %w\n%s", err, sizeTable(sizes))
 	}
 	loaded, err := extensions.Load(s.to)
 	if err != nil {
@@ -74,7 +74,7 @@ func (b build) accept(s stage, content string) (map[string]int64, error) {
 }
 
 // componentOf returns the row of the size table to which a file belongs.
-func part(path string) string {
+func componentOf(path string) string {
 	path = strings.TrimPrefix(path, "rootfs/")
 	inner := strings.TrimPrefix(path, serviceRoot+"/")
 	base := inner[strings.LastIndex(inner, "/")+1:]
@@ -98,7 +98,7 @@ func part(path string) string {
 }
 
 // sizeTable formats the sizes, largest first.
-func table(sizes map[string]int64) string {
+func sizeTable(sizes map[string]int64) string {
 	var b strings.Builder
 	var total int64
 	names := slices.SortedFunc(maps.Keys(sizes), func(x, y string) int { return int(sizes[y] - sizes[x]) })
@@ -114,8 +114,8 @@ func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
 // report prints the digest and sizes of each image.
 func report(w io.Writer, out string, images []image) error {
-	for _, made := range images {
-		_, err := fmt.Fprintf(w, "extension: %s %s, %.2f MiB compressed\n%s", made.arch, made.digest, mib(made.size), table(made.sizes))
+	for _, built := range images {
+		_, err := fmt.Fprintf(w, "extension: %s %s, %.2f MiB compressed\n%s", built.arch, built.digest, mib(built.size), sizeTable(built.sizes))
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ func (t Tree) Kept(ctx context.Context, cache, name string) (string, error) {
 		Packages, Sources []string
 	}{t.Suite, t.Arch, t.Packages, t.Sources}))
 	dir := filepath.Join(cache, fmt.Sprintf("%s-%s-%x", name, t.Arch, key[:8]))
-	return dir, Kept(dir, func(dir string) error {
+	return dir, CacheDir(dir, func(dir string) error {
 		return t.Fetch(ctx, filepath.Join(dir, "root"), filepath.Join(dir, "packages.txt"))
 	})
 }
@@ -24,7 +24,7 @@ func (t Tree) Kept(ctx context.Context, cache, name string) (string, error) {
 // CacheDir creates dir by calling fill, unless dir exists. The name of dir must identify its inputs. fill populates an
 // empty temporary directory, which is renamed on success. A failed or interrupted build leaves only that ".new"
 // directory, which the next build removes.
-func Kept(dir string, fill func(dir string) error) error {
+func CacheDir(dir string, fill func(dir string) error) error {
 	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}

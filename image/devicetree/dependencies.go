@@ -30,7 +30,7 @@ func reference(property string) (cells string, is bool) {
 
 // Dependencies returns the device and its transitive dependencies, each once: the devices that it references, and its
 // parent bus or device. It omits disabled devices, for which the kernel does not wait.
-func (t Tree) Needs(device *Node) []*Node {
+func (t Tree) Dependencies(device *Node) []*Node {
 	byHandle := map[uint32]*Node{}
 	for _, n := range t {
 		for _, handle := range n.cells("phandle") {
@@ -40,8 +40,8 @@ func (t Tree) Needs(device *Node) []*Node {
 	needs := []*Node{device}
 	seen := map[*Node]bool{nil: true, device: true}
 	for i := 0; i < len(needs); i++ {
-		for _, n := range append(needs[i].named(byHandle), needs[i].Parent) {
-			if !seen[n] && !n.Off() {
+		for _, n := range append(needs[i].referenced(byHandle), needs[i].Parent) {
+			if !seen[n] && !n.Disabled() {
 				seen[n] = true
 				needs = append(needs, n)
 			}
@@ -51,7 +51,7 @@ func (t Tree) Needs(device *Node) []*Node {
 }
 
 // referenced returns the nodes that the device's properties refer to.
-func (n *Node) named(byHandle map[uint32]*Node) []*Node {
+func (n *Node) referenced(byHandle map[uint32]*Node) []*Node {
 	var named []*Node
 	for _, property := range slices.Sorted(maps.Keys(n.Properties)) {
 		size, is := reference(property)

@@ -12,10 +12,10 @@ func TestForbiddenProgramsAreRejected(t *testing.T) {
 	for _, name := range []string{"usr/bin/antlerd", "usr/bin/telnet", "usr/sbin/mfsmaster"} {
 		require.NoError(t, put(filepath.Join(root, name), nil, 0o755))
 	}
-	require.NoError(t, refuseUnwanted(root))
+	require.NoError(t, checkForbiddenPrograms(root))
 
 	for _, name := range []string{"usr/bin/python3.13", "usr/sbin/sshd", "usr/bin/ssh-keygen"} {
 		require.NoError(t, put(filepath.Join(root, name), nil, 0o755))
-		require.ErrorContains(t, refuseUnwanted(root), "/"+name+" must not be in the image")
+		require.ErrorContains(t, checkForbiddenPrograms(root), "/"+name+" must not be in the image")
 	}
 }
