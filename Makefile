@@ -5,7 +5,7 @@ GO          ?= go
 BUILD       := build
 TOOLS       := $(BUILD)/tools
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS     := -s -w -X antler/services/node/version.Version=$(VERSION)
+LDFLAGS     := -s -w -X antler/api/constants.Version=$(VERSION)
 UNIT        := ./api/... ./cmd/... ./deploy/... ./extension/... ./image/... ./services/... ./qemu-tests/...
 
 # make image K3S=/path/or/URL K3S_VERSION=v1.33.1+k3s1 K3S_SHA256=... [K3S_CA=/path/to/certificates.pem]
@@ -109,7 +109,7 @@ test-powercut: build image ## First boot from blank disks, and a power cut of th
 # The next version, to upgrade to: the same sources under another name.
 .PHONY: build-next
 build-next: build
-	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 $(GO) build -trimpath -ldflags '-s -w -X antler/services/node/version.Version=$(VERSION)-next' -o $(BUILD)/next/bin/arm64/ ./cmd/...
+	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 $(GO) build -trimpath -ldflags '-s -w -X antler/api/constants.Version=$(VERSION)-next' -o $(BUILD)/next/bin/arm64/ ./cmd/...
 
 .PHONY: image-next
 image-next: build-next

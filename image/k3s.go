@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"strings"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // k3s describes the optional k3s binary of the image. Debian does not package k3s, so the user supplies its location
@@ -165,11 +165,11 @@ func (k k3s) install(path, root string) error {
 	}
 	errs := []error{
 		err,
-		install(path, filepath.Join(root, config.K3sProgram)),
-		put(filepath.Join(root, config.K3sVersion), []byte(k.version+"\n"), 0o644),
+		install(path, filepath.Join(root, constants.K3sProgram)),
+		put(filepath.Join(root, constants.K3sVersion), []byte(k.version+"\n"), 0o644),
 	}
 	for _, name := range k3sLinks {
-		errs = append(errs, link(filepath.Join(root, filepath.Dir(config.K3sProgram), name), filepath.Base(config.K3sProgram)))
+		errs = append(errs, link(filepath.Join(root, filepath.Dir(constants.K3sProgram), name), filepath.Base(constants.K3sProgram)))
 	}
 	return errors.Join(errs...)
 }

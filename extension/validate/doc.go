@@ -11,7 +11,7 @@ package validate
 import (
 	"fmt"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // Requirements describes the expected extension.

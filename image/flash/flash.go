@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // Options configures Write.

@@ -17,8 +17,8 @@ import (
 	"github.com/diskfs/go-diskfs/partition/gpt"
 	"github.com/stretchr/testify/require"
 
+	"antler/api/config/gen"
 	"antler/image/layout"
-	"antler/services/node/config/gen"
 )
 
 func now() time.Time { return time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC) }

@@ -25,8 +25,8 @@ import (
 
 	"antler/image/debian"
 	"antler/image/preload"
-	"antler/services/metadata/files"
-	"antler/services/moosefs/protocol"
+	"antler/services/mfs/files"
+	"antler/services/mfs/protocol"
 )
 
 // timeout is shorter than the 30 s after which mfsmaster has a client that waits for a lock retry.

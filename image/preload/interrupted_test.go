@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // These tests run Debian's MooseFS on the host and need root: `make test-interrupted`.

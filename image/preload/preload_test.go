@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/services/authority"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // mfsmaster sends a reply only after all earlier changes are on disk, and one flush covers all of them.

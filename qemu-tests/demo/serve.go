@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
+	"antler/api/config/gen"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
-	"antler/services/node/config/gen"
 )
 
 // serve boots the cluster, shows what it can do, and keeps it up until told to

@@ -18,11 +18,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
 	"antler/services/metadata"
-	"antler/services/metadata/files"
-	"antler/services/node/config"
+	"antler/services/mfs/files"
 )
 
 const (

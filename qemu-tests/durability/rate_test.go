@@ -17,7 +17,7 @@ import (
 
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/qemu-tests/lab"
-	"antler/services/node/config"
 )
 
 func TestPlannedBackupsIntoAVolume(t *testing.T) {

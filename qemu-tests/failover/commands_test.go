@@ -15,7 +15,6 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
-	"antler/services/node/config"
 )
 
 // TestPlannedCommands types what people type. What the commands print in each case is in

@@ -14,7 +14,6 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
-	"antler/services/node/config"
 )
 
 // crashStates are what a crash, or a hand, can leave in mfsmaster's directory. Each is made
@@ -197,7 +196,7 @@ func (s *scenario) helped(command string) {
 
 	for _, m := range nodes {
 		// It is mounted for moments only, in which antlerd has the processor.
-		s.run(m, "(chrt -f 1 sh -c 'until cd "+metadata.DataPath+" && "+command+"; do cd /; findmnt --poll=mount --first-only "+config.MetadataPath+"; done' "+
+		s.run(m, "(chrt -f 1 sh -c 'until cd "+metadata.DataPath+" && "+command+"; do cd /; findmnt --poll=mount --first-only "+constants.MetadataPath+"; done' "+
 			"> /dev/null 2>&1 & echo $! > /run/helper.pid); echo begun")
 	}
 

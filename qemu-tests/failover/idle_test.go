@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"antler/qemu-tests/lab"
-	"antler/services/node/journal"
+	"antler/services/platform/appliance/journal"
 )
 
 // idleTime is what the nodes are watched for: long enough to judge writeBudget, or

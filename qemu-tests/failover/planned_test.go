@@ -17,7 +17,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
-	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // What somebody does on purpose, and what is rare or takes long: `make test-planned`.
@@ -185,7 +185,7 @@ func TestPlannedLinkToTheLeaderCut(t *testing.T) {
 	s.goesOn(cut, gapPowerCut)
 	// Leadership moves on to who hears all, and not from there to who is not heard.
 	s.ledBy(s.otherReplica())
-	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now().Add(3*authority.DefaultTiming().TransferDelay), someOps))
+	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now().Add(3*timing.Default().TransferDelay), someOps))
 	s.servedBy(s.serving)
 	s.neverSaw("authority.lease-lost")
 

@@ -14,9 +14,10 @@ import (
 	"google.golang.org/grpc"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
+	"antler/api/constants"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
-	"antler/services/node/config"
 )
 
 // TestHardwareLost takes hardware away for good, and goes the ways that
@@ -218,7 +219,7 @@ func (r *run) formedAnew() {
 
 	// Somebody carries it elsewhere, and later onto a new machine: here the way is
 	// short.
-	const carried = config.StateDir + "/chunks/0/carried"
+	const carried = constants.StateDir + "/chunks/0/carried"
 
 	r.do(serving, "antlerctl metadata backup "+carried+" && sync")
 

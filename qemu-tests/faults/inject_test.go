@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"antler/api/constants"
 	"antler/qemu-tests/lab"
-	"antler/services/node/config"
 )
 
 // commandTime is what a command typed at a console gets; a machine that is off or
@@ -194,7 +194,7 @@ func (r *run) breakDisk(m *lab.Machine, requests string) (heal func()) {
 
 // fill leaves nothing of the replica's file system. Who makes room needs it mounted.
 func (r *run) fill(m *lab.Machine) (heal func()) {
-	const meta = config.MetadataPath
+	const meta = constants.MetadataPath
 
 	// What the first can't have, for what it needs itself, the second takes.
 	r.harm(m, "fallocate -l $(( $(stat -f -c '%a * %S' "+meta+") - 1048576 )) "+meta+"/fill; ! cat /dev/zero >> "+meta+"/fill")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"antler/services/server"
+	"antler/api/events"
 )
 
 func TestTheSeedIsThePlan(t *testing.T) {
@@ -139,16 +139,16 @@ func TestTheCatalogueHoldsEveryFault(t *testing.T) {
 
 // What faults wait for, and are seen by, are events that antlerd has.
 func TestTheCatalogueKnowsTheEvents(t *testing.T) {
-	events := slices.Collect(maps.Values(signs))
+	kinds := slices.Collect(maps.Values(signs))
 
 	for _, round := range Catalogue() {
 		for _, f := range round.Faults {
-			events = append(events, f.At, f.Before)
+			kinds = append(kinds, f.At, f.Before)
 		}
 	}
 
-	for _, event := range events {
-		known := slices.ContainsFunc(server.Kinds(), func(k server.KindInfo) bool { return k.Kind == event })
+	for _, event := range kinds {
+		known := slices.ContainsFunc(events.Kinds(), func(k events.Info) bool { return string(k.Kind) == event })
 		require.True(t, event == "" || known, event)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
-	"antler/services/node/config"
 )
 
 // run is one sequence of faults on one cluster.

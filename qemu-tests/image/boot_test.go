@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/qemu-tests/lab"
-	"antler/services/node/bootconfig"
+	"antler/services/platform/appliance/bootconfig"
 )
 
 // timeout ends a test that waits for what never comes; it judges no time.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/qemu-tests/lab"
-	"antler/services/node/bootconfig"
+	"antler/services/platform/appliance/bootconfig"
 )
 
 // TestK3sIsStartedOnceMooseFSIsMounted has the image start a program in k3s's place, and reads

@@ -14,7 +14,7 @@ import (
 
 	"antler/image/layout"
 	"antler/qemu-tests/lab"
-	"antler/services/node/bootconfig"
+	"antler/services/platform/appliance/bootconfig"
 )
 
 // stateAt is where the state partition begins on the disk, see image/disk.go.

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab/controlplane"
-	"antler/services/node/config"
 )
 
 // movedWithin is what a pod may take to run elsewhere once its node is called dead:

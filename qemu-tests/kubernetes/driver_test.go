@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
-	"antler/services/node/config"
 )
 
 // driver is the CSI driver of one machine, over the network that is never cut.

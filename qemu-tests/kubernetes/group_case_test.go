@@ -9,8 +9,8 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
+	"antler/api/constants"
 	"antler/qemu-tests/lab"
-	"antler/services/node/config"
 )
 
 const (
@@ -108,7 +108,7 @@ func (k *trial) inSnapshot(s *csi.Snapshot) int {
 	name, _, _ := strings.Cut(s.GetSnapshotId(), ":")
 	number := 0
 
-	said := k.run("cat %s/volumes/.snapshots/%s/data/f", config.MountPath, name)
+	said := k.run("cat %s/volumes/.snapshots/%s/data/f", constants.MountPath, name)
 	if _, err := fmt.Sscanf(strings.TrimSpace(said), "%d", &number); err != nil {
 		k.fail("snapshot %s has %q: %v", name, said, err)
 	}

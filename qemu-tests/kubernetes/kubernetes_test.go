@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/controlplane"
 	"antler/qemu-tests/lab/history"
-	"antler/services/node/config"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // ownMounts are as many as a node may use volumes.
@@ -71,8 +71,8 @@ func (k *trial) nothingBelow() {
 	k.Helper()
 
 	for what, command := range map[string]string{
-		"not permitted": "mkdir -p /run/below && mount --bind " + config.StateDir + " /run/below; touch /run/below/mnt/f 2>&1; umount /run/below",
-		"tmpfs antler":  "grep ' " + config.MountPath + " ro,' /proc/self/mountinfo",
+		"not permitted": "mkdir -p /run/below && mount --bind " + constants.StateDir + " /run/below; touch /run/below/mnt/f 2>&1; umount /run/below",
+		"tmpfs antler":  "grep ' " + constants.MountPath + " ro,' /proc/self/mountinfo",
 	} {
 		if said := k.run("%s", command); !strings.Contains(said, what) {
 			k.fail("want %q below the node-wide mount, and it says %q", what, said)
@@ -206,11 +206,11 @@ func (k *trial) noOwnMountLeft() {
 	k.Helper()
 
 	for what, command := range map[string]string{
-		"mounts":       "grep " + config.VolumeMountDir + "/ /proc/self/mountinfo; true",
-		"mount points": "ls -A " + config.VolumeMountDir,
-		"records":      "ls -A " + config.VolumeMountRecords,
-		"containers":   "ls -d /sys/fs/cgroup/antler/" + ownContainers + " " + config.RunDir + "/containers/" + ownContainers + " 2>/dev/null; true",
-		"logs":         "ls -d " + config.RunDir + "/log/" + ownContainers + " 2>/dev/null; true",
+		"mounts":       "grep " + constants.VolumeMountDir + "/ /proc/self/mountinfo; true",
+		"mount points": "ls -A " + constants.VolumeMountDir,
+		"records":      "ls -A " + constants.VolumeMountRecords,
+		"containers":   "ls -d /sys/fs/cgroup/antler/" + ownContainers + " " + constants.RunDir + "/containers/" + ownContainers + " 2>/dev/null; true",
+		"logs":         "ls -d " + constants.RunDir + "/log/" + ownContainers + " 2>/dev/null; true",
 	} {
 		if left := strings.TrimSpace(k.run("%s", command)); left != "" {
 			k.fail("%s are left: %s", what, left)

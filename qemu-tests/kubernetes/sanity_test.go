@@ -5,9 +5,9 @@ package kubernetes
 import (
 	"strings"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/services/kubernetes"
-	"antler/services/node/config"
 )
 
 // sanity runs csi-sanity on a node that doesn't serve, over the socket that

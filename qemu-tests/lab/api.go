@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // Dial connects to the API of the machine, over the network that is never cut.

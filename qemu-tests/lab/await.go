@@ -8,7 +8,7 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/upgrade"
+	"antler/services/health"
 )
 
 // AwaitServing waits until a master serves, other than on the node not. The status names one whose
@@ -92,14 +92,14 @@ func (c *Cluster) AwaitCopies(ctx context.Context) error {
 // AwaitMember waits until the node is healthy in the cluster's eyes, whatever is wrong with others.
 func (c *Cluster) AwaitMember(ctx context.Context, name string) error {
 	return c.await(ctx, name+" to take part again", func(status *antlerv1.ClusterStatus) string {
-		return upgrade.Missing(status, name)
+		return health.NodeProblem(status, name)
 	})
 }
 
 // AwaitUpgradable waits until the node would be upgraded if it were asked to.
 func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 	return c.await(ctx, name+" to be one that may restart", func(status *antlerv1.ClusterStatus) string {
-		return upgrade.MayRestart(status, name)
+		return health.RestartBlocker(status, name)
 	})
 }
 

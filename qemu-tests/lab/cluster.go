@@ -14,8 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
+	"antler/api/config"
+	"antler/api/config/gen"
+	"antler/api/constants"
 )
 
 // Options of a cluster.
@@ -86,7 +87,7 @@ type Cluster struct {
 const Floating = "10.77.0.10"
 
 // MountPath is the node-wide mount on every machine.
-const MountPath = config.MountPath
+const MountPath = constants.MountPath
 
 // New makes the machines and their blank disks, and doesn't start them.
 func New(ctx context.Context, options Options) (*Cluster, error) {

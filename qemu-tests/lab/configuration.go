@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
+	"antler/api/config"
+	"antler/api/config/gen"
 )
 
 // flash makes the configuration as `antlerctl gen config` does, and the disks.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // disk is one drive of a machine.

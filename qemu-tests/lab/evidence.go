@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // evidence of a machine: what it has printed, and what its clients were told.
@@ -28,7 +28,7 @@ func (c *Cluster) Logs(ctx context.Context) string {
 		}
 
 		ctx, cancel := context.WithTimeout(ctx, lastWords)
-		said, err := m.console.Run(ctx, "tail -n 30 "+config.RunDir+"/log/*.log")
+		said, err := m.console.Run(ctx, "tail -n 30 "+constants.RunDir+"/log/*.log")
 		fmt.Fprintf(&b, "--- logs of %s\n%s\n", m.Name, said)
 
 		if err != nil {

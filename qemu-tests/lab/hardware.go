@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/config/gen"
+	"antler/api/config/gen"
 )
 
 // Replace puts a new machine in the place of one that is off: the same name and

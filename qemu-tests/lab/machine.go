@@ -18,7 +18,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // Machine is a virtual machine: a QEMU process and what survives it.
@@ -302,7 +302,7 @@ func (m *Machine) ports() []string {
 // forwards are the ports of this host that lead to an address of the machine, or to the
 // one that it gets by DHCP.
 func (m *Machine) forwards(to string) string {
-	out := fmt.Sprintf(",hostfwd=tcp:127.0.0.1:%d-%s:%d", m.APIPort, to, config.APIPort)
+	out := fmt.Sprintf(",hostfwd=tcp:127.0.0.1:%d-%s:%d", m.APIPort, to, constants.APIPort)
 	if m.TalosPort != 0 {
 		out += fmt.Sprintf(",hostfwd=tcp:127.0.0.1:%d-%s:%d", m.TalosPort, to, talosPort)
 	}

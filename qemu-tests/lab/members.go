@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
+	"antler/api/config"
+	"antler/api/config/gen"
 )
 
 // Who belongs to the cluster, and what for, changes in the cluster file first. These make the

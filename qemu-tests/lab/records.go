@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"antler/api/constants"
 	"antler/qemu-tests/lab/history"
-	"antler/services/node/config"
 )
 
 // recordPort is the virtio-serial port over which the agent in a guest tells
@@ -159,7 +159,7 @@ func (m *Machine) Work(ctx context.Context, dir string, seed uint64, load Load) 
 
 	master := ""
 	if load.Mixed {
-		master = fmt.Sprintf("%s:%d", Floating, config.MasterClientPort)
+		master = fmt.Sprintf("%s:%d", Floating, constants.MasterClientPort)
 	}
 
 	_, err = m.console.Run(ctx, fmt.Sprintf("mkdir -p %s && (%s work %s %d %d %s %s >/dev/null 2>&1 & echo $! > /run/workload.pid)", dir, Agent, dir, seed, load.Workers, load.Think, master))

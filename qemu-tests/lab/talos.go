@@ -18,8 +18,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
 
+	"antler/api/config/gen"
 	"antler/image/layout"
-	"antler/services/node/config/gen"
 )
 
 // talosPort is that of Talos's own API.

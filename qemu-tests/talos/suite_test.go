@@ -21,7 +21,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
-	"antler/services/talos"
+	"antler/services/platform/talos"
 )
 
 // suite is the one cluster and what was found with it.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/qemu-tests/lab"
-	"antler/services/talos"
+	"antler/services/platform/talos"
 )
 
 // TestANodeRunsTheService boots the machines from blank disks, each configured by

@@ -13,7 +13,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // Network is the node's network, as far as the floating address needs it.
@@ -45,11 +46,6 @@ type Segment interface {
 	Announce() error
 	// Close ends listening for other claims.
 	Close() error
-}
-
-// Events is the cluster's log of what happened.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
 }
 
 // Times of the address controller. None of them is part of the safety argument.
@@ -89,7 +85,7 @@ func DefaultTimes() Times {
 // AddressSpec says, and reports AddressStatus.
 type Controller struct {
 	Network Network
-	Events  Events
+	Events  events.Emitter
 	Times   Times
 }
 
@@ -98,12 +94,12 @@ func (*Controller) Name() string { return "address.Controller" }
 
 // Inputs implements controller.Controller.
 func (*Controller) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(AddressSpecType, AddressSpecID)}
+	return []controller.Input{resources.Input(resources.AddressSpecType, resources.AddressSpecID)}
 }
 
 // Outputs implements controller.Controller.
 func (*Controller) Outputs() []controller.Output {
-	return []controller.Output{{Type: AddressStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.AddressStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -164,10 +160,10 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 }
 
 // readSpec returns false while nothing has been decided yet.
-func readSpec(ctx context.Context, r controller.Reader) (AddressSpecSpec, bool, error) {
-	spec, err := resources.Spec[*AddressSpec](ctx, r, AddressSpecID)
+func readSpec(ctx context.Context, r controller.Reader) (resources.AddressSpecSpec, bool, error) {
+	spec, err := resources.Spec[*resources.AddressSpec](ctx, r, resources.AddressSpecID)
 	if err != nil || spec == nil {
-		return AddressSpecSpec{}, false, err
+		return resources.AddressSpecSpec{}, false, err
 	}
 
 	return *spec, true, nil
@@ -175,7 +171,7 @@ func readSpec(ctx context.Context, r controller.Reader) (AddressSpecSpec, bool, 
 
 // report writes AddressStatus.
 func (c *Controller) report(ctx context.Context, r controller.Writer, h *holding) error {
-	err := safe.WriterModify(ctx, r, NewAddressStatus(), func(status *AddressStatus) error {
+	err := safe.WriterModify(ctx, r, resources.NewAddressStatus(), func(status *resources.AddressStatus) error {
 		*status.TypedSpec() = h.status()
 
 		return nil

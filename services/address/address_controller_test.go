@@ -16,6 +16,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // fakeNetwork is a node with one interface.
@@ -127,7 +130,7 @@ type journal struct {
 	kinds []string
 }
 
-func (j *journal) Emit(kind string, epoch uint64, _ string) {
+func (j *journal) Emit(kind events.Kind, epoch uint64, _ string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
@@ -161,12 +164,12 @@ func newBench(t *testing.T, leftovers ...netip.Addr) *bench {
 func (b *bench) decide(t *testing.T, hold bool, epoch uint64) {
 	t.Helper()
 
-	spec := NewAddressSpec()
-	*spec.TypedSpec() = AddressSpecSpec{Hold: hold, Epoch: epoch, Addresses: []string{"10.77.0.100/24"}, Candidate: true}
+	spec := resources.NewAddressSpec()
+	*spec.TypedSpec() = resources.AddressSpecSpec{Hold: hold, Epoch: epoch, Addresses: []string{"10.77.0.100/24"}, Candidate: true}
 
 	err := b.state.Create(b.ctx, spec)
 	if state.IsConflictError(err) {
-		update(b.ctx, t, b.state, spec, func(r *AddressSpec) { *r.TypedSpec() = *spec.TypedSpec() })
+		update(b.ctx, t, b.state, spec, func(r *resources.AddressSpec) { *r.TypedSpec() = *spec.TypedSpec() })
 
 		return
 	}
@@ -174,10 +177,10 @@ func (b *bench) decide(t *testing.T, hold bool, epoch uint64) {
 	require.NoError(t, err)
 }
 
-func (b *bench) expect(t *testing.T, assertion func(*AddressStatusSpec, *assert.Assertions)) {
+func (b *bench) expect(t *testing.T, assertion func(*resources.AddressStatusSpec, *assert.Assertions)) {
 	t.Helper()
 
-	rtestutils.AssertResource(b.ctx, t, b.state, AddressStatusID, func(r *AddressStatus, a *assert.Assertions) {
+	rtestutils.AssertResource(b.ctx, t, b.state, resources.AddressStatusID, func(r *resources.AddressStatus, a *assert.Assertions) {
 		assertion(r.TypedSpec(), a)
 	})
 }
@@ -189,12 +192,14 @@ func TestAStandbyWithoutTheNetworkSaysSo(t *testing.T) {
 		b.network.set(func() { b.network.homeless = errors.New("outside every local network") })
 
 		b.decide(t, false, 4)
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Equal("outside every local network", s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
+			a.Equal("outside every local network", s.Error)
+		})
 
 		b.network.set(func() { b.network.homeless = nil })
 		b.network.changed <- struct{}{}
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
 	})
 }
 
@@ -206,8 +211,8 @@ func TestAddressIsAddedAnnouncedAndRemoved(t *testing.T) {
 		b.decide(t, true, 4)
 		synctest.Wait()
 		require.Equal(t, []netip.Addr{floating4}, b.network.have())
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) {
-			a.Equal(AddressStatusSpec{Held: []string{"10.77.0.100"}, Interface: "eth0", Epoch: 4, Announced: true}, *s)
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
+			a.Equal(resources.AddressStatusSpec{Held: []string{"10.77.0.100"}, Interface: "eth0", Epoch: 4, Announced: true}, *s)
 		})
 
 		time.Sleep(63 * time.Second)
@@ -220,7 +225,7 @@ func TestAddressIsAddedAnnouncedAndRemoved(t *testing.T) {
 		synctest.Wait()
 		require.Empty(t, b.network.have(), "no time may pass before it is gone")
 		require.Zero(t, b.network.joined)
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
 		require.Equal(t, []string{"address.added@4", "address.announced@4", "address.removed@4"}, b.journal.have())
 	})
 }
@@ -295,7 +300,7 @@ func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) {
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Contains(s.Error, "02:00:00:00:00:09 also claims floating address 10.77.0.100")
 			a.Equal([]string{"10.77.0.100"}, s.Held, "the lease says that it is ours")
 		})
@@ -309,11 +314,11 @@ func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
 		time.Sleep(DefaultTimes().Claim + DefaultTimes().Contest)
 		synctest.Wait()
 		require.Greater(t, len(b.network.since(start)), 5, "it is asked meanwhile whether the other still has it")
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 12})
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) {
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Contains(s.Error, "the node at 10.77.0.12 also claims")
 		})
 
@@ -335,7 +340,7 @@ func TestFailureIsReportedAndTriedAgain(t *testing.T) {
 		b.network.set(func() { b.network.broken = errors.New("no such network") })
 		b.decide(t, true, 1)
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) {
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Empty(s.Held)
 			a.Equal("no such network", s.Error)
 		})
@@ -344,17 +349,17 @@ func TestFailureIsReportedAndTriedAgain(t *testing.T) {
 		time.Sleep(DefaultTimes().Again)
 		synctest.Wait()
 		require.Equal(t, []netip.Addr{floating4}, b.network.have(), "it is not put off any longer")
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.True(s.Announced); a.Empty(s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.True(s.Announced); a.Empty(s.Error) })
 
 		b.network.set(func() { b.network.broken = errors.New("busy") })
 		b.decide(t, false, 1)
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Contains(s.Error, "busy") })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Contains(s.Error, "busy") })
 
 		b.network.set(func() { b.network.broken = nil })
 		time.Sleep(DefaultTimes().Again)
 		synctest.Wait()
-		b.expect(t, func(s *AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
+		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
 	})
 }
 

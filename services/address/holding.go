@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // holding is what the controller knows of the addresses it has put on this
@@ -18,7 +21,7 @@ import (
 // through a channel.
 type holding struct {
 	network Network
-	events  Events
+	events  events.Emitter
 	times   Times
 	logger  *zap.Logger
 	claims  chan claim
@@ -65,7 +68,7 @@ func newHolding(c *Controller, logger *zap.Logger) *holding {
 }
 
 // hold adds what is missing and announces what is due.
-func (h *holding) hold(spec AddressSpecSpec) {
+func (h *holding) hold(spec resources.AddressSpecSpec) {
 	h.errors, h.homeless, h.swept = nil, nil, false
 
 	if h.epoch != spec.Epoch {
@@ -125,7 +128,7 @@ func (h *holding) added(addr netip.Addr, link string) *assignment {
 
 	a := &assignment{link: link, added: time.Now()}
 	h.held[addr] = a
-	h.events.Emit("address.added", h.epoch, fmt.Sprintf("floating address %s is on %s", addr, link))
+	h.events.Emit(events.AddressAdded, h.epoch, fmt.Sprintf("floating address %s is on %s", addr, link))
 
 	return a
 }
@@ -144,7 +147,7 @@ func (h *holding) announce(addr netip.Addr, a *assignment) {
 	a.announced++
 
 	if a.announced == 1 {
-		h.events.Emit("address.announced", h.epoch, fmt.Sprintf("floating address %s is announced on %s", addr, a.link))
+		h.events.Emit(events.AddressAnnounced, h.epoch, fmt.Sprintf("floating address %s is announced on %s", addr, a.link))
 	}
 }
 
@@ -194,7 +197,7 @@ func (h *holding) hear(c claim) {
 
 	if a.rival.String() != c.from.String() {
 		message := h.conflict(c.addr, c.from).Error()
-		h.events.Emit("address.conflict", h.epoch, message)
+		h.events.Emit(events.AddressConflict, h.epoch, message)
 		h.logger.Warn(message)
 	}
 
@@ -211,7 +214,7 @@ func (h *holding) hear(c claim) {
 }
 
 // standBy finds out whether this node could hold the addresses, before it has to.
-func (h *holding) standBy(spec AddressSpecSpec) {
+func (h *holding) standBy(spec resources.AddressSpecSpec) {
 	h.homeless = nil
 
 	// What is wrong with those that can't be read, release says.
@@ -226,7 +229,7 @@ func (h *holding) standBy(spec AddressSpecSpec) {
 
 // release takes all addresses off this node: those it holds, those of the spec,
 // and once also those of a former antlerd.
-func (h *holding) release(spec AddressSpecSpec) {
+func (h *holding) release(spec resources.AddressSpecSpec) {
 	if h.swept {
 		return
 	}
@@ -273,7 +276,7 @@ func (h *holding) drop(chosen func(netip.Addr) bool) {
 		}
 
 		h.forget(addr)
-		h.events.Emit("address.removed", h.epoch, fmt.Sprintf("floating address %s is off %s", addr, link))
+		h.events.Emit(events.AddressRemoved, h.epoch, fmt.Sprintf("floating address %s is off %s", addr, link))
 	}
 }
 
@@ -316,8 +319,8 @@ func (h *holding) addresses() []netip.Addr {
 }
 
 // status returns what is the case now.
-func (h *holding) status() AddressStatusSpec {
-	status := AddressStatusSpec{Epoch: h.epoch, Announced: len(h.held) > 0}
+func (h *holding) status() resources.AddressStatusSpec {
+	status := resources.AddressStatusSpec{Epoch: h.epoch, Announced: len(h.held) > 0}
 	problems := slices.Concat(h.errors, h.homeless)
 
 	var links []string

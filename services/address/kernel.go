@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/sockdiag"
+	"antler/services/host/sockdiag"
 )
 
 // Kernel is the Network of the machine it runs on.

@@ -8,11 +8,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // SpecController decides whether this node should hold the floating address.
@@ -24,15 +21,15 @@ func (*SpecController) Name() string { return "address.SpecController" }
 // Inputs implements controller.Controller.
 func (*SpecController) Inputs() []controller.Input {
 	return []controller.Input{
-		resources.Input(authority.AuthorityStatusType, authority.AuthorityStatusID),
-		resources.Input(metadata.MasterStatusType, metadata.MasterStatusID),
-		resources.Input(node.ConfigType, node.ConfigID),
+		resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID),
+		resources.Input(resources.MasterStatusType, resources.MasterStatusID),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*SpecController) Outputs() []controller.Output {
-	return []controller.Output{{Type: AddressSpecType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.AddressSpecType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -53,22 +50,22 @@ func (c *SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 }
 
 func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) error {
-	cfg, err := resources.Read[*node.NodeConfig](ctx, r, node.ConfigID)
+	cfg, err := resources.Read[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil || cfg == nil {
 		return err
 	}
 
-	record, err := resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+	record, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil || record == nil {
 		return err
 	}
 
-	master, err := resources.Spec[*metadata.MasterStatus](ctx, r, metadata.MasterStatusID)
+	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil {
 		return err
 	}
 
-	before, err := resources.Spec[*AddressSpec](ctx, r, AddressSpecID)
+	before, err := resources.Spec[*resources.AddressSpec](ctx, r, resources.AddressSpecID)
 	if err != nil {
 		return err
 	}
@@ -78,7 +75,7 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 		return nil
 	}
 
-	err = safe.WriterModify(ctx, r, NewAddressSpec(), func(spec *AddressSpec) error {
+	err = safe.WriterModify(ctx, r, resources.NewAddressSpec(), func(spec *resources.AddressSpec) error {
 		spec.TypedSpec().Hold = verdict == hold
 		spec.TypedSpec().Epoch = record.Epoch
 		spec.TypedSpec().Candidate = cfg.TypedSpec().Self().Has(config.RoleMetadata)
@@ -110,7 +107,7 @@ const (
 
 // decide is the whole decision. before is what was decided last, nil after a
 // start of antlerd, when an address may be here from before.
-func decide(record authority.AuthorityStatusSpec, master *metadata.MasterStatusSpec, before *AddressSpecSpec) verdict {
+func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatusSpec, before *resources.AddressSpecSpec) verdict {
 	if record.Starting {
 		return undecided
 	}
@@ -127,24 +124,24 @@ func decide(record authority.AuthorityStatusSpec, master *metadata.MasterStatusS
 	current := master.Epoch == record.Epoch
 
 	switch master.Phase {
-	case metadata.PhaseServing:
+	case resources.MasterPhaseServing:
 		if current && (master.Answering || held) {
 			return hold
 		}
-	case metadata.PhaseRestarting, metadata.PhaseSaving:
+	case resources.MasterPhaseRestarting, resources.MasterPhaseSaving:
 		if current && held {
 			return hold
 		}
-	case metadata.PhaseStopped:
+	case resources.MasterPhaseStopped:
 		// Of an earlier epoch, or nothing was found yet of what runs.
 		if !current {
 			return orRelease(before)
 		}
 
 		return release
-	case metadata.PhaseStopping, metadata.PhaseUnmounting, metadata.PhaseFull, metadata.PhaseFailed, metadata.PhaseFormatting:
+	case resources.MasterPhaseStopping, resources.MasterPhaseUnmounting, resources.MasterPhaseFull, resources.MasterPhaseFailed, resources.MasterPhaseFormatting:
 		return release
-	case metadata.PhaseMounting, metadata.PhaseRecovering, metadata.PhaseStarting:
+	case resources.MasterPhaseMounting, resources.MasterPhaseRecovering, resources.MasterPhaseStarting:
 	}
 
 	return orRelease(before)
@@ -152,7 +149,7 @@ func decide(record authority.AuthorityStatusSpec, master *metadata.MasterStatusS
 
 // orRelease is for a holder whose master does not answer yet: it takes no
 // address, and right after a start of antlerd it takes none away either.
-func orRelease(before *AddressSpecSpec) verdict {
+func orRelease(before *resources.AddressSpecSpec) verdict {
 	if before == nil {
 		return undecided
 	}

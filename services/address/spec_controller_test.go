@@ -16,33 +16,31 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/node"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 func TestDecide(t *testing.T) {
 	const epoch = 7
 
-	holder := authority.AuthorityStatusSpec{Epoch: epoch, IsHolder: true, LeaseValid: true}
-	noLease := authority.AuthorityStatusSpec{Epoch: epoch, IsHolder: true}
-	noHolder := authority.AuthorityStatusSpec{Epoch: epoch}
-	starting := authority.AuthorityStatusSpec{Starting: true}
+	holder := resources.AuthorityStatusSpec{Epoch: epoch, IsHolder: true, LeaseValid: true}
+	noLease := resources.AuthorityStatusSpec{Epoch: epoch, IsHolder: true}
+	noHolder := resources.AuthorityStatusSpec{Epoch: epoch}
+	starting := resources.AuthorityStatusSpec{Starting: true}
 
-	master := func(phase metadata.Phase, epoch uint64, answering bool) *metadata.MasterStatusSpec {
-		return &metadata.MasterStatusSpec{Phase: phase, Epoch: epoch, Answering: answering}
+	master := func(phase resources.MasterPhase, epoch uint64, answering bool) *resources.MasterStatusSpec {
+		return &resources.MasterStatusSpec{Phase: phase, Epoch: epoch, Answering: answering}
 	}
-	serving := master(metadata.PhaseServing, epoch, true)
-	held := &AddressSpecSpec{Hold: true, Epoch: epoch}
-	heldBefore := &AddressSpecSpec{Hold: true, Epoch: epoch - 1}
-	free := &AddressSpecSpec{Epoch: epoch}
+	serving := master(resources.MasterPhaseServing, epoch, true)
+	held := &resources.AddressSpecSpec{Hold: true, Epoch: epoch}
+	heldBefore := &resources.AddressSpecSpec{Hold: true, Epoch: epoch - 1}
+	free := &resources.AddressSpecSpec{Epoch: epoch}
 
 	for _, c := range []struct {
 		name   string
-		record authority.AuthorityStatusSpec
-		master *metadata.MasterStatusSpec
-		before *AddressSpecSpec
+		record resources.AuthorityStatusSpec
+		master *resources.MasterStatusSpec
+		before *resources.AddressSpecSpec
 		want   verdict
 	}{
 		{"everything as it should be", holder, serving, free, hold},
@@ -50,24 +48,24 @@ func TestDecide(t *testing.T) {
 		{"adopted after a restart of antlerd", holder, serving, nil, hold},
 		{"the lease is lost", noLease, serving, held, release},
 		{"another node holds", noHolder, serving, held, release},
-		{"a master of another epoch", holder, master(metadata.PhaseServing, epoch-1, true), heldBefore, release},
+		{"a master of another epoch", holder, master(resources.MasterPhaseServing, epoch-1, true), heldBefore, release},
 		{"a new epoch on the same node", holder, serving, heldBefore, hold},
-		{"no answer yet", holder, master(metadata.PhaseServing, epoch, false), free, release},
-		{"one probe was missed", holder, master(metadata.PhaseServing, epoch, false), held, hold},
-		{"one probe was missed, but held in an older epoch", holder, master(metadata.PhaseServing, epoch, false), heldBefore, release},
-		{"restarted in place", holder, master(metadata.PhaseRestarting, epoch, false), held, hold},
-		{"restarted before it ever answered", holder, master(metadata.PhaseRestarting, epoch, false), free, release},
-		{"restarted in place without a lease", noLease, master(metadata.PhaseRestarting, epoch, false), held, release},
-		{"stopping", holder, master(metadata.PhaseStopping, epoch, true), held, release},
-		{"unmounting", holder, master(metadata.PhaseUnmounting, epoch, false), held, release},
-		{"failed", holder, master(metadata.PhaseFailed, epoch, true), held, release},
-		{"stopped", holder, master(metadata.PhaseStopped, epoch, false), nil, release},
-		{"on the way up", holder, master(metadata.PhaseMounting, epoch, false), free, release},
-		{"on the way up again, which is no restart in place", holder, master(metadata.PhaseStarting, epoch, false), held, release},
+		{"no answer yet", holder, master(resources.MasterPhaseServing, epoch, false), free, release},
+		{"one probe was missed", holder, master(resources.MasterPhaseServing, epoch, false), held, hold},
+		{"one probe was missed, but held in an older epoch", holder, master(resources.MasterPhaseServing, epoch, false), heldBefore, release},
+		{"restarted in place", holder, master(resources.MasterPhaseRestarting, epoch, false), held, hold},
+		{"restarted before it ever answered", holder, master(resources.MasterPhaseRestarting, epoch, false), free, release},
+		{"restarted in place without a lease", noLease, master(resources.MasterPhaseRestarting, epoch, false), held, release},
+		{"stopping", holder, master(resources.MasterPhaseStopping, epoch, true), held, release},
+		{"unmounting", holder, master(resources.MasterPhaseUnmounting, epoch, false), held, release},
+		{"failed", holder, master(resources.MasterPhaseFailed, epoch, true), held, release},
+		{"stopped", holder, master(resources.MasterPhaseStopped, epoch, false), nil, release},
+		{"on the way up", holder, master(resources.MasterPhaseMounting, epoch, false), free, release},
+		{"on the way up again, which is no restart in place", holder, master(resources.MasterPhaseStarting, epoch, false), held, release},
 		{"antlerd restarts: the lease is not known yet", starting, serving, nil, undecided},
 		{"antlerd restarts: the master is not known yet", holder, nil, nil, undecided},
-		{"antlerd restarts: the master is being looked at", holder, master(metadata.PhaseStarting, epoch, false), nil, undecided},
-		{"antlerd restarts: what runs was not found yet", holder, master(metadata.PhaseStopped, 0, false), nil, undecided},
+		{"antlerd restarts: the master is being looked at", holder, master(resources.MasterPhaseStarting, epoch, false), nil, undecided},
+		{"antlerd restarts: what runs was not found yet", holder, master(resources.MasterPhaseStopped, 0, false), nil, undecided},
 		{"antlerd restarts: it is known that another node holds", noHolder, nil, nil, release},
 		{"the master's status is gone", holder, nil, held, release},
 	} {
@@ -121,27 +119,27 @@ func TestSpecControllerFollowsLeaseAndMaster(t *testing.T) {
 	cfg.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.77.0.100/24")}
 	cfg.Cluster.Nodes, cfg.Node.Name = []config.Member{{Name: "n1", Roles: []config.Role{config.RoleMetadata}}}, "n1"
 
-	record := authority.NewAuthorityStatus()
+	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Starting = true
 
-	master := metadata.NewMasterStatus()
-	master.TypedSpec().Phase, master.TypedSpec().Epoch, master.TypedSpec().Answering = metadata.PhaseServing, 3, true
+	master := resources.NewMasterStatus()
+	master.TypedSpec().Phase, master.TypedSpec().Epoch, master.TypedSpec().Answering = resources.MasterPhaseServing, 3, true
 
-	require.NoError(t, st.Create(ctx, node.NewNodeConfig(cfg)))
+	require.NoError(t, st.Create(ctx, resources.NewNodeConfig(cfg)))
 	require.NoError(t, st.Create(ctx, record))
 	require.NoError(t, st.Create(ctx, master))
 
-	update(ctx, t, st, record, func(r *authority.AuthorityStatus) {
-		*r.TypedSpec() = authority.AuthorityStatusSpec{Epoch: 3, IsHolder: true, LeaseValid: true}
+	update(ctx, t, st, record, func(r *resources.AuthorityStatus) {
+		*r.TypedSpec() = resources.AuthorityStatusSpec{Epoch: 3, IsHolder: true, LeaseValid: true}
 	})
-	rtestutils.AssertResource(ctx, t, st, AddressSpecID, func(r *AddressSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.AddressSpecID, func(r *resources.AddressSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Hold)
 		a.EqualValues(3, r.TypedSpec().Epoch)
 		a.Equal([]string{"10.77.0.100/24"}, r.TypedSpec().Addresses)
 	})
 
-	update(ctx, t, st, record, func(r *authority.AuthorityStatus) { r.TypedSpec().LeaseValid = false })
-	rtestutils.AssertResource(ctx, t, st, AddressSpecID, func(r *AddressSpec, a *assert.Assertions) {
+	update(ctx, t, st, record, func(r *resources.AuthorityStatus) { r.TypedSpec().LeaseValid = false })
+	rtestutils.AssertResource(ctx, t, st, resources.AddressSpecID, func(r *resources.AddressSpec, a *assert.Assertions) {
 		a.False(r.TypedSpec().Hold)
 		a.True(r.TypedSpec().Candidate)
 		a.Equal([]string{"10.77.0.100/24"}, r.TypedSpec().Addresses, "so that it is known what to take off")

@@ -13,6 +13,10 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
+
+	"antler/api/constants"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // Member is a node of the cluster.
@@ -36,7 +40,7 @@ type Config struct {
 	AwaitRestore bool
 	// Dir keeps the store of a voter; it is made if it doesn't exist.
 	Dir    string
-	Timing Timing
+	Timing timing.Timing
 	// Listener accepts the connections of Raft; nil on a node that doesn't vote.
 	// The Authority closes it.
 	Listener net.Listener
@@ -111,7 +115,7 @@ type Authority struct {
 	lease    HolderLease
 	nodes    map[string]NodeView
 	alive    map[string]bool
-	report   Report
+	report   resources.Report
 	// guardTTL is that of the guard which this node offers, 0 for none; guardedUntil
 	// is zero unless it is bound by one.
 	guardTTL     time.Duration
@@ -199,7 +203,7 @@ func (a *Authority) recall() time.Time {
 		return a.started.Add(a.config.Timing.LeaseTTL)
 	}
 
-	return a.started.Add(min(left, a.config.Timing.LeaseTTL+MaxHold))
+	return a.started.Add(min(left, a.config.Timing.LeaseTTL+constants.MaxHold))
 }
 
 // Run takes part until ctx ends. A store that can't be used is not an error of
@@ -293,7 +297,7 @@ func (a *Authority) Changed() <-chan struct{} {
 }
 
 // Report is what this node tells the leader about itself from now on.
-func (a *Authority) Report(r Report) {
+func (a *Authority) Report(r resources.Report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 

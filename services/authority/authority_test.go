@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest/observer"
 
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -19,13 +20,13 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	c.formed()
 
 	for _, n := range []string{"n1", "n2", "n3"} {
-		s := c.await(n, "knows it is formed", func(s authority.AuthorityStatusSpec) bool { return s.Formatted })
+		s := c.await(n, "knows it is formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
 		require.Equal(t, []string{"n1", "n2"}, s.UpToDate)
 		require.Equal(t, "k", s.ClusterID)
 	}
 
 	// Leadership is kept off the serving node.
-	c.await("n2", "n1 doesn't lead", func(s authority.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
+	c.await("n2", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
 
 	// The holder dies without a word. The next one waits until its lease is over.
 	before := time.Now()
@@ -39,7 +40,7 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 
 	// It comes back, and learns that another holds.
 	c.start(up, "n1")
-	s = c.await("n1", "knows epoch 2", func(s authority.AuthorityStatusSpec) bool { return s.Epoch == 2 })
+	s = c.await("n1", "knows epoch 2", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 2 })
 	require.False(t, s.MayServe() && !s.Starting)
 	require.ErrorIs(t, c.nodes["n1"].Outdate(c.ctx(), "n2"), authority.ErrNotHolder)
 }
@@ -55,7 +56,7 @@ func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
 	lost := make(chan time.Time, 1)
 
 	go func() {
-		c.await("n1", "loses its lease", func(s authority.AuthorityStatusSpec) bool { return !s.LeaseValid })
+		c.await("n1", "loses its lease", func(s resources.AuthorityStatusSpec) bool { return !s.LeaseValid })
 		lost <- time.Now()
 	}()
 
@@ -79,7 +80,7 @@ func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
 	require.Empty(t, c.nodes["n1"].stood(cut))
 
 	c.network.isolate("n1", false)
-	c.await("n1", "learns who holds", func(s authority.AuthorityStatusSpec) bool { return s.Holder == "n2" })
+	c.await("n1", "learns who holds", func(s resources.AuthorityStatusSpec) bool { return s.Holder == "n2" })
 }
 
 func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
@@ -88,10 +89,10 @@ func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 
-	leader := c.await("n2", "n1 doesn't lead", func(s authority.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" }).Leader
+	leader := c.await("n2", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" }).Leader
 	c.nodes[leader].stop()
 
-	c.await("n1", "finds another leader", func(s authority.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != leader })
+	c.await("n1", "finds another leader", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != leader })
 	require.EqualValues(t, 1, c.serves("n1", 1).Epoch)
 }
 
@@ -117,21 +118,21 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 
 	c.formed()
 
-	begun := c.await("n1", "follows the witness", func(s authority.AuthorityStatusSpec) bool { return s.Leader == "n3" })
+	begun := c.await("n1", "follows the witness", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" })
 	// One whose log is behind isn't elected: all that formed the cluster has arrived.
-	c.await("n1", "is renewed", func(s authority.AuthorityStatusSpec) bool {
+	c.await("n1", "is renewed", func(s resources.AuthorityStatusSpec) bool {
 		return s.LeaseUntil.Sub(begun.LeaseUntil) > testTiming().RenewInterval
 	})
 
 	c.network.link("n1", "n3", true)
 	cut := time.Now()
 
-	c.await("n1", "leads", func(s authority.AuthorityStatusSpec) bool { return s.Leader == "n1" && s.LeaseValid })
-	c.await("n1", "hands the leadership to who hears all", func(s authority.AuthorityStatusSpec) bool { return s.Leader == "n2" && s.LeaseValid })
+	c.await("n1", "leads", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n1" && s.LeaseValid })
+	c.await("n1", "hands the leadership to who hears all", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n2" && s.LeaseValid })
 	require.Equal(t, "n3", c.nodes["n2"].Reports()["n1"].Report.Unheard)
 
 	c.network.link("n1", "n3", false)
-	c.await("n1", "follows the witness again", func(s authority.AuthorityStatusSpec) bool { return s.Leader == "n3" && s.LeaseValid })
+	c.await("n1", "follows the witness again", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" && s.LeaseValid })
 	require.EqualValues(t, 1, c.serves("n1", 1).Epoch)
 	require.Len(t, c.nodes["n1"].stood(cut), 1)
 }
@@ -186,10 +187,10 @@ func TestSwitchoverNeedsNoWait(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 
-	c.await("n3", "knows epoch 1", func(s authority.AuthorityStatusSpec) bool { return s.Epoch == 1 })
+	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
 	require.ErrorIs(t, c.nodes["n3"].SetTarget(c.ctx(), "n3"), authority.ErrNotReplica)
 	require.NoError(t, c.nodes["n3"].SetTarget(c.ctx(), "n2"))
-	c.await("n1", "is asked to hand over", func(s authority.AuthorityStatusSpec) bool { return s.Target == "n2" })
+	c.await("n1", "is asked to hand over", func(s resources.AuthorityStatusSpec) bool { return s.Target == "n2" })
 
 	before := time.Now()
 
@@ -206,11 +207,11 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 	c.formed()
 
 	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
-	c.await("n3", "n2 is outdated", func(s authority.AuthorityStatusSpec) bool { return len(s.UpToDate) == 1 })
+	c.await("n3", "n2 is outdated", func(s resources.AuthorityStatusSpec) bool { return len(s.UpToDate) == 1 })
 
 	no := func(context.Context) (bool, error) { return false, nil }
 	require.NoError(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", no))
-	require.Equal(t, []string{"n1"}, c.await("n1", "", func(authority.AuthorityStatusSpec) bool { return true }).UpToDate)
+	require.Equal(t, []string{"n1"}, c.await("n1", "", func(resources.AuthorityStatusSpec) bool { return true }).UpToDate)
 
 	// The kernel asks to fence while a look at it is on its way: the look loses.
 	overtaken := func(ctx context.Context) (bool, error) { return true, c.nodes["n1"].Outdate(ctx, "n2") }
@@ -218,7 +219,7 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 
 	c.nodes["n1"].stop()
 
-	s := c.await("n2", "says why nobody serves", func(s authority.AuthorityStatusSpec) bool {
+	s := c.await("n2", "says why nobody serves", func(s resources.AuthorityStatusSpec) bool {
 		return s.HaveQuorum && strings.Contains(s.Reason, "n2 lacks acknowledged writes")
 	})
 	require.Contains(t, s.Reason, "antlerctl failover NODE --force")
@@ -234,7 +235,7 @@ func TestClusterOfOne(t *testing.T) {
 
 	c := newClusterOf(t, "n1")
 	c.start(blank, "n1")
-	c.await("n1", "has consent", func(s authority.AuthorityStatusSpec) bool { return s.Phase == authority.PhaseForming })
+	c.await("n1", "has consent", func(s resources.AuthorityStatusSpec) bool { return s.Phase == resources.AuthorityPhaseForming })
 	c.nodes["n1"].Report(up)
 	c.serves("n1", 1)
 	require.NoError(t, c.nodes["n1"].Formatted(c.ctx()))
@@ -251,7 +252,7 @@ func TestNodeThatDoesNotVoteSeesEverything(t *testing.T) {
 	c.start(blank, "n4")
 	c.formed()
 
-	s := c.await("n4", "sees the holder and itself", func(s authority.AuthorityStatusSpec) bool {
+	s := c.await("n4", "sees the holder and itself", func(s resources.AuthorityStatusSpec) bool {
 		return s.Holder == "n1" && s.Members[0].Alive && s.Members[3].Alive
 	})
 	require.False(t, s.Voting)
@@ -286,7 +287,7 @@ func TestForceIsRefusedWhileTheHolderMayServe(t *testing.T) {
 
 	c := newCluster(t)
 	c.formed()
-	c.await("n3", "knows epoch 1", func(s authority.AuthorityStatusSpec) bool { return s.Epoch == 1 })
+	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
 	require.ErrorIs(t, c.nodes["n3"].ForceGrant(c.ctx(), "n2", "ann", "impatient"), authority.ErrLeaseRunning)
 	c.serves("n1", 1)
 }
@@ -318,7 +319,7 @@ func TestPlannedRestartKeepsTheEpoch(t *testing.T) {
 	require.EqualValues(t, 7, s.MetaVersion)
 
 	// The new run ends the hold, so a crash now costs no more than usual.
-	c.await("n2", "the hold is over", func(s authority.AuthorityStatusSpec) bool { return s.Hold == 0 })
+	c.await("n2", "the hold is over", func(s resources.AuthorityStatusSpec) bool { return s.Hold == 0 })
 	c.nodes["n1"].stop()
 
 	before = time.Now()
@@ -362,7 +363,7 @@ func TestNodeThatFailsIsNotTriedAgainAtOnce(t *testing.T) {
 
 	require.NoError(t, c.nodes["n1"].Release(c.ctx(), "fsck found errors", true))
 	s := c.serves("n2", 2)
-	require.Equal(t, authority.GiveUp{Epoch: 1, Failed: true, Reason: "fsck found errors", Streak: 1}, s.GiveUps["n1"])
+	require.Equal(t, resources.GiveUp{Epoch: 1, Failed: true, Reason: "fsck found errors", Streak: 1}, s.GiveUps["n1"])
 }
 
 // It is the only one that can serve, and said that it stops when nobody heard it.
@@ -371,8 +372,8 @@ func TestAReleaseThatNobodyHeardIsRepeated(t *testing.T) {
 
 	c := newCluster(t)
 	c.formed()
-	c.nodes["n2"].Report(authority.Report{Replica: authority.ReplicaReport{Phase: "down", Error: "its disk is gone"}})
-	c.await("n1", "n2 can't serve", func(s authority.AuthorityStatusSpec) bool { return s.HaveQuorum })
+	c.nodes["n2"].Report(resources.Report{Replica: resources.ReplicaReport{Phase: "down", Error: "its disk is gone"}})
+	c.await("n1", "n2 can't serve", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum })
 
 	c.network.isolate("n1", true)
 
@@ -398,12 +399,12 @@ func TestNewClusterAwaitsARestore(t *testing.T) {
 	c.start(blank, "n1", "n2", "n3")
 
 	for _, n := range []string{"n1", "n2"} {
-		c.await(n, "has consent", func(s authority.AuthorityStatusSpec) bool { return s.Phase == authority.PhaseForming })
+		c.await(n, "has consent", func(s resources.AuthorityStatusSpec) bool { return s.Phase == resources.AuthorityPhaseForming })
 		c.nodes[n].Report(up)
 	}
 
 	for _, n := range []string{"n1", "n2", "n3"} {
-		s := c.await(n, "says what it waits for", func(s authority.AuthorityStatusSpec) bool { return strings.Contains(s.Reason, "metadata.awaitRestore") })
+		s := c.await(n, "says what it waits for", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Reason, "metadata.awaitRestore") })
 		require.Zero(t, s.Epoch)
 	}
 
@@ -416,7 +417,7 @@ func TestNewClusterAwaitsARestore(t *testing.T) {
 	require.NoError(t, c.nodes["n2"].Formatted(c.ctx()))
 
 	c.nodes["n2"].stop()
-	c.await("n3", "n2's lease is over", func(s authority.AuthorityStatusSpec) bool {
+	c.await("n3", "n2's lease is over", func(s resources.AuthorityStatusSpec) bool {
 		return strings.Contains(s.Reason, "n1 lacks acknowledged writes")
 	})
 }

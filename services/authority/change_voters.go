@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // agree asks all voters of the configuration whether they have the same ones in theirs, and
@@ -140,7 +140,7 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 		select {
 		case <-ctx.Done():
 			return reject(ErrCannotChangeVoters, "%s has not got the log of the quorum within %s, and doesn't vote yet (%v): see its log and whether all nodes reach its TCP port %d, and ask again",
-				name, patience, err, config.RaftPort)
+				name, patience, err, constants.RaftPort)
 		case <-time.After(a.config.Timing.RenewInterval / 2):
 		}
 	}

@@ -24,7 +24,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // patience is how long a test waits for what must happen.
@@ -51,8 +53,8 @@ type node struct {
 }
 
 // testTiming is half of the product's.
-func testTiming() authority.Timing {
-	timing := authority.DefaultTiming()
+func testTiming() timing.Timing {
+	timing := timing.Default()
 	for _, d := range []*time.Duration{
 		&timing.RenewInterval, &timing.ReportInterval, &timing.RenewTimeout, &timing.AliveWithin, &timing.LeaseTTL, &timing.FenceDeadline,
 		&timing.ClockMargin, &timing.GrantWait, &timing.RaftHeartbeat, &timing.RaftElection, &timing.LeaderSilence, &timing.HeartbeatInterval, &timing.RaftLeaderLease,
@@ -113,7 +115,7 @@ func freeAddress(t testing.TB) string {
 }
 
 // start starts nodes, with replicas that report themselves as given.
-func (c *cluster) start(report authority.Report, names ...string) {
+func (c *cluster) start(report resources.Report, names ...string) {
 	c.t.Helper()
 
 	for _, name := range names {
@@ -188,7 +190,7 @@ func callerFromTLS(ctx context.Context) (string, error) {
 }
 
 // await waits until the node's status is as wanted.
-func (c *cluster) await(name, what string, is func(authority.AuthorityStatusSpec) bool) authority.AuthorityStatusSpec {
+func (c *cluster) await(name, what string, is func(resources.AuthorityStatusSpec) bool) resources.AuthorityStatusSpec {
 	c.t.Helper()
 
 	deadline := time.NewTimer(patience)
@@ -217,10 +219,10 @@ func (c *cluster) await(name, what string, is func(authority.AuthorityStatusSpec
 }
 
 // serves waits until the node has a lease of the epoch.
-func (c *cluster) serves(name string, epoch uint64) authority.AuthorityStatusSpec {
+func (c *cluster) serves(name string, epoch uint64) resources.AuthorityStatusSpec {
 	c.t.Helper()
 
-	return c.await(name, "has a lease", func(s authority.AuthorityStatusSpec) bool {
+	return c.await(name, "has a lease", func(s resources.AuthorityStatusSpec) bool {
 		return s.LeaseValid && s.Epoch == epoch
 	})
 }
@@ -232,7 +234,7 @@ func (c *cluster) formed() {
 	c.start(blank, "n1", "n2", "n3")
 
 	for _, n := range []string{"n1", "n2"} {
-		c.await(n, "has consent", func(s authority.AuthorityStatusSpec) bool { return s.Phase == authority.PhaseForming })
+		c.await(n, "has consent", func(s resources.AuthorityStatusSpec) bool { return s.Phase == resources.AuthorityPhaseForming })
 	}
 
 	c.nodes["n1"].Report(up)
@@ -249,6 +251,6 @@ func (c *cluster) ctx() context.Context {
 }
 
 var (
-	blank = authority.Report{Replica: authority.ReplicaReport{Phase: "blank"}}
-	up    = authority.Report{Replica: authority.ReplicaReport{Phase: "up", Disk: "UpToDate"}}
+	blank = resources.Report{Replica: resources.ReplicaReport{Phase: "blank"}}
+	up    = resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "UpToDate"}}
 )

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+
+	"antler/api/resources"
 )
 
 // CommandVersion is the version of the commands' meaning. A command of another
@@ -15,40 +17,35 @@ const CommandVersion = 1
 // the log.
 const maxCommandSize = 64 << 10
 
-// Kind is what a command asks for.
-type Kind string
-
 // The kinds of commands and who says them: the leader (Consent, Grant,
 // ClearTarget, Guard, Dead), the holder about itself and its peer (Formatted, Release, Hold,
 // Outdate, MarkUpToDate, RecordVersion), or a person (SetTarget, ForceGrant,
 // AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica).
 const (
-	KindConsent       Kind = "consent"
-	KindFormatted     Kind = "formatted"
-	KindGrant         Kind = "grant"
-	KindRelease       Kind = "release"
-	KindHold          Kind = "hold"
-	KindOutdate       Kind = "outdate"
-	KindMarkUpToDate  Kind = "mark-up-to-date"
-	KindSetTarget     Kind = "set-target"
-	KindClearTarget   Kind = "clear-target"
-	KindRecordVersion Kind = "record-version"
-	KindAcceptVersion Kind = "accept-version"
-	KindForceGrant    Kind = "force-grant"
-	KindRestore       Kind = "restore"
-	KindReplaceStore  Kind = "replace-store"
-	KindDiscard       Kind = "discard"
-	KindMoveReplica   Kind = "move-replica"
-	KindGuard         Kind = "guard"
-	KindDead          Kind = "dead"
+	KindConsent       resources.CommandKind = "consent"
+	KindFormatted     resources.CommandKind = "formatted"
+	KindGrant         resources.CommandKind = "grant"
+	KindRelease       resources.CommandKind = "release"
+	KindHold          resources.CommandKind = "hold"
+	KindOutdate       resources.CommandKind = "outdate"
+	KindMarkUpToDate  resources.CommandKind = "mark-up-to-date"
+	KindSetTarget     resources.CommandKind = "set-target"
+	KindClearTarget   resources.CommandKind = "clear-target"
+	KindRecordVersion resources.CommandKind = "record-version"
+	KindAcceptVersion resources.CommandKind = "accept-version"
+	KindReplaceStore  resources.CommandKind = "replace-store"
+	KindDiscard       resources.CommandKind = "discard"
+	KindMoveReplica   resources.CommandKind = "move-replica"
+	KindGuard         resources.CommandKind = "guard"
+	KindDead          resources.CommandKind = "dead"
 )
 
 // Command is one entry of the log. Which fields a kind uses is said where it is
 // applied, in fsm.go.
 type Command struct {
-	Version int    `json:"v"`
-	Kind    Kind   `json:"kind"`
-	Epoch   uint64 `json:"epoch,omitempty"`
+	Version int                   `json:"v"`
+	Kind    resources.CommandKind `json:"kind"`
+	Epoch   uint64                `json:"epoch,omitempty"`
 	// Term is the Raft term in which a grant was decided: in another one its
 	// reasons don't hold.
 	Term uint64 `json:"term,omitempty"`

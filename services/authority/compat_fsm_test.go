@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/api/compat"
+	"antler/api/resources"
 )
 
 // releasedCommands are the commands of the released log, in order. They cover every kind and every field.
@@ -20,9 +21,9 @@ func releasedCommands() []Command {
 		{Kind: KindSetTarget, Epoch: 1, Node: "n2"},
 		{Kind: KindClearTarget, Epoch: 1},
 		{Kind: KindRelease, Epoch: 1, Node: "n1", Failed: true, Reason: "disk failed"},
-		{Kind: KindForceGrant, Epoch: 2, Term: 2, Node: "n2", Who: "admin", Why: "n1 is lost", At: at + 1},
+		{Kind: resources.CommandForceGrant, Epoch: 2, Term: 2, Node: "n2", Who: "admin", Why: "n1 is lost", At: at + 1},
 		{Kind: KindAcceptVersion, Epoch: 2, MetaVersion: 90, MetadataID: 0xfedcba9876543210, Who: "admin", Why: "older", At: at + 2},
-		{Kind: KindRestore, Epoch: 3, Term: 2, Node: "n2", MetaVersion: 80, MetadataID: 0xfedcba9876543210, Who: "admin", Why: "backup", At: at + 3},
+		{Kind: resources.CommandRestore, Epoch: 3, Term: 2, Node: "n2", MetaVersion: 80, MetadataID: 0xfedcba9876543210, Who: "admin", Why: "backup", At: at + 3},
 		{Kind: KindFormatted, Epoch: 3, Node: "n2"},
 		{Kind: KindReplaceStore, Epoch: 3, Node: "n1", Who: "admin", Why: "new card", At: at + 4},
 		{Kind: KindMoveReplica, Epoch: 3, Node: "n3", Peer: "n1", ConsentID: "consent-2", Who: "admin", Why: "move", At: at + 5},
@@ -63,17 +64,17 @@ func TestReleasedStateDecodes(t *testing.T) {
 	const at = 1772366400
 
 	want := State{
-		Phase: PhaseFormed, ConsentID: "consent-1", ClusterID: "cluster-1",
+		Phase: resources.AuthorityPhaseFormed, ConsentID: "consent-1", ClusterID: "cluster-1",
 		Replicas: []string{"n2", "n3"}, Consents: map[string]string{"n3": "consent-2"}, Moves: 1,
 		Epoch: 3, Holder: "n2", LastHolder: "n2", Target: "n3", HoldMS: 20000, HoldSeq: 1,
 		UpToDate: []string{"n2", "n3"}, Observed: map[string]uint64{"n3": 3},
 		MetaVersion: 80, MetadataID: 0xfedcba9876543210,
-		GiveUps: map[string]GiveUp{"n1": {Epoch: 1, Failed: true, Reason: "disk failed", Streak: 1}},
-		Guards:  map[string]Guard{"n1": {Boot: "boot-1", TTLMS: 40000, Dead: true}},
-		Audit: []Audit{
-			{Kind: KindForceGrant, Node: "n2", Epoch: 2, Who: "admin", Why: "n1 is lost", At: at + 1},
+		GiveUps: map[string]resources.GiveUp{"n1": {Epoch: 1, Failed: true, Reason: "disk failed", Streak: 1}},
+		Guards:  map[string]resources.Guard{"n1": {Boot: "boot-1", TTLMS: 40000, Dead: true}},
+		Audit: []resources.Audit{
+			{Kind: resources.CommandForceGrant, Node: "n2", Epoch: 2, Who: "admin", Why: "n1 is lost", At: at + 1},
 			{Kind: KindAcceptVersion, Epoch: 2, Who: "admin", Why: "older", At: at + 2},
-			{Kind: KindRestore, Node: "n2", Epoch: 3, Who: "admin", Why: "backup", At: at + 3},
+			{Kind: resources.CommandRestore, Node: "n2", Epoch: 3, Who: "admin", Why: "backup", At: at + 3},
 			{Kind: KindReplaceStore, Node: "n1", Epoch: 3, Who: "admin", Why: "new card", At: at + 4},
 			{Kind: KindMoveReplica, Node: "n3", Epoch: 3, Who: "admin", Why: "move", At: at + 5},
 			{Kind: KindDiscard, Node: "n3", Epoch: 3, Who: "admin", Why: "split brain", At: at + 6},

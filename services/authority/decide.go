@@ -5,13 +5,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // Situation is all that the leader's decision depends on.
 type Situation struct {
 	Now     time.Time
 	Self    string
-	Timing  Timing
+	Timing  timing.Timing
 	Members []Member
 	// AwaitRestore: see config.Metadata.
 	AwaitRestore bool
@@ -33,7 +36,7 @@ type Situation struct {
 // NodeView is a node as the leader sees it.
 type NodeView struct {
 	LastSeen time.Time
-	Report   Report
+	Report   resources.Report
 	// Clock is what its wall clock showed then.
 	Clock time.Time
 }
@@ -60,7 +63,7 @@ type Action struct {
 	// Replicas to consent to.
 	Replicas []string
 	// Guard to record.
-	Guard Guard
+	Guard resources.Guard
 	// Reason is what keeps the cluster from serving, and what to do about it.
 	Reason string
 }
@@ -69,7 +72,7 @@ type Action struct {
 // it again at every event and at least once per RenewInterval.
 func Decide(s Situation) Action {
 	action := s.serve()
-	if action.Kind != ActWait || s.Record.Phase == PhaseNone {
+	if action.Kind != ActWait || s.Record.Phase == resources.AuthorityPhaseNone {
 		return action
 	}
 
@@ -85,7 +88,7 @@ func Decide(s Situation) Action {
 // serve is the decision about who serves.
 func (s Situation) serve() Action {
 	switch {
-	case s.Record.Phase == PhaseNone:
+	case s.Record.Phase == resources.AuthorityPhaseNone:
 		return s.form()
 	case s.Record.Holder != "" && s.Now.Before(s.GrantAt):
 		return s.watch()
@@ -196,7 +199,7 @@ func (s Situation) appoint() Action {
 		return Action{Kind: ActWait, Reason: "consent is given, but " + waiting}
 	}
 
-	if s.AwaitRestore && s.Record.Phase == PhaseForming && s.Record.MetaVersion == 0 {
+	if s.AwaitRestore && s.Record.Phase == resources.AuthorityPhaseForming && s.Record.MetaVersion == 0 {
 		return Action{Kind: ActWait, Reason: awaitsRestore}
 	}
 
@@ -332,7 +335,7 @@ func (s Situation) lastFailed() bool {
 
 func (s Situation) alive(n string) bool { return s.Nodes[n].alive(s.Now, s.Timing) }
 
-func (n NodeView) alive(now time.Time, t Timing) bool {
+func (n NodeView) alive(now time.Time, t timing.Timing) bool {
 	return !n.LastSeen.IsZero() && now.Sub(n.LastSeen) <= t.AliveWithin
 }
 

@@ -6,7 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // now in these tests; the last lease was over long ago unless a test says
@@ -15,17 +17,17 @@ var now = time.Unix(5000, 0)
 
 // situation is three live nodes after n1 was holder of epoch 1, with n3 leading.
 func situation(record authority.State) authority.Situation {
-	seen := func(r authority.Report) authority.NodeView { return authority.NodeView{LastSeen: now, Report: r} }
+	seen := func(r resources.Report) authority.NodeView { return authority.NodeView{LastSeen: now, Report: r} }
 	long := now.Add(-time.Hour)
 
 	return authority.Situation{
-		Now: now, Self: "n3", Timing: authority.DefaultTiming(), Record: record,
+		Now: now, Self: "n3", Timing: timing.Default(), Record: record,
 		Members: []authority.Member{
 			{Name: "n1", Voter: true, Replica: true}, {Name: "n2", Voter: true, Replica: true},
 			{Name: "n3", Voter: true}, {Name: "n4"},
 		},
 		Nodes: map[string]authority.NodeView{
-			"n1": seen(up), "n2": seen(up), "n3": seen(authority.Report{}),
+			"n1": seen(up), "n2": seen(up), "n3": seen(resources.Report{}),
 		},
 		GrantAt: long, LedSince: long, EpochSince: long, ReleasedSince: long, TargetSet: long,
 		GaveUp: map[string]time.Time{},
@@ -33,7 +35,7 @@ func situation(record authority.State) authority.Situation {
 }
 
 func TestDecide(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	release := authority.Command{Kind: authority.KindRelease, Epoch: 1, Node: "n1"}
 	failed := authority.Command{Kind: authority.KindRelease, Epoch: 1, Node: "n1", Failed: true, Reason: "no disk"}
 	twice := []authority.Command{
@@ -47,12 +49,12 @@ func TestDecide(t *testing.T) {
 			s.Nodes[n] = authority.NodeView{LastSeen: now.Add(-timing.AliveWithin - 1), Report: s.Nodes[n].Report}
 		}
 	}
-	says := func(n string, r authority.Report) func(*authority.Situation) {
+	says := func(n string, r resources.Report) func(*authority.Situation) {
 		return func(s *authority.Situation) { s.Nodes[n] = authority.NodeView{LastSeen: now, Report: r} }
 	}
 	lease := func(s *authority.Situation) { s.GrantAt = now.Add(time.Second) }
 	consent := authority.Command{Kind: authority.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2"}}
-	restore := authority.Command{Kind: authority.KindRestore, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7, Who: "ann", Why: "the house burnt"}
+	restore := authority.Command{Kind: resources.CommandRestore, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7, Who: "ann", Why: "the house burnt"}
 	awaits := func(s *authority.Situation) { s.AwaitRestore = true }
 	leads := func(n string) func(*authority.Situation) { return func(s *authority.Situation) { s.Self = n } }
 
@@ -71,11 +73,11 @@ func TestDecide(t *testing.T) {
 			authority.Action{Kind: authority.ActWait}, "n3 has not reported",
 		},
 		"a device with data": {
-			authority.State{}, []func(*authority.Situation){says("n1", blank), says("n2", authority.Report{Replica: authority.ReplicaReport{Phase: "refused", Error: "/dev/sda holds ext4"}})},
+			authority.State{}, []func(*authority.Situation){says("n1", blank), says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "refused", Error: "/dev/sda holds ext4"}})},
 			authority.Action{Kind: authority.ActWait}, "n2: its replica's device is refused, not blank: /dev/sda holds ext4",
 		},
 		"a floating address of another network": {
-			authority.State{}, []func(*authority.Situation){says("n1", blank), says("n2", authority.Report{Replica: blank.Replica, AddressError: "10.9.0.1 is outside every local network"})},
+			authority.State{}, []func(*authority.Situation){says("n1", blank), says("n2", resources.Report{Replica: blank.Replica, AddressError: "10.9.0.1 is outside every local network"})},
 			authority.Action{Kind: authority.ActWait}, "n2: its floating address: 10.9.0.1 is outside every local network",
 		},
 		"the holder has a lease": {
@@ -99,11 +101,11 @@ func TestDecide(t *testing.T) {
 			authority.Action{Kind: authority.ActWait}, "n2 is not reachable",
 		},
 		"its replica isn't up": {
-			formed(t), []func(*authority.Situation){says("n2", authority.Report{Replica: authority.ReplicaReport{Phase: "down", Error: "no module"}})},
+			formed(t), []func(*authority.Situation){says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "down", Error: "no module"}})},
 			authority.Action{Kind: authority.ActWait}, "n2 has no running replica (down): no module",
 		},
 		"its replica is diskless": {
-			formed(t), []func(*authority.Situation){says("n2", authority.Report{Replica: authority.ReplicaReport{Phase: "up", Disk: "Diskless"}})},
+			formed(t), []func(*authority.Situation){says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "Diskless"}})},
 			authority.Action{Kind: authority.ActWait}, "n2 has a replica that is Diskless",
 		},
 		"released, but the lease may run": {
@@ -119,7 +121,7 @@ func TestDecide(t *testing.T) {
 			authority.Action{Kind: authority.ActGrant, Node: "n1"}, "",
 		},
 		"released because it goes down": {
-			formed(t, release), []func(*authority.Situation){dead("n2"), says("n1", authority.Report{Replica: up.Replica, Leaving: true})},
+			formed(t, release), []func(*authority.Situation){dead("n2"), says("n1", resources.Report{Replica: up.Replica, Leaving: true})},
 			authority.Action{Kind: authority.ActWait}, "n1 is going down",
 		},
 		"failed a moment ago": {
@@ -188,11 +190,11 @@ func TestDecide(t *testing.T) {
 			authority.Action{Kind: authority.ActWait}, "",
 		},
 		"the standby leads, and the holder doesn't hear the witness": {
-			formed(t), []func(*authority.Situation){lease, leads("n2"), says("n1", authority.Report{Unheard: "n3"})},
+			formed(t), []func(*authority.Situation){lease, leads("n2"), says("n1", resources.Report{Unheard: "n3"})},
 			authority.Action{Kind: authority.ActWait}, "",
 		},
 		"the holder leads, and doesn't hear the witness": {
-			formed(t), []func(*authority.Situation){lease, leads("n1"), says("n1", authority.Report{Unheard: "n3"})},
+			formed(t), []func(*authority.Situation){lease, leads("n1"), says("n1", resources.Report{Unheard: "n3"})},
 			authority.Action{Kind: authority.ActTransfer, Node: "n2"}, "",
 		},
 		"the witness leads": {
@@ -201,7 +203,7 @@ func TestDecide(t *testing.T) {
 		},
 		"first grant after the consent": {
 			apply(t, authority.State{}, consent),
-			[]func(*authority.Situation){says("n1", authority.Report{Replica: authority.ReplicaReport{Phase: "up", Disk: "Inconsistent"}})},
+			[]func(*authority.Situation){says("n1", resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "Inconsistent"}})},
 			authority.Action{Kind: authority.ActGrant, Node: "n1"}, "",
 		},
 		"consent is given by a cluster that awaits a restore": {

@@ -5,19 +5,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
-func kindsBetween(was, is AuthorityStatusSpec) []string {
+func kindsBetween(was, is resources.AuthorityStatusSpec) []string {
 	var kinds []string
 	for _, e := range eventsBetween(was, is) {
-		kinds = append(kinds, e.kind)
+		kinds = append(kinds, string(e.kind))
 	}
 
 	return kinds
 }
 
 func TestAGrantIsToldOnce(t *testing.T) {
-	holds := AuthorityStatusSpec{
+	holds := resources.AuthorityStatusSpec{
 		Self: "n1", ConsentID: "c", Epoch: 1, Holder: "n1", IsHolder: true, HaveQuorum: true, Formatted: true, Leader: "n2", Replicas: []string{"n1", "n2"},
 	}
 
@@ -26,7 +28,7 @@ func TestAGrantIsToldOnce(t *testing.T) {
 	require.Equal(t, []string{"authority.formed", "authority.granted"}, kindsBetween(forming, holds), "the first one ever")
 
 	// The machine was reset: nothing is known of the lease, nor of the record.
-	started := AuthorityStatusSpec{Self: "n1"}
+	started := resources.AuthorityStatusSpec{Self: "n1"}
 	require.Equal(t, []string{"authority.leader"}, kindsBetween(started, holds))
 
 	again := holds

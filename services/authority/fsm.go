@@ -2,7 +2,9 @@ package authority
 
 import (
 	"slices"
-	"time"
+
+	"antler/api/constants"
+	"antler/api/resources"
 )
 
 // The safety argument, for the record alone (that a holder stops before the
@@ -28,10 +30,6 @@ import (
 //     back, and DRBD would compare what the two remember, which says nothing of what the
 //     holder and a third have written since: hence the new consent (State.ConsentFor).
 
-// MaxHold is the longest hold the record accepts. It isn't in Timing because
-// all voters must agree on it.
-const MaxHold = 30 * time.Second
-
 // Apply returns the record after the command, or the unchanged record and a
 // Rejection. Every command is valid in every state; nothing panics.
 func (s State) Apply(c Command) (State, error) {
@@ -48,7 +46,7 @@ func (s *State) apply(c Command) error {
 		return s.consent(c)
 	}
 
-	if s.Phase == PhaseNone {
+	if s.Phase == resources.AuthorityPhaseNone {
 		return reject(ErrNoConsent, "%s: the cluster isn't formed yet", c.Kind)
 	}
 
@@ -73,9 +71,9 @@ func (s *State) apply(c Command) error {
 		return s.recordVersion(c)
 	case KindAcceptVersion:
 		return s.acceptVersion(c)
-	case KindForceGrant:
+	case resources.CommandForceGrant:
 		return s.forceGrant(c)
-	case KindRestore:
+	case resources.CommandRestore:
 		return s.restore(c)
 	case KindDiscard:
 		return s.discard(c)
@@ -95,7 +93,7 @@ func (s *State) apply(c Command) error {
 
 // consent starts the cluster's life with equal, blank replicas.
 func (s *State) consent(c Command) error {
-	if s.Phase != PhaseNone {
+	if s.Phase != resources.AuthorityPhaseNone {
 		return reject(ErrAlreadyConsented, "consent %s: the cluster already has consent %s", c.ConsentID, s.ConsentID)
 	}
 
@@ -104,7 +102,7 @@ func (s *State) consent(c Command) error {
 		return reject(ErrMalformed, "consent %q: needs an id and distinct replicas, not %q", c.ConsentID, c.Replicas)
 	}
 
-	s.Phase, s.ConsentID, s.ClusterID = PhaseForming, c.ConsentID, c.ClusterID
+	s.Phase, s.ConsentID, s.ClusterID = resources.AuthorityPhaseForming, c.ConsentID, c.ClusterID
 	s.Replicas, s.UpToDate = replicas, slices.Clone(replicas)
 
 	return nil
@@ -116,11 +114,11 @@ func (s *State) formatted(c Command) error {
 		return err
 	}
 
-	if s.Phase == PhaseFormed {
+	if s.Phase == resources.AuthorityPhaseFormed {
 		return reject(ErrAlreadyFormatted, "%s formatted: file system and metadata exist already", c.Node)
 	}
 
-	s.Phase = PhaseFormed
+	s.Phase = resources.AuthorityPhaseFormed
 
 	return nil
 }
@@ -158,7 +156,7 @@ func (s *State) release(c Command) error {
 	}
 
 	s.Holder, s.HoldMS = "", 0
-	s.GiveUps = with(s.GiveUps, c.Node, GiveUp{Epoch: c.Epoch, Failed: c.Failed, Reason: c.Reason, Streak: streak})
+	s.GiveUps = with(s.GiveUps, c.Node, resources.GiveUp{Epoch: c.Epoch, Failed: c.Failed, Reason: c.Reason, Streak: streak})
 
 	return nil
 }
@@ -172,8 +170,8 @@ func (s *State) hold(c Command) error {
 		return err
 	}
 
-	if c.HoldMS < 0 || c.HoldMS > MaxHold.Milliseconds() {
-		return reject(ErrHoldTooLong, "hold epoch %d for %d ms: 0 to %s are possible", c.Epoch, c.HoldMS, MaxHold)
+	if c.HoldMS < 0 || c.HoldMS > constants.MaxHold.Milliseconds() {
+		return reject(ErrHoldTooLong, "hold epoch %d for %d ms: 0 to %s are possible", c.Epoch, c.HoldMS, constants.MaxHold)
 	}
 
 	if c.Seq <= s.HoldSeq {
@@ -323,7 +321,7 @@ func (s *State) restore(c Command) error {
 		return err
 	}
 
-	s.Phase, s.MetaVersion, s.MetadataID = PhaseForming, c.MetaVersion, c.MetadataID
+	s.Phase, s.MetaVersion, s.MetadataID = resources.AuthorityPhaseForming, c.MetaVersion, c.MetadataID
 
 	return nil
 }

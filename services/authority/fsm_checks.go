@@ -1,6 +1,10 @@
 package authority
 
-import "maps"
+import (
+	"maps"
+
+	"antler/api/resources"
+)
 
 // fromHolder lets only the holder of the current epoch through.
 func (s *State) fromHolder(c Command) error {
@@ -64,9 +68,9 @@ func (s *State) sign(c Command) error {
 		return reject(ErrNobodySigned, "%s: say who decides it and why", c.Kind)
 	}
 
-	s.Audit = append(s.Audit, Audit{Kind: c.Kind, Node: c.Node, Epoch: c.Epoch, Who: c.Who, Why: c.Why, At: c.At})
+	s.Audit = append(s.Audit, resources.Audit{Kind: c.Kind, Node: c.Node, Epoch: c.Epoch, Who: c.Who, Why: c.Why, At: c.At})
 	if extra := len(s.Audit) - maxAudit; extra > 0 {
-		s.Audit = append([]Audit(nil), s.Audit[extra:]...)
+		s.Audit = append([]resources.Audit(nil), s.Audit[extra:]...)
 	}
 
 	return nil

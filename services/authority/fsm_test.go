@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -57,11 +58,11 @@ func checkStep(t *rapid.T, s step) {
 		return
 	}
 
-	restored := s.command.Kind == authority.KindRestore
-	byPerson := s.command.Kind == authority.KindForceGrant || restored
+	restored := s.command.Kind == resources.CommandRestore
+	byPerson := s.command.Kind == resources.CommandForceGrant || restored
 
 	switch s.command.Kind {
-	case authority.KindGrant, authority.KindForceGrant, authority.KindRestore:
+	case authority.KindGrant, resources.CommandForceGrant, resources.CommandRestore:
 		require.Equal(t, s.before.Epoch+1, s.after.Epoch)
 		require.True(t, byPerson || s.before.IsUpToDate(s.after.Holder), "granted to a replica that isn't up to date")
 	default:
@@ -74,14 +75,14 @@ func checkStep(t *rapid.T, s step) {
 		require.True(t, s.before.MetadataID == 0 || s.after.MetadataID == s.before.MetadataID)
 	}
 
-	require.True(t, restored || s.before.Phase != authority.PhaseFormed || s.after.Phase == authority.PhaseFormed, "formed twice")
+	require.True(t, restored || s.before.Phase != resources.AuthorityPhaseFormed || s.after.Phase == resources.AuthorityPhaseFormed, "formed twice")
 	require.True(t, s.before.ConsentID == "" || s.after.ConsentID == s.before.ConsentID, "second consent")
 	require.True(t, s.after.LastHolder == "" || s.after.IsUpToDate(s.after.LastHolder), "the holder itself was outdated")
 	require.True(t, slices.IsSorted(s.after.UpToDate))
 	require.Subset(t, s.after.Replicas, s.after.UpToDate)
 	for n, g := range s.after.Guards {
 		before := s.before.Guards[n]
-		require.True(t, !g.Dead || before.Dead || s.command.Kind == authority.KindDead && before == authority.Guard{Boot: s.command.Boot, TTLMS: s.command.TTLMS},
+		require.True(t, !g.Dead || before.Dead || s.command.Kind == authority.KindDead && before == resources.Guard{Boot: s.command.Boot, TTLMS: s.command.TTLMS},
 			"dead by nobody's word, or by what was concluded from another boot")
 	}
 
@@ -111,7 +112,7 @@ func checkOutdated(t *rapid.T, history []step) {
 			delete(outdated, c.Peer)
 		case authority.KindHold, authority.KindRelease:
 			require.GreaterOrEqual(t, c.Seq, s.before.HoldSeq)
-		case authority.KindForceGrant, authority.KindRestore:
+		case resources.CommandForceGrant, resources.CommandRestore:
 			delete(outdated, c.Node)
 			forget(outdated)
 		case authority.KindGrant:
@@ -139,7 +140,7 @@ func checkReplicasHaveTheWrites(t *rapid.T, history []step) {
 			switch c := s.command; c.Kind {
 			case authority.KindMarkUpToDate:
 				has[c.Peer] = written
-			case authority.KindForceGrant, authority.KindRestore:
+			case resources.CommandForceGrant, resources.CommandRestore:
 				written = has[c.Node] // given up by a person
 			case authority.KindGrant:
 				require.Equal(t, written, has[c.Node], "epoch %d was granted to a replica without all writes", c.Epoch)
@@ -188,12 +189,12 @@ func drawCommand(t *rapid.T, s authority.State) authority.Command {
 	return c
 }
 
-func drawKind(t *rapid.T) authority.Kind {
-	return rapid.SampledFrom([]authority.Kind{
+func drawKind(t *rapid.T) resources.CommandKind {
+	return rapid.SampledFrom([]resources.CommandKind{
 		authority.KindConsent, authority.KindFormatted, authority.KindGrant, authority.KindGrant, authority.KindRelease,
 		authority.KindHold, authority.KindOutdate, authority.KindOutdate, authority.KindMarkUpToDate,
 		authority.KindMarkUpToDate, authority.KindSetTarget, authority.KindClearTarget, authority.KindRecordVersion,
-		authority.KindAcceptVersion, authority.KindForceGrant, authority.KindRestore, authority.KindReplaceStore, authority.KindDiscard, authority.KindMoveReplica, authority.KindGuard, authority.KindDead, "", "make-coffee",
+		authority.KindAcceptVersion, resources.CommandForceGrant, resources.CommandRestore, authority.KindReplaceStore, authority.KindDiscard, authority.KindMoveReplica, authority.KindGuard, authority.KindDead, "", "make-coffee",
 	}).Draw(t, "kind")
 }
 
@@ -250,9 +251,9 @@ func TestRejections(t *testing.T) {
 		"switch to a witness":  {formed(t), authority.Command{Kind: authority.KindSetTarget, Epoch: 1, Node: "n3"}, authority.ErrNotReplica},
 		"switch to outdated":   {formed(t, outdated), authority.Command{Kind: authority.KindSetTarget, Epoch: 1, Node: "n2"}, authority.ErrNotUpToDate},
 		"switch to holder":     {formed(t), authority.Command{Kind: authority.KindSetTarget, Epoch: 1, Node: "n1"}, authority.ErrHolder},
-		"force without a name": {formed(t, outdated), authority.Command{Kind: authority.KindForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, authority.ErrNobodySigned},
-		"force without why":    {formed(t, outdated), authority.Command{Kind: authority.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, authority.ErrNobodySigned},
-		"force a witness":      {formed(t), authority.Command{Kind: authority.KindForceGrant, Epoch: 2, Node: "n3", Who: "ann", Why: "fire"}, authority.ErrNotReplica},
+		"force without a name": {formed(t, outdated), authority.Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, authority.ErrNobodySigned},
+		"force without why":    {formed(t, outdated), authority.Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, authority.ErrNobodySigned},
+		"force a witness":      {formed(t), authority.Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n3", Who: "ann", Why: "fire"}, authority.ErrNotReplica},
 		"delayed end of a hold": {
 			formed(t, authority.Command{Kind: authority.KindHold, Epoch: 1, Node: "n1", HoldMS: 9, Seq: 2}),
 			authority.Command{Kind: authority.KindHold, Epoch: 1, Node: "n1", Seq: 1}, authority.ErrStaleObservation,
@@ -327,7 +328,7 @@ func TestAReplicaThatMovedAwayCountsForNothing(t *testing.T) {
 func TestDiscardIsGoodForItsEpochOnly(t *testing.T) {
 	forced := formed(t,
 		authority.Command{Kind: authority.KindOutdate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 1},
-		authority.Command{Kind: authority.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"},
+		authority.Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"},
 		discard("n1", 2))
 	require.Equal(t, "n1", forced.Discard)
 	require.Len(t, forced.Audit, 2)
@@ -342,16 +343,16 @@ func TestDiscardIsGoodForItsEpochOnly(t *testing.T) {
 func TestForceGrantMakesTheNodeTheOnlyCurrentOne(t *testing.T) {
 	s := formed(t,
 		authority.Command{Kind: authority.KindOutdate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 1},
-		authority.Command{Kind: authority.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"})
+		authority.Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"})
 
 	require.Equal(t, []string{"n2"}, s.UpToDate)
 	require.Equal(t, "n2", s.Holder)
-	require.Equal(t, []authority.Audit{{Kind: authority.KindForceGrant, Node: "n2", Epoch: 2, Who: "ann", Why: "n1 burnt"}}, s.Audit)
+	require.Equal(t, []resources.Audit{{Kind: resources.CommandForceGrant, Node: "n2", Epoch: 2, Who: "ann", Why: "n1 burnt"}}, s.Audit)
 }
 
 func TestRestoreFormsTheClusterAnew(t *testing.T) {
 	before := formed(t, authority.Command{Kind: authority.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7})
-	restore := authority.Command{Kind: authority.KindRestore, Epoch: 2, Node: "n2", MetaVersion: 80, MetadataID: 7, Who: "ann", Why: "both disks died"}
+	restore := authority.Command{Kind: resources.CommandRestore, Epoch: 2, Node: "n2", MetaVersion: 80, MetadataID: 7, Who: "ann", Why: "both disks died"}
 
 	s := apply(t, before, restore)
 	require.False(t, s.Formatted())

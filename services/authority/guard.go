@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"antler/api/resources"
 )
 
 // The argument for a node that is called dead. Its pods may write to their
@@ -31,22 +33,6 @@ import (
 // it.
 const MaxGuard = time.Hour
 
-// Guard is a node's word that it resets itself when it hears nothing of the
-// quorum.
-type Guard struct {
-	// Boot of the node for which it is given.
-	Boot string `json:"boot" yaml:"boot"`
-	// TTLMS is after how long without an answer the node is reset, in ms; 0 is no
-	// such word.
-	TTLMS int64 `json:"ttlMS" yaml:"ttlMS"`
-	// Dead: the node was not heard of for so long that it surely was reset, or is
-	// without power. It ends when another boot of it is heard of.
-	Dead bool `json:"dead,omitempty" yaml:"dead,omitempty"`
-}
-
-// TTL is TTLMS as a duration.
-func (g Guard) TTL() time.Duration { return time.Duration(g.TTLMS) * time.Millisecond }
-
 // guard records a node's word, or that it gives none any more.
 func (s *State) guard(c Command) error {
 	if c.Node == "" || c.Boot == "" || c.TTLMS < 0 || c.TTLMS > MaxGuard.Milliseconds() {
@@ -63,7 +49,7 @@ func (s *State) guard(c Command) error {
 		return nil
 	}
 
-	s.Guards = with(s.Guards, c.Node, Guard{Boot: c.Boot, TTLMS: c.TTLMS})
+	s.Guards = with(s.Guards, c.Node, resources.Guard{Boot: c.Boot, TTLMS: c.TTLMS})
 
 	return nil
 }
@@ -106,7 +92,7 @@ func (s Situation) guards() (Action, bool) {
 // surelyReset reports whether the node's guard has run out, and the watchdog
 // behind it. What a node said last in this term must not be from another boot, or
 // that it gives no such word.
-func (s Situation) surelyReset(node string, g Guard) bool {
+func (s Situation) surelyReset(node string, g resources.Guard) bool {
 	last := s.Nodes[node]
 	if g.Dead || !last.LastSeen.IsZero() && (last.Report.Guard.Boot != g.Boot || last.Report.Guard.TTLMS == 0) {
 		return false

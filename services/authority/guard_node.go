@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/api/resources"
 )
 
 // OfferGuard has this node give its word, from when a leader has answered it for
@@ -75,8 +77,8 @@ func (a *Authority) beginGuard() {
 }
 
 // offer is what the next renewal says of this node's guard. The lock is held.
-func (a *Authority) offer() Guard {
-	g := Guard{Boot: a.config.Boot}
+func (a *Authority) offer() resources.Guard {
+	g := resources.Guard{Boot: a.config.Boot}
 	if !a.guardedUntil.IsZero() {
 		g.TTLMS = a.guardTTL.Milliseconds()
 	}
@@ -120,7 +122,7 @@ func (a *Authority) extendGuard(sent time.Time) {
 // guardFor is for how long an answer keeps this node from being reset: the
 // shorter one of what it offers and what is in the record for this boot. 0 is
 // that it isn't bound.
-func guardFor(offer time.Duration, recorded Guard, boot string) time.Duration {
+func guardFor(offer time.Duration, recorded resources.Guard, boot string) time.Duration {
 	switch {
 	case recorded.Boot != boot || recorded.TTLMS == 0:
 		return offer

@@ -8,37 +8,39 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // word is a guard of 40 s, and again the one of the next boot.
 var (
-	word  = authority.Guard{Boot: "b1", TTLMS: 40_000}
-	again = authority.Guard{Boot: "b2", TTLMS: 40_000}
+	word  = resources.Guard{Boot: "b1", TTLMS: 40_000}
+	again = resources.Guard{Boot: "b2", TTLMS: 40_000}
 )
 
 func TestDecideAboutGuards(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	over := word.TTL() + timing.DeadWait
 	// n4 said this last, so long ago.
-	says := func(g authority.Guard, ago time.Duration) func(*authority.Situation) {
+	says := func(g resources.Guard, ago time.Duration) func(*authority.Situation) {
 		return func(s *authority.Situation) {
-			s.Nodes["n4"] = authority.NodeView{LastSeen: now.Add(-ago), Report: authority.Report{Guard: g}}
+			s.Nodes["n4"] = authority.NodeView{LastSeen: now.Add(-ago), Report: resources.Report{Guard: g}}
 		}
 	}
 	led := func(ago time.Duration) func(*authority.Situation) {
 		return func(s *authority.Situation) { s.LedSince = now.Add(-ago) }
 	}
-	recorded := func(g authority.Guard) func(*authority.Situation) {
-		return func(s *authority.Situation) { s.Record.Guards = map[string]authority.Guard{"n4": g} }
+	recorded := func(g resources.Guard) func(*authority.Situation) {
+		return func(s *authority.Situation) { s.Record.Guards = map[string]resources.Guard{"n4": g} }
 	}
 	oldVoter := func(s *authority.Situation) { s.Nodes["n2"] = authority.NodeView{LastSeen: now, Report: up} }
-	dead := authority.Guard{Boot: word.Boot, TTLMS: word.TTLMS, Dead: true}
-	guard := func(g authority.Guard) authority.Action {
+	dead := resources.Guard{Boot: word.Boot, TTLMS: word.TTLMS, Dead: true}
+	guard := func(g resources.Guard) authority.Action {
 		return authority.Action{Kind: authority.ActGuard, Node: "n4", Guard: g}
 	}
 	wait, die := authority.Action{Kind: authority.ActWait}, authority.Action{Kind: authority.ActDead, Node: "n4", Guard: word}
-	none := authority.Guard{Boot: "b2"}
+	none := resources.Guard{Boot: "b2"}
 
 	for name, tc := range map[string]struct {
 		but  []func(*authority.Situation)
@@ -55,7 +57,7 @@ func TestDecideAboutGuards(t *testing.T) {
 		"a leader that is too new":        {[]func(*authority.Situation){recorded(word), led(over - 1)}, wait},
 		"a leader that never heard of it": {[]func(*authority.Situation){recorded(word), led(over)}, die},
 		"rebooted and silent":             {[]func(*authority.Situation){says(again, time.Hour), recorded(word)}, wait},
-		"took its word back and silent":   {[]func(*authority.Situation){says(authority.Guard{Boot: "b1"}, time.Hour), recorded(word)}, wait},
+		"took its word back and silent":   {[]func(*authority.Situation){says(resources.Guard{Boot: "b1"}, time.Hour), recorded(word)}, wait},
 		"dead already":                    {[]func(*authority.Situation){says(word, time.Hour), recorded(dead)}, wait},
 		"it slept through its reset":      {[]func(*authority.Situation){says(word, 0), recorded(dead)}, wait},
 		"it is back":                      {[]func(*authority.Situation){says(none, 0), recorded(dead)}, guard(none)},
@@ -85,10 +87,10 @@ func TestGuardsOnRecord(t *testing.T) {
 
 		return s.Apply(c)
 	}
-	give := func(g authority.Guard) authority.Command {
+	give := func(g resources.Guard) authority.Command {
 		return authority.Command{Kind: authority.KindGuard, Boot: g.Boot, TTLMS: g.TTLMS}
 	}
-	die := func(g authority.Guard) authority.Command {
+	die := func(g resources.Guard) authority.Command {
 		return authority.Command{Kind: authority.KindDead, Boot: g.Boot, TTLMS: g.TTLMS}
 	}
 
@@ -97,10 +99,10 @@ func TestGuardsOnRecord(t *testing.T) {
 
 	_, err = apply(s, die(again))
 	require.ErrorIs(t, err, authority.ErrStaleObservation, "concluded from another boot")
-	_, err = apply(s, die(authority.Guard{Boot: "b1", TTLMS: 1}))
+	_, err = apply(s, die(resources.Guard{Boot: "b1", TTLMS: 1}))
 	require.ErrorIs(t, err, authority.ErrStaleObservation, "concluded from a shorter guard")
 
-	for _, malformed := range []authority.Guard{{TTLMS: 1}, {Boot: "b1", TTLMS: -1}, {Boot: "b1", TTLMS: authority.MaxGuard.Milliseconds() + 1}} {
+	for _, malformed := range []resources.Guard{{TTLMS: 1}, {Boot: "b1", TTLMS: -1}, {Boot: "b1", TTLMS: authority.MaxGuard.Milliseconds() + 1}} {
 		_, err = apply(s, give(malformed))
 		require.ErrorIs(t, err, authority.ErrMalformed)
 	}
@@ -110,12 +112,12 @@ func TestGuardsOnRecord(t *testing.T) {
 	require.True(t, dead.IsDead("n4"))
 	require.False(t, s.IsDead("n4"), "the record before is another one")
 
-	for _, g := range []authority.Guard{word, {Boot: "b1"}} {
+	for _, g := range []resources.Guard{word, {Boot: "b1"}} {
 		_, err = apply(dead, give(g))
 		require.ErrorIs(t, err, authority.ErrDead, "in the boot that is over")
 	}
 
-	for _, g := range []authority.Guard{again, {Boot: "b2"}} {
+	for _, g := range []resources.Guard{again, {Boot: "b2"}} {
 		back, err := apply(dead, give(g))
 		require.NoError(t, err)
 		require.False(t, back.IsDead("n4"))
@@ -156,8 +158,8 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 	c.formed()
 	c.start(up, "n4")
 	c.nodes["n4"].OfferGuard(time.Minute)
-	c.await("n1", "the word is on record", func(s authority.AuthorityStatusSpec) bool {
-		return s.Guards["n4"] == authority.Guard{Boot: "boot of n4", TTLMS: 60_000}
+	c.await("n1", "the word is on record", func(s resources.AuthorityStatusSpec) bool {
+		return s.Guards["n4"] == resources.Guard{Boot: "boot of n4", TTLMS: 60_000}
 	})
 
 	until, bound := c.nodes["n4"].GuardedUntil()
@@ -174,8 +176,8 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 	require.WithinDuration(t, until, kept, 10*time.Second)
 
 	c.start(up, "n4")
-	c.await("n1", "the word is taken back", func(s authority.AuthorityStatusSpec) bool { return len(s.Guards) == 0 })
-	c.await("n4", "it is bound no more", func(authority.AuthorityStatusSpec) bool {
+	c.await("n1", "the word is taken back", func(s resources.AuthorityStatusSpec) bool { return len(s.Guards) == 0 })
+	c.await("n4", "it is bound no more", func(resources.AuthorityStatusSpec) bool {
 		_, bound := c.nodes["n4"].GuardedUntil()
 
 		return !bound
@@ -194,7 +196,7 @@ func TestAWordThatCannotBeRememberedIsNotGiven(t *testing.T) {
 	c.formed()
 	c.nodes["n3"].OfferGuard(time.Minute)
 
-	heard := c.await("n3", "is answered", func(s authority.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Formatted })
+	heard := c.await("n3", "is answered", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Formatted })
 	require.Empty(t, heard.Guards)
 
 	_, bound := c.nodes["n3"].GuardedUntil()

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // BenchmarkIdleQuorum is what a quorum costs in which nothing happens: three nodes in one
@@ -16,7 +16,7 @@ import (
 func BenchmarkIdleQuorum(b *testing.B) {
 	c := newCluster(b)
 	for _, n := range c.nodes {
-		n.config.Timing = authority.DefaultTiming()
+		n.config.Timing = timing.Default()
 	}
 
 	c.formed()

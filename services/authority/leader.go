@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+
+	"antler/services/timing"
 )
 
 // leadership is one term of this node as the leader, from when it has applied
@@ -20,7 +22,7 @@ type leadership struct {
 	quorum *quorum
 	term   uint64
 	since  time.Time
-	timing Timing
+	timing timing.Timing
 	now    func() time.Time
 	// event asks for a decision.
 	event chan struct{}

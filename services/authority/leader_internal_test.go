@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // TestNobodyWaitsForWhatIsNeverAnswered: what Raft has handed to a state machine
@@ -19,7 +21,7 @@ import (
 func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 	stuck := make(chan struct{})
 	r := &replicated{changed: func() { <-stuck }}
-	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: DefaultTiming()}
+	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: timing.Default()}
 
 	t.Cleanup(func() { close(stuck) })
 
@@ -38,15 +40,15 @@ func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 // TestForcedGrantThatNobodyWaitsForIsHeardOut: who asked for it has hung up, and the
 // record refuses it. The holder's renewals are answered as before.
 func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: PhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"}}
-	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: DefaultTiming(), now: time.Now}
+	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"}}
+	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: timing.Default(), now: time.Now}
 	l.term = l.quorum.raft.CurrentTerm()
 	l.lease = NewLeaderLease(l.timing, time.Now().Add(-time.Hour), 1)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	unsigned, err := Command{Kind: KindForceGrant, Epoch: 2, Node: "n2"}.Encode()
+	unsigned, err := Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2"}.Encode()
 	require.NoError(t, err)
 
 	out := l.submit(ctx, "n1", unsigned)
@@ -57,13 +59,13 @@ func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
 // TestRenewalWaitsForALeaderThatIsNotReady: who has heard of an election asks at once, and
 // the lease may not last until it asks again.
 func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"}}
+	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"}}
 	q := &quorum{self: Member{Name: "n1"}, raft: aloneInRaft(t, r), record: r, transport: newCalmTransport(nil, time.Hour, nil)}
-	l := &leadership{quorum: q, timing: DefaultTiming(), now: time.Now, nodes: map[string]NodeView{}}
+	l := &leadership{quorum: q, timing: timing.Default(), now: time.Now, nodes: map[string]NodeView{}}
 	l.term = q.raft.CurrentTerm()
 	l.lease = NewLeaderLease(l.timing, time.Now(), 1)
 	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, quorum: q, changed: make(chan struct{})}
-	request := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(Report{})}
+	request := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(resources.Report{})}
 
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -102,7 +104,7 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 // its word from its reset. Two of three voters are a quorum, and one of them may be who
 // asks: by the term in which it follows.
 func TestWhoIsCutOffPromisesNothing(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"}}
+	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"}}
 	asked := make(chan raft.ServerID, 100)
 	tr := newCalmTransport(nil, time.Hour, nil)
 	tr.send = func(id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
@@ -114,15 +116,15 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 
 	l := &leadership{
 		quorum: &quorum{self: Member{Name: "n1"}, raft: aloneInRaft(t, r), record: r, transport: tr},
-		timing: DefaultTiming(), now: time.Now, nodes: map[string]NodeView{},
+		timing: timing.Default(), now: time.Now, nodes: map[string]NodeView{},
 	}
 	l.term = l.quorum.raft.CurrentTerm()
 	l.lease = NewLeaderLease(l.timing, time.Now(), 1)
 	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, leading: l}
 
-	plain := &antlerv1.RenewRequest{Report: reportToWire(Report{})}
-	guarded := &antlerv1.RenewRequest{Report: reportToWire(Report{Guard: Guard{Boot: "b", TTLMS: 40_000}})}
-	holder := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(Report{})}
+	plain := &antlerv1.RenewRequest{Report: reportToWire(resources.Report{})}
+	guarded := &antlerv1.RenewRequest{Report: reportToWire(resources.Report{Guard: resources.Guard{Boot: "b", TTLMS: 40_000}})}
+	holder := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(resources.Report{})}
 
 	for _, request := range []*antlerv1.RenewRequest{plain, guarded, holder} {
 		answer, err := a.answerRenew(t.Context(), "n2", request)
@@ -189,7 +191,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 			return nil
 		}
 
-		return &leadership{quorum: &quorum{self: Member{Name: "n1"}, raft: alone, transport: tr}, term: term, timing: DefaultTiming()}
+		return &leadership{quorum: &quorum{self: Member{Name: "n1"}, raft: alone, transport: tr}, term: term, timing: timing.Default()}
 	}
 
 	others := []raft.Server{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}, {ID: "n5"}}
@@ -225,7 +227,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := &Authority{
-		config: Config{Self: "n1", Timing: DefaultTiming(), Now: func() time.Time { return now }}, changed: make(chan struct{}),
+		config: Config{Self: "n1", Timing: timing.Default(), Now: func() time.Time { return now }}, changed: make(chan struct{}),
 		renewNow: make(chan struct{}, 1), alive: map[string]bool{}, nodes: map[string]NodeView{},
 		record: State{Epoch: 1, Holder: "n1"}, index: 7,
 	}
@@ -272,7 +274,7 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 	answer.Index, answer.Record.Target = 8, "n2"
 	wakes("the record", true)
 
-	now = now.Add(DefaultTiming().LeaseTTL)
+	now = now.Add(timing.Default().LeaseTTL)
 	wakes("the lease that had ended", true)
 	wakes("the same", false)
 }

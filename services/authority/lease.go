@@ -1,6 +1,10 @@
 package authority
 
-import "time"
+import (
+	"time"
+
+	"antler/services/timing"
+)
 
 // The safety argument of the lease. Times are read from monotonic clocks, each
 // only compared with its own node's; what is assumed of them is that they run at
@@ -41,7 +45,7 @@ import "time"
 // One is made on each election, and it is never carried over. It isn't safe
 // for concurrent use.
 type LeaderLease struct {
-	timing Timing
+	timing timing.Timing
 	// from is when the last renewal of epoch was answered, or what counts as
 	// such: the election, or the grant.
 	from  time.Time
@@ -57,7 +61,7 @@ type LeaderLease struct {
 }
 
 // NewLeaderLease starts the count at the moment of the election, or later.
-func NewLeaderLease(timing Timing, electedAt time.Time, epoch uint64) *LeaderLease {
+func NewLeaderLease(timing timing.Timing, electedAt time.Time, epoch uint64) *LeaderLease {
 	return &LeaderLease{timing: timing, from: electedAt, epoch: epoch}
 }
 
@@ -163,7 +167,7 @@ type HolderLease struct {
 
 // Answered extends the lease: the leader answered the renewal of epoch that was
 // sent at sentAt. Answers may come late, twice and in any order.
-func (h *HolderLease) Answered(timing Timing, epoch uint64, sentAt time.Time) {
+func (h *HolderLease) Answered(timing timing.Timing, epoch uint64, sentAt time.Time) {
 	if epoch < h.epoch || epoch <= h.abandoned {
 		return
 	}

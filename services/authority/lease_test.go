@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"antler/services/authority"
+	"antler/services/timing"
 )
 
 // world models everything around the leases: three nodes whose clocks don't
@@ -18,7 +19,7 @@ import (
 // a deposed leader's proposal before its successor's term begins, or never.
 type world struct {
 	t      *rapid.T
-	timing authority.Timing
+	timing timing.Timing
 	now    time.Time
 	nodes  []*modelNode
 	terms  []*modelLeader
@@ -100,7 +101,7 @@ func (w *world) renewRoundTrip(t *rapid.T) {
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{t: t, timing: authority.DefaultTiming(), now: time.Unix(1000, 0)}
+	w := &world{t: t, timing: timing.Default(), now: time.Unix(1000, 0)}
 
 	for i := range 3 {
 		offset := time.Duration(rapid.IntRange(0, 1_000_000).Draw(t, "clock")) * time.Millisecond

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/services/authority"
+	"antler/services/timing"
 )
 
 var start = time.Unix(1000, 0)
@@ -15,7 +16,7 @@ var start = time.Unix(1000, 0)
 func held(t *testing.T) authority.State { return formed(t) }
 
 func TestLeaderWaitsFromItsElection(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	lease := authority.NewLeaderLease(timing, start, 1)
 
 	require.False(t, lease.MayGrant(start.Add(timing.GrantWait-1), held(t)))
@@ -23,7 +24,7 @@ func TestLeaderWaitsFromItsElection(t *testing.T) {
 }
 
 func TestLeaderWaitsFromTheLastRenewal(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	lease := authority.NewLeaderLease(timing, start, 1)
 	renewed := start.Add(time.Hour)
 
@@ -33,7 +34,7 @@ func TestLeaderWaitsFromTheLastRenewal(t *testing.T) {
 }
 
 func TestLeaderWaitsForAHold(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	lease := authority.NewLeaderLease(timing, start, 1)
 	s := apply(t, held(t), authority.Command{Kind: authority.KindHold, Epoch: 1, Node: "n1", HoldMS: 15_000, Seq: 1})
 
@@ -41,7 +42,7 @@ func TestLeaderWaitsForAHold(t *testing.T) {
 }
 
 func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
-	lease := authority.NewLeaderLease(authority.DefaultTiming(), start, 1)
+	lease := authority.NewLeaderLease(timing.Default(), start, 1)
 	lease.Close(1)
 	require.False(t, lease.Renew(start, 1, 1))
 
@@ -55,7 +56,7 @@ func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
 
 func TestReleaseByTheRunThatRenewedNeedsNoWait(t *testing.T) {
 	released := apply(t, held(t), authority.Command{Kind: authority.KindRelease, Epoch: 1, Node: "n1"})
-	lease := authority.NewLeaderLease(authority.DefaultTiming(), start, 1)
+	lease := authority.NewLeaderLease(timing.Default(), start, 1)
 
 	require.True(t, lease.Renew(start, 1, 7))
 	require.True(t, lease.Release(1, 7))
@@ -66,7 +67,7 @@ func TestReleaseByTheRunThatRenewedNeedsNoWait(t *testing.T) {
 
 func TestReleaseByAnotherRun(t *testing.T) {
 	released := apply(t, held(t), authority.Command{Kind: authority.KindRelease, Epoch: 1, Node: "n1"})
-	lease := authority.NewLeaderLease(authority.DefaultTiming(), start, 1)
+	lease := authority.NewLeaderLease(timing.Default(), start, 1)
 
 	require.True(t, lease.Renew(start, 1, 7))
 	require.False(t, lease.Renew(start, 1, 6), "delayed renewal of an earlier run")
@@ -76,7 +77,7 @@ func TestReleaseByAnotherRun(t *testing.T) {
 }
 
 func TestHolderCountsFromWhenItSent(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 
 	var lease authority.HolderLease
 
@@ -95,7 +96,7 @@ func TestHolderCountsFromWhenItSent(t *testing.T) {
 }
 
 func TestAbandonedEpochNeverComesBack(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 
 	var lease authority.HolderLease
 

@@ -4,7 +4,8 @@ import (
 	"net"
 	"strconv"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
 )
 
 // MembersOf are the members of the configured cluster, in the order of the file.
@@ -17,7 +18,7 @@ func MembersOf(c config.Cluster) []Member {
 
 	for _, m := range c.Nodes {
 		member := Member{
-			Name: m.Name, Address: at(m, config.APIPort), RaftAddress: at(m, config.RaftPort),
+			Name: m.Name, Address: at(m, constants.APIPort), RaftAddress: at(m, constants.RaftPort),
 			Voter: m.Voter(), Replica: m.Has(config.RoleMetadata),
 		}
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/config"
 	"antler/services/authority"
-	"antler/services/node/config"
 )
 
 func TestMembersOf(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/constants"
 	"antler/services/authority"
 )
 
@@ -73,7 +74,7 @@ func TestALaterRunInheritsTheLease(t *testing.T) {
 		"a lease is left":      {new(config.Timing.LeaseTTL / 4), config.Timing.LeaseTTL / 4},
 		"a hold is left":       {new(3 * config.Timing.LeaseTTL), 3 * config.Timing.LeaseTTL},
 		"it is over":           {new(time.Duration), 0},
-		"more than ever lasts": {new(time.Hour), config.Timing.LeaseTTL + authority.MaxHold},
+		"more than ever lasts": {new(time.Hour), config.Timing.LeaseTTL + constants.MaxHold},
 	} {
 		config.Memory = remembered{tc.remembered}
 

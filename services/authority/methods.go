@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"antler/api/resources"
 )
 
 // number is the next of those with which this run of antlerd orders what it
@@ -19,7 +21,7 @@ func (a *Authority) number() uint64 {
 
 // holding returns the epoch that this node holds, for a command that only the
 // holder may say.
-func (a *Authority) holding(what Kind) (uint64, error) {
+func (a *Authority) holding(what resources.CommandKind) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -171,7 +173,7 @@ func (a *Authority) SetTarget(ctx context.Context, node string) error {
 // the holder may serve.
 func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error {
 	epoch := a.known().Epoch + 1
-	c := Command{Kind: KindForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
+	c := Command{Kind: resources.CommandForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
 
 	return a.propose(ctx, c, func(s State) bool { return s.Epoch == epoch && s.Holder == node })
 }
@@ -181,7 +183,7 @@ func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error
 func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metadataID uint64, who, why string) error {
 	epoch := a.known().Epoch + 1
 	c := Command{
-		Kind: KindRestore, Epoch: epoch, Node: node, MetaVersion: metaVersion, MetadataID: metadataID,
+		Kind: resources.CommandRestore, Epoch: epoch, Node: node, MetaVersion: metaVersion, MetadataID: metadataID,
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
@@ -211,13 +213,13 @@ func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) 
 // OtherReplica is the node beside this one that holds a replica, by the record as this node
 // knows it; "" for none.
 func (a *Authority) OtherReplica() string {
-	return otherThan(a.config.Self, a.known().Replicas)
+	return resources.OtherThan(a.config.Self, a.known().Replicas)
 }
 
 // Replaceable reports whether the other replica may serve, by the record as this node knows it.
 func (a *Authority) Replaceable() bool {
 	record := a.known()
-	other := otherThan(a.config.Self, record.Replicas)
+	other := resources.OtherThan(a.config.Self, record.Replicas)
 
 	return other != "" && record.IsUpToDate(other)
 }
@@ -246,7 +248,7 @@ func (a *Authority) AcceptVersion(ctx context.Context, metaVersion, metadataID u
 
 	return a.propose(ctx, c, func(s State) bool {
 		return s.MetaVersion == metaVersion && s.MetadataID == metadataID &&
-			slices.ContainsFunc(s.Audit, func(audit Audit) bool { return audit.Kind == c.Kind && audit.At == c.At && audit.Who == who })
+			slices.ContainsFunc(s.Audit, func(audit resources.Audit) bool { return audit.Kind == c.Kind && audit.At == c.At && audit.Who == who })
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/timing"
 )
 
 // busy is a machine that takes connections and has no time for a handshake.
@@ -48,7 +49,7 @@ const briefly = 20 * time.Millisecond
 func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
 	n2 := newBusy(t)
 	p := newPeers(Config{
-		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: DefaultTiming(), Members: []Member{{Name: "n2", Address: n2.address}},
+		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: timing.Default(), Members: []Member{{Name: "n2", Address: n2.address}},
 	})
 
 	for range 3 {
@@ -112,7 +113,7 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 	s := newStream(quorumParts{
 		listener: own, dial: n2.dial, client: &tls.Config{MinVersion: tls.VersionTLS13},
 		self:   Member{Name: "n1", RaftAddress: own.Addr().String()},
-		timing: DefaultTiming(),
+		timing: timing.Default(),
 		voters: []Member{{Name: "n2", RaftAddress: n2.address}},
 	})
 
@@ -136,7 +137,7 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
 	n2 := newBusy(t)
 	p := newPeers(Config{
-		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: DefaultTiming(), Members: []Member{{Name: "n2", Address: n2.address}},
+		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: timing.Default(), Members: []Member{{Name: "n2", Address: n2.address}},
 	})
 	defer p.close()
 
@@ -156,7 +157,7 @@ func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
 
 // Who already asks the new leader needn't ask again.
 func TestAnElectionEndsTheCallsToOthers(t *testing.T) {
-	p := newPeers(Config{ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Timing: DefaultTiming()})
+	p := newPeers(Config{ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Timing: timing.Default()})
 
 	old, endOld := p.untilAnotherLeads(t.Context(), "n2", time.Minute)
 	right, endRight := p.untilAnotherLeads(t.Context(), "n3", time.Minute)

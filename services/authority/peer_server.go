@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
 )
 
 // Caller tells who makes a call: the name in a node's certificate. It returns a
@@ -216,7 +217,7 @@ func (l *leadership) submit(ctx context.Context, from string, raw []byte) outcom
 		return outcome{state: record, index: index, err: err}
 	}
 
-	if c.Kind == KindForceGrant || c.Kind == KindRestore {
+	if c.Kind == resources.CommandForceGrant || c.Kind == resources.CommandRestore {
 		c.Term = l.term
 
 		return l.forced(ctx, c)
@@ -236,7 +237,7 @@ func (l *leadership) admit(from string, c Command) error {
 	switch c.Kind {
 	case KindConsent, KindGrant, KindClearTarget, KindReplaceStore:
 		return reject(ErrNotHolder, "%s is decided by the leader of the quorum, not proposed by %s", c.Kind, from)
-	case KindForceGrant, KindRestore:
+	case resources.CommandForceGrant, resources.CommandRestore:
 		if !l.lease.MayGrant(l.now(), record) {
 			return reject(ErrLeaseRunning, "%s epoch %d on %s: %s may still serve: stop it first, or try again in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
 		}

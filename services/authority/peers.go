@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/timing"
 )
 
 // window is the flow control window of a connection, in bytes: gRPC's own first one. What
@@ -28,7 +29,7 @@ const window = 64 << 10
 type peers struct {
 	tls     *tls.Config
 	dial    dial
-	timing  Timing
+	timing  timing.Timing
 	members map[string]string // address by name
 
 	mu    sync.Mutex

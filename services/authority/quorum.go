@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+
+	"antler/services/timing"
 )
 
 // quorum is this voter's part in Raft.
@@ -26,7 +28,7 @@ type quorumParts struct {
 	// members are all nodes, voters those of them that the configuration has vote.
 	members, voters []Member
 	dir             string
-	timing          Timing
+	timing          timing.Timing
 	listener        net.Listener
 	server, client  *tls.Config
 	dial            dial

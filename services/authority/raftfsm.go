@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"antler/api/resources"
 )
 
 // replicated is the record as Raft applies it on this voter.
@@ -59,7 +61,9 @@ func (r *replicated) apply(entry *raft.Log) outcome {
 }
 
 // grants reports whether a command of the kind makes somebody the holder.
-func grants(k Kind) bool { return k == KindGrant || k == KindForceGrant || k == KindRestore }
+func grants(k resources.CommandKind) bool {
+	return k == KindGrant || k == resources.CommandForceGrant || k == resources.CommandRestore
+}
 
 // read returns the record and the index of the last command in it.
 func (r *replicated) read() (State, uint64) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 func entry(t *testing.T, index, term uint64, c Command) *raft.Log {
@@ -21,7 +23,7 @@ func entry(t *testing.T, index, term uint64, c Command) *raft.Log {
 // A leader that lost its term and won another one before its grant got into the
 // log decided with a memory that is out of date.
 func TestGrantCountsOnlyInTheTermInWhichItWasDecided(t *testing.T) {
-	for _, kind := range []Kind{KindForceGrant, KindRestore} {
+	for _, kind := range []resources.CommandKind{resources.CommandForceGrant, resources.CommandRestore} {
 		r := &replicated{changed: func() {}}
 
 		out, ok := r.Apply(entry(t, 1, 5, Command{Kind: kind, Epoch: 1, Node: "n1", Term: 4, Who: "ann", Why: "fire"})).(outcome)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
 )
 
 // renewForever sends this node's renewals to the leader until ctx ends.
@@ -329,7 +330,7 @@ func (l *leadership) renew(node string, epoch, run uint64) bool {
 }
 
 // note keeps what a node said, and decides again if that may change anything.
-func (l *leadership) note(node string, r Report, clock time.Time) {
+func (l *leadership) note(node string, r resources.Report, clock time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

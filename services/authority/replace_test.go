@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -17,7 +18,7 @@ func TestReplaceALostStore(t *testing.T) {
 
 	c := newCluster(t)
 	c.formed()
-	c.await("n3", "is formed", func(s authority.AuthorityStatusSpec) bool { return s.Formatted })
+	c.await("n3", "is formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
 	c.nodes["n3"].stop()
 
 	dir := c.nodes["n3"].config.Dir
@@ -26,7 +27,7 @@ func TestReplaceALostStore(t *testing.T) {
 
 	// It doesn't vote by itself, and nobody else's store can be given up.
 	c.start(up, "n3")
-	s := c.await("n3", "says that it doesn't vote", func(s authority.AuthorityStatusSpec) bool { return s.Error != "" })
+	s := c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 	require.Contains(t, s.Error, `"antlerctl node replace"`)
 	require.False(t, s.Voting)
 
@@ -49,7 +50,7 @@ func TestReplaceALostStore(t *testing.T) {
 	require.ErrorIs(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "", ""), authority.ErrCannotReplace, "nobody signed")
 
 	require.NoError(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "ann", "new disk"))
-	s = c.await("n3", "votes", func(s authority.AuthorityStatusSpec) bool {
+	s = c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool {
 		return s.Voting && s.HaveQuorum && s.Error == "" && len(s.Audit) > 0
 	})
 	require.Equal(t, "ann", s.Audit[len(s.Audit)-1].Who)
@@ -64,14 +65,14 @@ func TestReplaceALostStore(t *testing.T) {
 
 	restore(t, dir, old)
 	c.start(up, "n3")
-	s = c.await("n3", "says that it doesn't vote", func(s authority.AuthorityStatusSpec) bool { return s.Error != "" })
+	s = c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 	require.Contains(t, s.Error, "was given up for another one")
 	require.False(t, s.Voting)
 	c.nodes["n3"].stop()
 
 	restore(t, dir, kept)
 	c.start(up, "n3")
-	c.await("n3", "votes", func(s authority.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum })
+	c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum })
 }
 
 // TestReplaceNeedsEveryOtherVoter: while one of them could still let the old store
@@ -83,7 +84,9 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	c.start(blank, "n1", "n2", "n3", "n5", "n6")
 
 	for name := range c.nodes {
-		c.await(name, "has consent, and votes", func(s authority.AuthorityStatusSpec) bool { return s.Phase == authority.PhaseForming && s.Voting })
+		c.await(name, "has consent, and votes", func(s resources.AuthorityStatusSpec) bool {
+			return s.Phase == resources.AuthorityPhaseForming && s.Voting
+		})
 	}
 
 	c.nodes["n3"].stop()
@@ -91,9 +94,9 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	c.start(up, "n3")
 	c.nodes["n5"].stop()
 
-	c.await("n3", "says that it doesn't vote", func(s authority.AuthorityStatusSpec) bool { return s.Error != "" && !s.Voting })
+	c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" && !s.Voting })
 
-	c.await("n1", "has another leader", func(s authority.AuthorityStatusSpec) bool {
+	c.await("n1", "has another leader", func(s resources.AuthorityStatusSpec) bool {
 		return s.HaveQuorum && s.Leader != "n3" && s.Leader != "n5"
 	})
 

@@ -28,13 +28,13 @@ type silence struct {
 func (a *Authority) standForever(ctx context.Context, q *quorum) {
 	timing := a.config.Timing
 	// The others are asked early, so that their answers are there in time.
-	askAfter := timing.askAfter()
+	AskAfter := timing.AskAfter()
 
 	var stood silence
 
 	for {
 		is := a.silence(q)
-		wait := askAfter - a.config.Now().Sub(is.heard)
+		wait := AskAfter - a.config.Now().Sub(is.heard)
 
 		if wait <= 0 {
 			wait = timing.RenewInterval / 2 // so Raft's own patience isn't over before the next try

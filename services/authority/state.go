@@ -6,18 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
-)
 
-// Phase of the cluster's life.
-type Phase string
-
-const (
-	// PhaseNone means no consent yet; every replica device must be left alone.
-	PhaseNone Phase = ""
-	// PhaseForming means that consent is recorded; replicas and file system may be made.
-	PhaseForming Phase = "forming"
-	// PhaseFormed means that file system and metadata exist; nothing is formatted again.
-	PhaseFormed Phase = "formed"
+	"antler/api/resources"
 )
 
 // maxAudit is how many of a person's commands the record remembers.
@@ -28,7 +18,7 @@ const stateVersion = 1
 
 // State is the record. The zero State is that of a cluster before its consent.
 type State struct {
-	Phase Phase `json:"phase"`
+	Phase resources.AuthorityPhase `json:"phase"`
 	// ConsentID is a random id of the one consent, ClusterID the cluster's.
 	ConsentID string `json:"consentID,omitempty"`
 	ClusterID string `json:"clusterID,omitempty"`
@@ -66,35 +56,16 @@ type State struct {
 	MetadataID  uint64 `json:"metadataID,omitempty"`
 
 	// GiveUps is each node's last release.
-	GiveUps map[string]GiveUp `json:"giveUps,omitempty"`
+	GiveUps map[string]resources.GiveUp `json:"giveUps,omitempty"`
 	// Guards are the nodes that reset themselves when they hear nothing of the
 	// quorum; see guard.go.
-	Guards map[string]Guard `json:"guards,omitempty"`
+	Guards map[string]resources.Guard `json:"guards,omitempty"`
 	// Audit are the last commands that a person signed, oldest first.
-	Audit []Audit `json:"audit,omitempty"`
-}
-
-// GiveUp is why a node released an epoch.
-type GiveUp struct {
-	Epoch  uint64 `json:"epoch"`
-	Failed bool   `json:"failed,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	// Streak is how many times in a row it failed without serving in between.
-	Streak int `json:"streak,omitempty"`
-}
-
-// Audit is a command that a person signed.
-type Audit struct {
-	Kind  Kind   `json:"kind"`
-	Node  string `json:"node,omitempty"`
-	Epoch uint64 `json:"epoch"`
-	Who   string `json:"who"`
-	Why   string `json:"why"`
-	At    int64  `json:"at"`
+	Audit []resources.Audit `json:"audit,omitempty"`
 }
 
 // Formatted reports whether file system and metadata exist.
-func (s State) Formatted() bool { return s.Phase == PhaseFormed }
+func (s State) Formatted() bool { return s.Phase == resources.AuthorityPhaseFormed }
 
 // IsReplica reports whether the node holds a replica.
 func (s State) IsReplica(node string) bool { return slices.Contains(s.Replicas, node) }

@@ -3,19 +3,21 @@ package authority
 import (
 	"fmt"
 	"time"
+
+	"antler/api/resources"
 )
 
 // Status is what this node knows now. until is when it will be another one
 // though nothing happens: a lease or an answer has its end. It is zero if there
 // is no such moment.
-func (a *Authority) Status() (s AuthorityStatusSpec, until time.Time) {
+func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	now := a.config.Now()
 	t := a.config.Timing
 	r := a.record.Clone()
-	s = AuthorityStatusSpec{
+	s = resources.AuthorityStatusSpec{
 		Phase: r.Phase, ConsentID: r.ConsentID, ClusterID: r.ClusterID,
 		Epoch: r.Epoch, Holder: r.Holder, LastHolder: r.LastHolder, Target: r.Target, Discard: r.Discard, Hold: r.HoldFor(),
 		Replicas: r.Replicas, Moves: r.Moves, UpToDate: r.UpToDate, Formatted: r.Formatted(),
@@ -64,7 +66,7 @@ func (a *Authority) mayInherit() bool {
 }
 
 // explain says what is wrong. The lock is held.
-func (a *Authority) explain(s *AuthorityStatusSpec) {
+func (a *Authority) explain(s *resources.AuthorityStatusSpec) {
 	if a.voteError != nil {
 		s.Error = a.voteError.Error()
 	}
@@ -79,10 +81,10 @@ func (a *Authority) explain(s *AuthorityStatusSpec) {
 }
 
 // member is a node as the leader told last. The lock is held.
-func (a *Authority) member(m Member, haveQuorum bool) MemberStatus {
+func (a *Authority) member(m Member, haveQuorum bool) resources.MemberStatus {
 	alive := haveQuorum && a.alive[m.Name]
 
-	return MemberStatus{
+	return resources.MemberStatus{
 		Name: m.Name, Address: m.Address, Voter: m.Voter, Roles: m.Roles, LastSeen: lastSeen(a.nodes[m.Name], alive), Alive: alive,
 	}
 }
@@ -98,16 +100,16 @@ func lastSeen(n NodeView, alive bool) time.Time {
 }
 
 // Reports are what all nodes said last, by name.
-func (a *Authority) Reports() map[string]NodeReportSpec {
+func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	haveQuorum := a.config.Now().Before(a.answered.Add(a.config.Timing.LeaseTTL))
-	out := map[string]NodeReportSpec{}
+	out := map[string]resources.NodeReportSpec{}
 
 	for name, n := range a.nodes {
 		alive := haveQuorum && a.alive[name]
-		out[name] = NodeReportSpec{Alive: alive, LastSeen: lastSeen(n, alive), Report: n.Report}
+		out[name] = resources.NodeReportSpec{Alive: alive, LastSeen: lastSeen(n, alive), Report: n.Report}
 	}
 
 	return out

@@ -9,6 +9,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/controller"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // StatusController writes AuthorityStatus and the NodeReports. The loss of the
@@ -16,13 +19,13 @@ import (
 type StatusController struct {
 	Authority *Authority
 	// Events may be nil.
-	Events Events
+	Events events.Emitter
 
-	told AuthorityStatusSpec
+	told resources.AuthorityStatusSpec
 	// written is what the resources say. Most of what comes changes nothing, and the
 	// runtime would copy and compare all of it each time.
-	written        AuthorityStatusSpec
-	writtenReports map[string]NodeReportSpec
+	written        resources.AuthorityStatusSpec
+	writtenReports map[string]resources.NodeReportSpec
 }
 
 // Name implements controller.Controller.
@@ -34,8 +37,8 @@ func (c *StatusController) Inputs() []controller.Input { return nil }
 // Outputs implements controller.Controller.
 func (c *StatusController) Outputs() []controller.Output {
 	return []controller.Output{
-		{Type: AuthorityStatusType, Kind: controller.OutputExclusive},
-		{Type: NodeReportType, Kind: controller.OutputExclusive},
+		{Type: resources.AuthorityStatusType, Kind: controller.OutputExclusive},
+		{Type: resources.NodeReportType, Kind: controller.OutputExclusive},
 	}
 }
 
@@ -44,7 +47,7 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, _ *zap
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 
-	c.written, c.writtenReports = AuthorityStatusSpec{}, map[string]NodeReportSpec{}
+	c.written, c.writtenReports = resources.AuthorityStatusSpec{}, map[string]resources.NodeReportSpec{}
 
 	for {
 		changed := c.Authority.Changed()
@@ -75,7 +78,7 @@ func (c *StatusController) write(ctx context.Context, r controller.Runtime) (tim
 	c.tell(status)
 
 	if worthWriting(c.written, status) {
-		err := safe.WriterModify(ctx, r, NewAuthorityStatus(), func(res *AuthorityStatus) error {
+		err := safe.WriterModify(ctx, r, resources.NewAuthorityStatus(), func(res *resources.AuthorityStatus) error {
 			*res.TypedSpec() = status
 
 			return nil
@@ -96,7 +99,7 @@ func (c *StatusController) writeReports(ctx context.Context, r controller.Runtim
 			continue
 		}
 
-		err := safe.WriterModify(ctx, r, NewNodeReport(name), func(res *NodeReport) error {
+		err := safe.WriterModify(ctx, r, resources.NewNodeReport(name), func(res *resources.NodeReport) error {
 			*res.TypedSpec() = report
 
 			return nil
@@ -113,7 +116,7 @@ func (c *StatusController) writeReports(ctx context.Context, r controller.Runtim
 
 // tell writes down what happened since the last time. What was so when antlerd
 // started is no news.
-func (c *StatusController) tell(s AuthorityStatusSpec) {
+func (c *StatusController) tell(s resources.AuthorityStatusSpec) {
 	was := c.told
 	c.told = s
 
@@ -128,11 +131,11 @@ func (c *StatusController) tell(s AuthorityStatusSpec) {
 
 // worthWriting reports whether anything changed besides times that move on with
 // each renewal. Everybody who watches would wake up for those.
-func worthWriting(was, is AuthorityStatusSpec) bool {
+func worthWriting(was, is resources.AuthorityStatusSpec) bool {
 	return !reflect.DeepEqual(withoutTimes(was), withoutTimes(is))
 }
 
-func withoutTimes(s AuthorityStatusSpec) AuthorityStatusSpec {
+func withoutTimes(s resources.AuthorityStatusSpec) resources.AuthorityStatusSpec {
 	s.LeaseUntil = time.Time{}
 
 	return s

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -25,11 +27,11 @@ type recorder struct {
 	kinds []string
 }
 
-func (r *recorder) Emit(kind string, _ uint64, _ string) {
+func (r *recorder) Emit(kind events.Kind, _ uint64, _ string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	r.kinds = append(r.kinds, kind)
+	r.kinds = append(r.kinds, string(kind))
 }
 
 func (r *recorder) seen() []string {
@@ -52,13 +54,13 @@ func TestStatusFollowsTheLease(t *testing.T) {
 	st := serveStatus(t, &authority.StatusController{Authority: c.nodes["n1"].Authority, Events: &events})
 	ctx := c.ctx()
 
-	rtestutils.AssertResource(ctx, t, st, authority.AuthorityStatusID, func(r *authority.AuthorityStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.AuthorityStatusID, func(r *resources.AuthorityStatus, assert *assert.Assertions) {
 		assert.True(r.TypedSpec().LeaseValid)
 		assert.True(r.TypedSpec().MayServe())
 		assert.Equal("n1", r.TypedSpec().Holder)
 		assert.Equal(3, len(r.TypedSpec().Members))
 	})
-	rtestutils.AssertResources(ctx, t, st, []resource.ID{"n1", "n2", "n3"}, func(r *authority.NodeReport, assert *assert.Assertions) {
+	rtestutils.AssertResources(ctx, t, st, []resource.ID{"n1", "n2", "n3"}, func(r *resources.NodeReport, assert *assert.Assertions) {
 		assert.True(r.TypedSpec().Alive)
 	})
 
@@ -66,7 +68,7 @@ func TestStatusFollowsTheLease(t *testing.T) {
 
 	before := time.Now()
 
-	rtestutils.AssertResource(ctx, t, st, authority.AuthorityStatusID, func(r *authority.AuthorityStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.AuthorityStatusID, func(r *resources.AuthorityStatus, assert *assert.Assertions) {
 		assert.False(r.TypedSpec().LeaseValid)
 		assert.False(r.TypedSpec().HaveQuorum)
 		assert.Contains(r.TypedSpec().Reason, "no quorum")

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
+
+	"antler/services/timing"
 )
 
 // TestDamagedListOfFreePagesIsFound: bbolt would panic over it in a goroutine of its
@@ -101,7 +103,7 @@ func takePart(t *testing.T, dir string, do func(*quorum)) error {
 
 	self := Member{Name: "n1", RaftAddress: listener.Addr().String()}
 	parts := quorumParts{
-		self: self, voters: []Member{self}, dir: dir, timing: DefaultTiming(), listener: listener,
+		self: self, voters: []Member{self}, dir: dir, timing: timing.Default(), listener: listener,
 		server: &tls.Config{MinVersion: tls.VersionTLS13}, client: &tls.Config{MinVersion: tls.VersionTLS13},
 		logger: zaptest.NewLogger(t), changed: func() {},
 	}

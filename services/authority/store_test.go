@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -19,7 +20,7 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 	// Before n2 is stopped, somebody else must lead, or the test waits for that.
-	c.await("n3", "n1 doesn't lead", func(s authority.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
+	c.await("n3", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
 	c.nodes["n2"].stop()
 
 	dir := c.nodes["n2"].config.Dir
@@ -50,12 +51,12 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 			require.NoError(t, damage.do())
 			c.start(up, "n2")
 
-			s := c.await("n2", "says that it doesn't vote", func(s authority.AuthorityStatusSpec) bool { return s.Error != "" })
+			s := c.await("n2", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 			require.Contains(t, s.Error, damage.want)
 			require.False(t, s.Voting)
 
 			// It is still a member in everything else.
-			c.await("n2", "knows who holds", func(s authority.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Holder == "n1" })
+			c.await("n2", "knows who holds", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Holder == "n1" })
 			c.nodes["n2"].stop()
 			restore(t, dir, good)
 		})
@@ -64,7 +65,7 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 	c.t = t
 
 	c.start(up, "n2")
-	c.await("n2", "votes again with its own store", func(s authority.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum })
+	c.await("n2", "votes again with its own store", func(s resources.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum })
 	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
 }
 
@@ -88,7 +89,7 @@ func TestFlippedBitInACommandIsFound(t *testing.T) {
 
 	c := newCluster(t)
 	c.formed()
-	c.await("n2", "has it", func(s authority.AuthorityStatusSpec) bool { return s.Formatted })
+	c.await("n2", "has it", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
 	c.nodes["n2"].stop()
 
 	log := filepath.Join(c.nodes["n2"].config.Dir, "raft.db")
@@ -109,7 +110,7 @@ func TestFlippedBitInACommandIsFound(t *testing.T) {
 	require.NoError(t, os.WriteFile(log, raw, 0o600))
 	c.start(up, "n2")
 
-	s := c.await("n2", "says that it doesn't vote", func(s authority.AuthorityStatusSpec) bool { return s.Error != "" })
+	s := c.await("n2", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 	require.Contains(t, s.Error, "checksum")
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"antler/services/timing"
 )
 
 // stream is Raft's connections: TLS in both directions, and the name in the
@@ -22,7 +24,7 @@ type stream struct {
 	self   raft.ServerAddress // as the others know this node
 	client *tls.Config
 	names  map[raft.ServerAddress]string
-	timing Timing
+	timing timing.Timing
 
 	ready chan net.Conn
 	// spare has a connection that is ready to each voter, see keepReady.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/authority"
 )
 
@@ -52,7 +53,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.await("n2", "votes again", votes)
 	c.configure("n1", five)
 	c.await("n1", "votes again", votes)
-	c.await("n5", "says that it is new", func(s authority.AuthorityStatusSpec) bool { return !s.Voting && s.Error != "" })
+	c.await("n5", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return !s.Voting && s.Error != "" })
 
 	change, err := c.nodes["n2"].VoterChange(c.ctx())
 	require.NoError(t, err)
@@ -108,7 +109,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.nodes["n6"].stop()
 	c.nodes["n3"].stop()
 	require.NoError(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", func(context.Context) (bool, error) { return true, nil }), "n1 and n2 are a quorum of three")
-	require.Equal(t, uint64(1), c.await("n5", "hears of the quorum", func(s authority.AuthorityStatusSpec) bool { return s.HaveQuorum }).Epoch)
+	require.Equal(t, uint64(1), c.await("n5", "hears of the quorum", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum }).Epoch)
 }
 
 // TestVoterThatLeftBeginsAnew: what it remembers of the others may be out of date.
@@ -139,8 +140,8 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	}
 
 	c.await("n1", "votes again", votes)
-	c.await("n5", "says that it is new", func(s authority.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
-	c.await("n6", "is told that it left", func(s authority.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "left the quorum") })
+	c.await("n5", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
+	c.await("n6", "is told that it left", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "left the quorum") })
 
 	// Nor does its word count for anybody else.
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -148,7 +149,7 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	}
 
 	c.start(up, "n1")
-	c.await("n1", "waits for one that votes", func(s authority.AuthorityStatusSpec) bool {
+	c.await("n1", "waits for one that votes", func(s resources.AuthorityStatusSpec) bool {
 		return strings.Contains(s.Reason, "another voter to confirm")
 	})
 	c.start(up, "n2", "n3")
@@ -160,7 +161,7 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 
 	c.configure("n6", three)
 	c.configure("n6", five)
-	c.await("n6", "says that it is new", func(s authority.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
+	c.await("n6", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
 
 	_, err = c.nodes["n1"].ChangeVoters(c.ctx(), "ann", "more")
 	require.NoError(t, err)
@@ -168,4 +169,4 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	c.await("n6", "votes", votes)
 }
 
-func votes(s authority.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum }
+func votes(s resources.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum }

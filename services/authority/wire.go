@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
 )
 
 // recordToWire and recordFromWire translate between the record and the API.
@@ -38,7 +39,7 @@ func recordToWire(s State) *antlerv1.Record {
 
 func recordFromWire(r *antlerv1.Record) State {
 	s := State{
-		Phase: Phase(r.GetPhase()), ConsentID: r.GetConsentId(), ClusterID: r.GetClusterId(), Replicas: r.GetReplicas(),
+		Phase: resources.AuthorityPhase(r.GetPhase()), ConsentID: r.GetConsentId(), ClusterID: r.GetClusterId(), Replicas: r.GetReplicas(),
 		Epoch: r.GetEpoch(), Holder: r.GetHolder(), LastHolder: r.GetLastHolder(), Target: r.GetTarget(),
 		HoldMS: r.GetHold().AsDuration().Milliseconds(), HoldSeq: r.GetHoldSeq(),
 		UpToDate: r.GetUpToDate(), Observed: r.GetObserved(), MetaVersion: r.GetMetaVersion(), MetadataID: r.GetMetadataId(),
@@ -46,7 +47,7 @@ func recordFromWire(r *antlerv1.Record) State {
 	}
 
 	for n, g := range r.GetGiveUps() {
-		s.GiveUps = with(s.GiveUps, n, GiveUp{Epoch: g.GetEpoch(), Failed: g.GetFailed(), Reason: g.GetReason(), Streak: int(g.GetStreak())})
+		s.GiveUps = with(s.GiveUps, n, resources.GiveUp{Epoch: g.GetEpoch(), Failed: g.GetFailed(), Reason: g.GetReason(), Streak: int(g.GetStreak())})
 	}
 
 	for n, g := range r.GetGuards() {
@@ -54,21 +55,21 @@ func recordFromWire(r *antlerv1.Record) State {
 	}
 
 	for _, a := range r.GetAudit() {
-		s.Audit = append(s.Audit, Audit{Kind: Kind(a.GetKind()), Node: a.GetNode(), Epoch: a.GetEpoch(), Who: a.GetWho(), Why: a.GetWhy(), At: a.GetAt()})
+		s.Audit = append(s.Audit, resources.Audit{Kind: resources.CommandKind(a.GetKind()), Node: a.GetNode(), Epoch: a.GetEpoch(), Who: a.GetWho(), Why: a.GetWhy(), At: a.GetAt()})
 	}
 
 	return s
 }
 
-func guardToWire(g Guard) *antlerv1.Guard {
+func guardToWire(g resources.Guard) *antlerv1.Guard {
 	return &antlerv1.Guard{Boot: g.Boot, Ttl: durationpb.New(g.TTL()), Dead: g.Dead}
 }
 
-func guardFromWire(g *antlerv1.Guard) Guard {
-	return Guard{Boot: g.GetBoot(), TTLMS: g.GetTtl().AsDuration().Milliseconds(), Dead: g.GetDead()}
+func guardFromWire(g *antlerv1.Guard) resources.Guard {
+	return resources.Guard{Boot: g.GetBoot(), TTLMS: g.GetTtl().AsDuration().Milliseconds(), Dead: g.GetDead()}
 }
 
-func reportToWire(r Report) *antlerv1.NodeReport {
+func reportToWire(r resources.Report) *antlerv1.NodeReport {
 	return &antlerv1.NodeReport{
 		Version:   r.Version,
 		Services:  r.Services,
@@ -90,27 +91,27 @@ func reportToWire(r Report) *antlerv1.NodeReport {
 	}
 }
 
-func reportFromWire(r *antlerv1.NodeReport) Report {
+func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 	replica, master := r.GetReplica(), r.GetMaster()
 
-	return Report{
+	return resources.Report{
 		Version:   r.GetVersion(),
 		Services:  r.GetServices(),
 		Leaving:   r.GetLeaving(),
 		Addresses: r.GetAddresses(), AddressError: r.GetAddressError(), StateError: r.GetStateError(),
 		Guard: guardFromWire(r.GetGuard()), Unheard: r.GetUnheard(), ClockAhead: r.GetClockAhead().AsDuration(),
-		Replica: ReplicaReport{
+		Replica: resources.ReplicaReport{
 			Phase: replica.GetPhase(), Role: replica.GetRole(), Disk: replica.GetDisk(), Connection: replica.GetConnection(),
 			PeerDisk: replica.GetPeerDisk(), Suspended: replica.GetSuspended(), SyncPercent: replica.GetSyncPercent(), Error: replica.GetError(),
 			SplitBrain: replica.GetSplitBrain(), Comparison: replica.GetComparison(), Size: int64(replica.GetSize()),
 		},
-		Master: MasterReport{
+		Master: resources.MasterReport{
 			Phase: master.GetPhase(), Epoch: master.GetEpoch(), Answering: master.GetAnswering(),
 			MetaVersion: master.GetMetaVersion(), MetadataID: master.GetMetadataId(), Version: master.GetVersion(),
 			ReplicaFree: master.GetReplicaFree(), TotalSpace: master.GetTotalSpace(), FreeSpace: master.GetFreeSpace(), Chunks: master.GetChunks(),
 			Chunkservers: int(master.GetChunkservers()), Restarts: int(master.GetRestarts()), Error: master.GetError(),
 		},
-		Metalogger: MetaloggerReport{
+		Metalogger: resources.MetaloggerReport{
 			MetaVersion: r.GetMetalogger().GetMetaVersion(), LastChange: wallFromWire(r.GetMetalogger().GetLastChange()),
 		},
 	}

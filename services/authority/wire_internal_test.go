@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 // What a node says of itself reaches the others, all of it.
 func TestReportsCrossTheWireWhole(t *testing.T) {
-	var report Report
+	var report resources.Report
 
 	fill(t, reflect.ValueOf(&report).Elem())
 	require.Equal(t, report, reportFromWire(reportToWire(report)))

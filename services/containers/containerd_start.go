@@ -12,6 +12,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
+
+	"antler/api/resources"
 )
 
 // spare is a container that waits to become its program, see trigger.go: making
@@ -24,7 +26,7 @@ type spare struct {
 }
 
 // Prepare implements Runtime.
-func (c *Containerd) Prepare(ctx context.Context, name string, spec ContainerSpecSpec) error {
+func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.ContainerSpecSpec) error {
 	if s := c.spares.get(name); s != nil && s.labels[labelDigest] == Digest(spec) {
 		return nil
 	}
@@ -72,7 +74,7 @@ func (c *Containerd) free(name string) string {
 }
 
 // Start implements Runtime.
-func (c *Containerd) Start(ctx context.Context, name string, spec ContainerSpecSpec) (*Task, error) {
+func (c *Containerd) Start(ctx context.Context, name string, spec resources.ContainerSpecSpec) (*Task, error) {
 	s := c.spares.get(name)
 	if s != nil && s.labels[labelDigest] == Digest(spec) {
 		task, err := c.letGo(ctx, name, spec, s)
@@ -95,7 +97,7 @@ func (c *Containerd) Start(ctx context.Context, name string, spec ContainerSpecS
 }
 
 // letGo starts the spare, unless something of this name still lives.
-func (c *Containerd) letGo(ctx context.Context, name string, spec ContainerSpecSpec, s *spare) (*Task, error) {
+func (c *Containerd) letGo(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare) (*Task, error) {
 	alive, err := c.Alive(name)
 	if err != nil {
 		return nil, err
@@ -109,7 +111,7 @@ func (c *Containerd) letGo(ctx context.Context, name string, spec ContainerSpecS
 }
 
 // start the program by calling let.
-func (c *Containerd) start(ctx context.Context, name string, spec ContainerSpecSpec, s *spare, let func(context.Context) error) (*Task, error) {
+func (c *Containerd) start(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare, let func(context.Context) error) (*Task, error) {
 	// Before the program runs, so that Kill finds it from its first moment.
 	c.spares.put(name, nil)
 	p := c.hold(name, s.id, int(s.task.Pid()))
@@ -134,7 +136,7 @@ func (c *Containerd) start(ctx context.Context, name string, spec ContainerSpecS
 
 // create makes a container up to the point where its program would run, or would
 // wait where it is to stand by.
-func (c *Containerd) create(ctx context.Context, name, id string, spec ContainerSpecSpec, standBy bool) (*spare, error) {
+func (c *Containerd) create(ctx context.Context, name, id string, spec resources.ContainerSpecSpec, standBy bool) (*spare, error) {
 	err := errors.Join(clearBundle(c.places.bundle(id)), c.prepareHost(id, spec))
 	if err != nil {
 		return nil, err
@@ -206,7 +208,7 @@ func (c *Containerd) vacate(ctx context.Context, name string) error {
 }
 
 // prepareHost makes what the container finds on the host.
-func (c *Containerd) prepareHost(id string, spec ContainerSpecSpec) error {
+func (c *Containerd) prepareHost(id string, spec resources.ContainerSpecSpec) error {
 	err := writeEtc(c.places.etc(id), spec.Files)
 	if err != nil {
 		return err
@@ -233,7 +235,7 @@ func (c *Containerd) prepareHost(id string, spec ContainerSpecSpec) error {
 	return nil
 }
 
-func sharedPaths(spec ContainerSpecSpec) []string {
+func sharedPaths(spec resources.ContainerSpecSpec) []string {
 	var paths []string
 
 	for _, m := range spec.Mounts {

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"antler/api/constants"
+	"antler/api/resources"
 	"antler/services/containers"
 )
 
@@ -51,11 +53,11 @@ func remove(ctx context.Context, runtime *containers.Containerd, name string, si
 	return errors.Join(runtime.Stop(ctx, name, signal, timeout), runtime.Delete(ctx, name))
 }
 
-func shell(script string) containers.ContainerSpecSpec {
-	return containers.ContainerSpecSpec{
+func shell(script string) resources.ContainerSpecSpec {
+	return resources.ContainerSpecSpec{
 		Args:      []string{"/usr/bin/sh", "-c", script},
 		OpenFiles: 1024,
-		Files:     map[string]containers.File{"secret": {Content: "hush", Owner: containers.MFSUser}},
+		Files:     map[string]resources.ContainerFile{"secret": {Content: "hush", Owner: constants.MFSUser}},
 	}
 }
 
@@ -168,7 +170,7 @@ func TestContainerdSharesMounts(t *testing.T) {
 
 	spec := shell(`mount -t tmpfs none /var/lib/antler/mnt && touch /var/lib/antler/mnt/hello && echo ready; ls -l /dev/fuse; sleep 1000`)
 	spec.Fuse = true
-	spec.Mounts = []containers.Mount{{Source: point, Destination: "/var/lib/antler/mnt", Shared: true}}
+	spec.Mounts = []resources.ContainerMount{{Source: point, Destination: "/var/lib/antler/mnt", Shared: true}}
 
 	_, err := runtime.Start(ctx, name, spec)
 	require.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 // OrphanGrace is how long a container that was found running may wait for its
@@ -50,7 +50,7 @@ func (*Controller) Name() string { return "containers.Controller" }
 func (*Controller) Inputs() []controller.Input {
 	return []controller.Input{{
 		Namespace: resources.Namespace,
-		Type:      ContainerSpecType,
+		Type:      resources.ContainerSpecType,
 		Kind:      controller.InputWeak,
 	}}
 }
@@ -58,8 +58,8 @@ func (*Controller) Inputs() []controller.Input {
 // Outputs implements controller.Controller.
 func (*Controller) Outputs() []controller.Output {
 	return []controller.Output{
-		{Type: ContainerStatusType, Kind: controller.OutputExclusive},
-		{Type: InventoryType, Kind: controller.OutputExclusive},
+		{Type: resources.ContainerStatusType, Kind: controller.OutputExclusive},
+		{Type: resources.InventoryType, Kind: controller.OutputExclusive},
 	}
 }
 
@@ -177,7 +177,7 @@ func (c *Controller) notify() {
 
 // distribute tells every keeper what is wanted of it.
 func (c *Controller) distribute(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	specs, err := safe.ReaderListAll[*ContainerSpec](ctx, r)
+	specs, err := safe.ReaderListAll[*resources.ContainerSpec](ctx, r)
 	if err != nil {
 		return fmt.Errorf("list container specs: %w", err)
 	}
@@ -235,7 +235,7 @@ func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 			continue
 		}
 
-		err := safe.WriterModify(ctx, r, NewContainerStatus(name), func(res *ContainerStatus) error {
+		err := safe.WriterModify(ctx, r, resources.NewContainerStatus(name), func(res *resources.ContainerStatus) error {
 			*res.TypedSpec() = status
 
 			return nil
@@ -245,7 +245,7 @@ func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 		}
 	}
 
-	statuses, err := safe.ReaderListAll[*ContainerStatus](ctx, r)
+	statuses, err := safe.ReaderListAll[*resources.ContainerStatus](ctx, r)
 	if err != nil {
 		return fmt.Errorf("list container statuses: %w", err)
 	}
@@ -266,7 +266,7 @@ func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 
 // reportInventory comes after the statuses: what it speaks of is there.
 func (c *Controller) reportInventory(ctx context.Context, r controller.Runtime) error {
-	err := safe.WriterModify(ctx, r, NewInventory(), func(res *Inventory) error {
+	err := safe.WriterModify(ctx, r, resources.NewInventory(), func(res *resources.Inventory) error {
 		res.TypedSpec().Complete = c.discovered
 
 		return nil

@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
+
+	"antler/api/resources"
 )
 
 func start(t *testing.T, c *Controller) (context.Context, state.State) {
@@ -41,32 +43,32 @@ func TestControllerFollowsSpecs(t *testing.T) {
 	fake := newFakeRuntime()
 	ctx, st := start(t, &Controller{Runtime: fake, LogDir: "/logs"})
 
-	spec := NewContainerSpec("chunkserver")
+	spec := resources.NewContainerSpec("chunkserver")
 	*spec.TypedSpec() = *daemon("a")
 	require.NoError(t, st.Create(ctx, spec))
 
-	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
 		assert.Equal("/logs/chunkserver.log", s.TypedSpec().LogPath)
 	})
 
 	// The end of the process shows without any event from outside.
 	fake.end("chunkserver", 5)
-	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
 		assert.Equal(1, s.TypedSpec().Restarts)
 		assert.Equal(5, s.TypedSpec().ExitCode)
 	})
 
 	require.NoError(t, st.Destroy(ctx, spec.Metadata()))
-	rtestutils.AssertNoResource[*ContainerStatus](ctx, t, st, "chunkserver")
+	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, st, "chunkserver")
 	assert.Empty(t, fake.tasks)
 
 	// A spec that comes back is served again.
-	again := NewContainerSpec("chunkserver")
+	again := resources.NewContainerSpec("chunkserver")
 	*again.TypedSpec() = *daemon("a")
 	require.NoError(t, st.Create(ctx, again))
-	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
 	})
 	assert.False(t, fake.twice)
@@ -79,17 +81,17 @@ func TestControllerWaitsForTheOwnersOfWhatItFinds(t *testing.T) {
 
 	ctx, st := start(t, &Controller{Runtime: fake, Grace: 500 * time.Millisecond})
 
-	rtestutils.AssertResource(ctx, t, st, "old", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "old", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Adopted)
 	})
 
-	spec := NewContainerSpec("chunkserver")
+	spec := resources.NewContainerSpec("chunkserver")
 	*spec.TypedSpec() = *daemon("a")
 	require.NoError(t, st.Create(ctx, spec))
 
 	// Nobody asks for the other one: it goes when its time is over.
-	rtestutils.AssertNoResource[*ContainerStatus](ctx, t, st, "old")
-	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, st, "old")
+	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.Equal(kept, s.TypedSpec().PID)
 		assert.True(s.TypedSpec().Adopted)
 	})
@@ -103,18 +105,18 @@ func TestTheInventoryIsCompleteOnceAllHaveAStatus(t *testing.T) {
 
 	ctx, st := start(t, &Controller{Runtime: fake})
 
-	rtestutils.AssertResource(ctx, t, st, InventoryID, func(i *Inventory, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.InventoryID, func(i *resources.Inventory, assert *assert.Assertions) {
 		assert.False(i.TypedSpec().Complete)
 	})
 
 	fake.setDown(false)
-	rtestutils.AssertResource(ctx, t, st, InventoryID, func(i *Inventory, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.InventoryID, func(i *resources.Inventory, assert *assert.Assertions) {
 		assert.True(i.TypedSpec().Complete)
 	})
 
-	_, err := st.Get(ctx, NewContainerStatus("mfsmaster").Metadata())
+	_, err := st.Get(ctx, resources.NewContainerStatus("mfsmaster").Metadata())
 	require.NoError(t, err)
-	rtestutils.AssertResource(ctx, t, st, "mfsmaster", func(s *ContainerStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "mfsmaster", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Adopted)
 		assert.False(s.TypedSpec().Unknown)
 	})

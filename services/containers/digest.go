@@ -6,13 +6,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"antler/api/resources"
 )
 
 // Digest tells specs apart that need different processes. It is the same in
 // every antlerd that knows the same fields, and fields that are not set don't
 // count: an upgrade that adds a field restarts nothing. Generation, and how a
 // process is stopped or supervised, are no part of what runs and left out.
-func Digest(spec ContainerSpecSpec) string {
+func Digest(spec resources.ContainerSpecSpec) string {
 	type file struct {
 		Content string
 		World   bool `json:",omitempty"`
@@ -26,15 +28,15 @@ func Digest(spec ContainerSpecSpec) string {
 
 	text, err := json.Marshal(struct {
 		Args         []string
-		Env          []string        `json:",omitempty"`
-		Files        map[string]file `json:",omitempty"`
-		Mounts       []Mount         `json:",omitempty"`
-		Fuse         bool            `json:",omitempty"`
-		Capabilities []string        `json:",omitempty"`
-		OOMScoreAdj  int             `json:",omitempty"`
-		OpenFiles    uint64          `json:",omitempty"`
-		Nice         int             `json:",omitempty"`
-		TimerSlack   time.Duration   `json:",omitempty"`
+		Env          []string                   `json:",omitempty"`
+		Files        map[string]file            `json:",omitempty"`
+		Mounts       []resources.ContainerMount `json:",omitempty"`
+		Fuse         bool                       `json:",omitempty"`
+		Capabilities []string                   `json:",omitempty"`
+		OOMScoreAdj  int                        `json:",omitempty"`
+		OpenFiles    uint64                     `json:",omitempty"`
+		Nice         int                        `json:",omitempty"`
+		TimerSlack   time.Duration              `json:",omitempty"`
 	}{
 		spec.Args, spec.Env, files, spec.Mounts, spec.Fuse, spec.Capabilities, spec.OOMScoreAdj, spec.OpenFiles,
 		spec.Nice, spec.TimerSlack,

@@ -6,19 +6,18 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-)
 
-// MFSUser is the uid and gid of MooseFS's daemons: the image's passwd has the
-// same, and data paths belong to it.
-const MFSUser = 942
+	"antler/api/constants"
+	"antler/api/resources"
+)
 
 // defaultFiles are what every container has in /etc. MooseFS looks up its own
 // user, and root for the exports.
-func defaultFiles() map[string]File {
-	return map[string]File{
+func defaultFiles() map[string]resources.ContainerFile {
+	return map[string]resources.ContainerFile{
 		"passwd": {World: true, Content: fmt.Sprintf(
-			"root:x:0:0:root:/:/usr/sbin/nologin\nmfs:x:%d:%d:MooseFS:/:/usr/sbin/nologin\n", MFSUser, MFSUser)},
-		"group":         {World: true, Content: fmt.Sprintf("root:x:0:\nmfs:x:%d:\n", MFSUser)},
+			"root:x:0:0:root:/:/usr/sbin/nologin\nmfs:x:%d:%d:MooseFS:/:/usr/sbin/nologin\n", constants.MFSUser, constants.MFSUser)},
+		"group":         {World: true, Content: fmt.Sprintf("root:x:0:\nmfs:x:%d:\n", constants.MFSUser)},
 		"nsswitch.conf": {World: true, Content: "passwd: files\ngroup: files\nhosts: files dns\n"},
 		"hosts":         {World: true, Content: "127.0.0.1 localhost\n::1 localhost\n"},
 	}
@@ -26,7 +25,7 @@ func defaultFiles() map[string]File {
 
 // writeEtc writes a container's /etc anew. Nothing of an earlier one stays,
 // and nobody but the owners can read what is secret at any moment.
-func writeEtc(dir string, files map[string]File) error {
+func writeEtc(dir string, files map[string]resources.ContainerFile) error {
 	all := defaultFiles()
 	maps.Copy(all, files)
 
@@ -45,7 +44,7 @@ func writeEtc(dir string, files map[string]File) error {
 	return nil
 }
 
-func writeFile(dir, name string, file File) error {
+func writeFile(dir, name string, file resources.ContainerFile) error {
 	if !filepath.IsLocal(name) || strings.HasSuffix(name, "/") {
 		return fmt.Errorf("write %q below /etc of a container: the name leads elsewhere", name)
 	}

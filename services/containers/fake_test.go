@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"antler/api/resources"
 )
 
 // fakeRuntime is containerd without containerd. It counts what would be a
@@ -88,7 +90,7 @@ func (f *fakeRuntime) Find(ctx context.Context, name string) (*Task, error) {
 	return nil, nil
 }
 
-func (f *fakeRuntime) Start(_ context.Context, name string, spec ContainerSpecSpec) (*Task, error) {
+func (f *fakeRuntime) Start(_ context.Context, name string, spec resources.ContainerSpecSpec) (*Task, error) {
 	time.Sleep(f.slow)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +114,7 @@ func (f *fakeRuntime) Start(_ context.Context, name string, spec ContainerSpecSp
 	return f.run(name, spec), nil
 }
 
-func (f *fakeRuntime) run(name string, spec ContainerSpecSpec) *Task {
+func (f *fakeRuntime) run(name string, spec resources.ContainerSpecSpec) *Task {
 	f.next++
 	exited, code := make(chan struct{}), make(chan int, 1)
 	f.tasks[name] = &fakeTask{exited: exited, code: code, Task: Task{
@@ -122,7 +124,7 @@ func (f *fakeRuntime) run(name string, spec ContainerSpecSpec) *Task {
 	return &f.tasks[name].Task
 }
 
-func (f *fakeRuntime) Prepare(_ context.Context, name string, spec ContainerSpecSpec) error {
+func (f *fakeRuntime) Prepare(_ context.Context, name string, spec resources.ContainerSpecSpec) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/api/resources"
 )
 
 // defaultStopTimeout is for specs that name none.
@@ -36,12 +38,12 @@ type keeper struct {
 	wake    chan struct{}
 
 	mu   sync.Mutex
-	want *ContainerSpecSpec
+	want *resources.ContainerSpecSpec
 	// last is the latest spec that was wanted; it says how to stop.
-	last ContainerSpecSpec
+	last resources.ContainerSpecSpec
 	// told says that somebody has decided what is wanted.
 	told   bool
-	status ContainerStatusSpec
+	status resources.ContainerStatusSpec
 	// gone: nothing is wanted and nothing is left.
 	gone bool
 
@@ -70,12 +72,12 @@ func newKeeper(name string, runtime Runtime, logPath string, logger *zap.Logger,
 		logger:  logger.With(zap.String("container", name)),
 		changed: changed,
 		wake:    make(chan struct{}, 1),
-		status:  ContainerStatusSpec{LogPath: logPath, Unknown: true},
+		status:  resources.ContainerStatusSpec{LogPath: logPath, Unknown: true},
 	}
 }
 
 // set tells what should run; nil means nothing. It never blocks.
-func (k *keeper) set(want *ContainerSpecSpec) {
+func (k *keeper) set(want *resources.ContainerSpecSpec) {
 	k.mu.Lock()
 	k.want, k.told = want, true
 
@@ -90,7 +92,7 @@ func (k *keeper) set(want *ContainerSpecSpec) {
 	}
 }
 
-func (k *keeper) wanted() *ContainerSpecSpec {
+func (k *keeper) wanted() *resources.ContainerSpecSpec {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -98,7 +100,7 @@ func (k *keeper) wanted() *ContainerSpecSpec {
 }
 
 // report returns the status, and whether the container is gone for good.
-func (k *keeper) report() (ContainerStatusSpec, bool) {
+func (k *keeper) report() (resources.ContainerStatusSpec, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -111,7 +113,7 @@ func (k *keeper) isGone() bool {
 	return gone
 }
 
-func (k *keeper) update(change func(*ContainerStatusSpec)) {
+func (k *keeper) update(change func(*resources.ContainerStatusSpec)) {
 	k.mu.Lock()
 	before := k.status
 	change(&k.status)
@@ -125,14 +127,14 @@ func (k *keeper) update(change func(*ContainerStatusSpec)) {
 
 // call is for one to the runtime. It is busy from then on, to the end of the turn.
 func (k *keeper) call(ctx context.Context) (context.Context, context.CancelFunc) {
-	k.update(func(s *ContainerStatusSpec) { s.Busy = true })
+	k.update(func(s *resources.ContainerStatusSpec) { s.Busy = true })
 
 	return context.WithTimeout(ctx, callTimeout)
 }
 
 // turned is the end of a turn, whose error is told with it.
 func (k *keeper) turned(err error) {
-	k.update(func(s *ContainerStatusSpec) {
+	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Busy = false
 
 		if err != nil {
@@ -224,7 +226,7 @@ func (k *keeper) exited(ctx context.Context) {
 
 	// The end is told at once, the code when it is known: somebody may wait for
 	// nothing but the end.
-	k.update(func(s *ContainerStatusSpec) { s.Running, s.PID, s.Adopted, s.Ended = false, 0, false, true })
+	k.update(func(s *resources.ContainerStatusSpec) { s.Running, s.PID, s.Adopted, s.Ended = false, 0, false, true })
 
 	want := k.wanted()
 	if want == nil || !want.Restart {
@@ -239,7 +241,7 @@ func (k *keeper) exited(ctx context.Context) {
 		k.crash.reset()
 	}
 
-	k.update(func(s *ContainerStatusSpec) {
+	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Error = fmt.Sprintf("process ended with code %d and is started again: see %s", s.ExitCode, k.logPath)
 	})
 	k.wait(ctx, k.crash.next())
@@ -247,7 +249,7 @@ func (k *keeper) exited(ctx context.Context) {
 
 func (k *keeper) exitedWith(pid, code int) {
 	k.logger.Info("process ended", zap.Int("pid", pid), zap.Int("code", code))
-	k.update(func(s *ContainerStatusSpec) { s.ExitCode = code })
+	k.update(func(s *resources.ContainerStatusSpec) { s.ExitCode = code })
 }
 
 func version(digest string, generation uint64) string {
@@ -255,14 +257,14 @@ func version(digest string, generation uint64) string {
 }
 
 // converge takes every step that is due now.
-func (k *keeper) converge(ctx context.Context, want *ContainerSpecSpec) error {
+func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec) error {
 	if want == nil {
 		return errors.Join(k.remove(ctx), k.delete(ctx), k.removeSpare(ctx))
 	}
 
 	if k.task != nil {
 		if !want.Stopped && !stale(k.task, want) {
-			k.update(func(s *ContainerStatusSpec) { s.Error = "" })
+			k.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
 
 			return k.prepare(ctx, *want)
 		}
@@ -277,7 +279,7 @@ func (k *keeper) converge(ctx context.Context, want *ContainerSpecSpec) error {
 		}
 	}
 
-	k.update(func(s *ContainerStatusSpec) {
+	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Standby, s.StandbyGeneration = want.Stopped, 0
 
 		if want.Stopped {
@@ -288,7 +290,7 @@ func (k *keeper) converge(ctx context.Context, want *ContainerSpecSpec) error {
 	if want.Stopped {
 		err := k.prepare(ctx, *want)
 		if err == nil {
-			k.update(func(s *ContainerStatusSpec) { s.Error = "" })
+			k.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
 		}
 
 		return err
@@ -302,7 +304,7 @@ func (k *keeper) converge(ctx context.Context, want *ContainerSpecSpec) error {
 }
 
 // stale says that a running task has to make way for what is wanted.
-func stale(task *Task, want *ContainerSpecSpec) bool {
+func stale(task *Task, want *resources.ContainerSpecSpec) bool {
 	if task.Generation != want.Generation {
 		return true
 	}
@@ -310,7 +312,7 @@ func stale(task *Task, want *ContainerSpecSpec) bool {
 	return want.RestartOnChange && task.Digest != Digest(*want)
 }
 
-func (k *keeper) start(ctx context.Context, want ContainerSpecSpec) error {
+func (k *keeper) start(ctx context.Context, want resources.ContainerSpecSpec) error {
 	ctx, cancel := k.call(ctx)
 	defer cancel()
 
@@ -326,7 +328,7 @@ func (k *keeper) start(ctx context.Context, want ContainerSpecSpec) error {
 	}
 
 	if again {
-		k.update(func(s *ContainerStatusSpec) { s.Restarts++ })
+		k.update(func(s *resources.ContainerStatusSpec) { s.Restarts++ })
 	}
 
 	k.logger.Info("started", zap.Int("pid", task.PID))
@@ -338,7 +340,7 @@ func (k *keeper) start(ctx context.Context, want ContainerSpecSpec) error {
 func (k *keeper) running(task *Task, adopted bool) {
 	// Another took the place of what was left.
 	k.task, k.since, k.ended, k.leftover = task, time.Now(), "", false
-	k.update(func(s *ContainerStatusSpec) {
+	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Running, s.PID, s.Adopted, s.Unknown, s.Error = true, task.PID, adopted, false, ""
 		s.Digest, s.Generation = task.Digest, task.Generation
 	})
@@ -368,7 +370,7 @@ func (k *keeper) remove(ctx context.Context) error {
 		k.logger.Info("stopped", zap.Int("pid", k.task.PID))
 	}
 
-	k.update(func(s *ContainerStatusSpec) {
+	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Running, s.PID, s.Adopted, s.Error = false, 0, false, ""
 	})
 
@@ -377,7 +379,7 @@ func (k *keeper) remove(ctx context.Context) error {
 	return nil
 }
 
-func stopping(want ContainerSpecSpec) (syscall.Signal, time.Duration) {
+func stopping(want resources.ContainerSpecSpec) (syscall.Signal, time.Duration) {
 	signal, timeout := syscall.SIGTERM, defaultStopTimeout
 
 	if want.StopSignal != 0 {

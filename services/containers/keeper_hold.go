@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"go.uber.org/zap"
+
+	"antler/api/resources"
 )
 
 // hold reports a container that was found running, and begins to act only when
@@ -22,7 +24,7 @@ func (k *keeper) hold(ctx context.Context) {
 			}
 
 			// Nobody has missed what ended before antlerd started.
-			k.update(func(s *ContainerStatusSpec) { s.Standby = !s.Running })
+			k.update(func(s *resources.ContainerStatusSpec) { s.Standby = !s.Running })
 		}
 
 		k.wait(ctx, 0)
@@ -63,7 +65,7 @@ func (k *keeper) adopt(ctx context.Context) error {
 		k.running(task, true)
 	}
 
-	k.update(func(s *ContainerStatusSpec) { s.Unknown = false })
+	k.update(func(s *resources.ContainerStatusSpec) { s.Unknown = false })
 
 	return nil
 }

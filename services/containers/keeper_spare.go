@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"antler/api/resources"
 )
 
 // spareDelay is how long after a start or a stop the next spare is made: what
@@ -14,7 +16,7 @@ const spareDelay = 15 * time.Second
 
 // untilSpare is when the container's spare is due, or what is left of the last
 // one to be deleted; 0 if neither is.
-func (k *keeper) untilSpare(want *ContainerSpecSpec) time.Duration {
+func (k *keeper) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
 	due := want != nil && want.Spare && k.spare != Digest(*want) && (k.task != nil || want.Stopped)
 	if !due && !k.leftover {
 		return 0
@@ -25,7 +27,7 @@ func (k *keeper) untilSpare(want *ContainerSpecSpec) time.Duration {
 
 // prepare deletes what is left of the last container and makes the spare, if one
 // is wanted, when that is due.
-func (k *keeper) prepare(ctx context.Context, want ContainerSpecSpec) error {
+func (k *keeper) prepare(ctx context.Context, want resources.ContainerSpecSpec) error {
 	if time.Since(k.since) < spareDelay {
 		return nil
 	}

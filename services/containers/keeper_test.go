@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap/zaptest"
+
+	"antler/api/resources"
 )
 
 // keep runs one keeper in a bubble of fake time.
@@ -34,14 +36,14 @@ func keep(t *testing.T, test func(k *keeper, runtime *fakeRuntime)) {
 	})
 }
 
-func status(k *keeper) ContainerStatusSpec {
+func status(k *keeper) resources.ContainerStatusSpec {
 	s, _ := k.report()
 
 	return s
 }
 
-func daemon(arg string) *ContainerSpecSpec {
-	return &ContainerSpecSpec{
+func daemon(arg string) *resources.ContainerSpecSpec {
+	return &resources.ContainerSpecSpec{
 		Args: []string{arg}, Restart: true, RestartOnChange: true,
 		StopSignal: int(syscall.SIGINT), StopTimeout: 7,
 	}
@@ -225,7 +227,7 @@ func TestKeeperConvergesWhenContainerdReturns(t *testing.T) {
 }
 
 func TestKeeperAdopts(t *testing.T) {
-	for name, running := range map[string]*ContainerSpecSpec{"same": daemon("a"), "other": daemon("b")} {
+	for name, running := range map[string]*resources.ContainerSpecSpec{"same": daemon("a"), "other": daemon("b")} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				runtime := newFakeRuntime()

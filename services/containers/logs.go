@@ -14,7 +14,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/controller"
 	"go.uber.org/zap"
 
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 // MaxLogSize bounds NAME.log, and NAME.log.1 beside it: /run is memory.
@@ -39,7 +39,7 @@ func (*LogController) Name() string { return "containers.LogController" }
 func (*LogController) Inputs() []controller.Input {
 	return []controller.Input{{
 		Namespace: resources.Namespace,
-		Type:      ContainerStatusType,
+		Type:      resources.ContainerStatusType,
 		Kind:      controller.InputWeak,
 	}}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"antler/api/resources"
 )
 
 // Places on the host that containers are made of.
@@ -59,7 +61,7 @@ var baseCapabilities = []string{"CAP_DAC_READ_SEARCH", "CAP_SETGID", "CAP_SETUID
 const fuseMajor, fuseMinor = 10, 229
 
 // ociSpec returns the whole OCI configuration of a container.
-func ociSpec(id string, spec ContainerSpecSpec, args []string, places Places) *specs.Spec {
+func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places Places) *specs.Spec {
 	capabilities := slices.Concat(baseCapabilities, spec.Capabilities)
 	if spec.Fuse {
 		capabilities = append(capabilities, "CAP_SYS_ADMIN")
@@ -70,7 +72,7 @@ func ociSpec(id string, spec ContainerSpecSpec, args []string, places Places) *s
 
 	openFiles := spec.OpenFiles
 	if openFiles == 0 {
-		openFiles = DefaultOpenFiles
+		openFiles = resources.DefaultOpenFiles
 	}
 
 	out := &specs.Spec{
@@ -130,7 +132,7 @@ const fuseMode = 0o600
 // ociMounts lists the mounts in order: the empty tmpfs under /var/lib/antler
 // comes before the binds into it, since the skeleton itself is read-only and
 // can't be given more mount points.
-func ociMounts(id string, spec ContainerSpecSpec, places Places) []specs.Mount {
+func ociMounts(id string, spec resources.ContainerSpecSpec, places Places) []specs.Mount {
 	hidden := []string{"nosuid", "nodev", "noexec"}
 
 	mounts := []specs.Mount{
@@ -158,7 +160,7 @@ func ociMounts(id string, spec ContainerSpecSpec, places Places) []specs.Mount {
 	return mounts
 }
 
-func propagation(m Mount) string {
+func propagation(m resources.ContainerMount) string {
 	switch {
 	case m.Shared:
 		return "rshared"

@@ -9,13 +9,15 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 func TestSpecGivesNoMoreThanAsked(t *testing.T) {
-	spec := ContainerSpecSpec{
+	spec := resources.ContainerSpecSpec{
 		Args:         []string{"/usr/sbin/mfsmaster", "-f"},
 		Capabilities: []string{"CAP_SYS_NICE", "CAP_SETUID"},
-		Mounts: []Mount{
+		Mounts: []resources.ContainerMount{
 			{Source: "/var/lib/antler/meta/mfs", Destination: "/var/lib/mfs"},
 			{Source: "/srv", Destination: "/srv", ReadOnly: true},
 		},
@@ -45,7 +47,7 @@ func TestSpecGivesNoMoreThanAsked(t *testing.T) {
 }
 
 func TestSpecForFuse(t *testing.T) {
-	oci := ociSpec("mount", ContainerSpecSpec{Fuse: true, Mounts: []Mount{
+	oci := ociSpec("mount", resources.ContainerSpecSpec{Fuse: true, Mounts: []resources.ContainerMount{
 		{Source: "/m", Destination: "/m", Shared: true},
 	}}, nil, DefaultPlaces("/run/antler"))
 
@@ -61,13 +63,13 @@ func TestSpecForFuse(t *testing.T) {
 }
 
 func TestDigestSeesWhatRuns(t *testing.T) {
-	base := ContainerSpecSpec{Args: []string{"a"}, Files: map[string]File{"f": {Content: "x"}}}
+	base := resources.ContainerSpecSpec{Args: []string{"a"}, Files: map[string]resources.ContainerFile{"f": {Content: "x"}}}
 	same := base
 	same.Restart, same.Generation, same.StopTimeout = true, 7, 3
 	assert.Equal(t, Digest(base), Digest(same))
 
 	secret := base.DeepCopy()
-	secret.Files["f"] = File{Content: "y"}
+	secret.Files["f"] = resources.ContainerFile{Content: "y"}
 	assert.NotEqual(t, Digest(base), Digest(secret))
 
 	// A fixed value: an upgrade of antlerd must restart nothing.
@@ -76,8 +78,8 @@ func TestDigestSeesWhatRuns(t *testing.T) {
 
 func TestEtcHoldsSecretsForOwnersOnly(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "etc")
-	require.NoError(t, writeEtc(dir, map[string]File{"old": {Content: "old"}}))
-	require.NoError(t, writeEtc(dir, map[string]File{
+	require.NoError(t, writeEtc(dir, map[string]resources.ContainerFile{"old": {Content: "old"}}))
+	require.NoError(t, writeEtc(dir, map[string]resources.ContainerFile{
 		"mfs/mfsmount.cfg": {Content: "mfspassword=hush"},
 		"hosts":            {Content: "mine", World: true},
 	}))
@@ -91,7 +93,7 @@ func TestEtcHoldsSecretsForOwnersOnly(t *testing.T) {
 	assert.Equal(t, "mine", string(text))
 	assert.FileExists(t, filepath.Join(dir, "passwd"))
 	assert.NoFileExists(t, filepath.Join(dir, "old"))
-	assert.Error(t, writeEtc(dir, map[string]File{"../outside": {}}))
+	assert.Error(t, writeEtc(dir, map[string]resources.ContainerFile{"../outside": {}}))
 }
 
 func TestMountsAtUnescapes(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"syscall"
 	"time"
+
+	"antler/api/resources"
 )
 
 // Runtime is what Controller needs of containerd. Every call may fail because
@@ -16,10 +18,10 @@ type Runtime interface {
 	Find(ctx context.Context, name string) (*Task, error)
 	// Start starts the container: its spare if there is one of this spec. It
 	// fails when one is still alive.
-	Start(ctx context.Context, name string, spec ContainerSpecSpec) (*Task, error)
+	Start(ctx context.Context, name string, spec resources.ContainerSpecSpec) (*Task, error)
 	// Prepare makes the spare that the next Start takes. One that is there is
 	// left alone if it is of this spec, and replaced if not.
-	Prepare(ctx context.Context, name string, spec ContainerSpecSpec) error
+	Prepare(ctx context.Context, name string, spec resources.ContainerSpecSpec) error
 	// Stop ends the container's processes with signal, after timeout with
 	// SIGKILL. Nothing to stop is no error.
 	Stop(ctx context.Context, name string, signal syscall.Signal, timeout time.Duration) error

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"antler/api/resources"
 )
 
 // cpuWeight is a nice value as the weight of a control group (100 is the usual
@@ -28,7 +30,7 @@ func cpuWeight(nice int) int {
 // schedule sets how the kernel schedules a container that doesn't run yet: its
 // program inherits that. Where antlerd doesn't see the process (Talos) it stays
 // as it is.
-func schedule(pid int, spec ContainerSpecSpec) error {
+func schedule(pid int, spec resources.ContainerSpecSpec) error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -38,7 +40,7 @@ func schedule(pid int, spec ContainerSpecSpec) error {
 		return fmt.Errorf("list the threads of process %d: %w", pid, err)
 	}
 
-	slack := strconv.FormatInt(cmp.Or(spec.TimerSlack, DefaultTimerSlack).Nanoseconds(), 10)
+	slack := strconv.FormatInt(cmp.Or(spec.TimerSlack, resources.DefaultTimerSlack).Nanoseconds(), 10)
 
 	for _, thread := range threads {
 		// runc's threads come and go; the one that becomes the program stays.

@@ -11,9 +11,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/volume"
 )
 
@@ -21,11 +20,6 @@ import (
 type Releasable interface {
 	List(ctx context.Context) ([]volume.Volume, error)
 	ReleaseUse(ctx context.Context, name, id, node string, dead func() bool) (bool, error)
-}
-
-// Events is the cluster's log of what happened.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
 }
 
 // ReleaseController gives the volumes of nodes that the quorum has recorded as dead
@@ -40,7 +34,7 @@ type ReleaseController struct {
 	Nodes []string
 	// Dead is the quorum's record as this node knows it now.
 	Dead   func(node string) bool
-	Events Events
+	Events events.Emitter
 }
 
 // releaseInterval is between two passes while a node is dead: a call that it made
@@ -53,8 +47,8 @@ func (*ReleaseController) Name() string { return "kubernetes.ReleaseController" 
 // Inputs implements controller.Controller.
 func (*ReleaseController) Inputs() []controller.Input {
 	return []controller.Input{
-		resources.Input(metadata.MasterStatusType, metadata.MasterStatusID),
-		safe.Input[*authority.AuthorityStatus](controller.InputWeak),
+		resources.Input(resources.MasterStatusType, resources.MasterStatusID),
+		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
 	}
 }
 
@@ -80,7 +74,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 			done = nil
 		}
 
-		master, err := metadata.Serving(ctx, r)
+		master, err := resources.ServingMaster(ctx, r)
 		if err != nil {
 			return err
 		}

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"antler/services/authority"
-	"antler/services/metadata"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/volume"
 )
 
@@ -57,7 +57,7 @@ func (r *record) set(dead string) {
 }
 
 // Emit implements Events.
-func (r *record) Emit(kind string, epoch uint64, message string) {
+func (r *record) Emit(kind events.Kind, epoch uint64, message string) {
 	r.told <- fmt.Sprintf("%s@%d: %s", kind, epoch, message)
 }
 
@@ -81,16 +81,16 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 
 		go func() { _ = rt.Run(t.Context()) }()
 
-		master := metadata.NewMasterStatus()
-		master.TypedSpec().Phase, master.TypedSpec().Epoch = metadata.PhaseServing, 5
+		master := resources.NewMasterStatus()
+		master.TypedSpec().Phase, master.TypedSpec().Epoch = resources.MasterPhaseServing, 5
 		require.NoError(t, st.Create(t.Context(), master))
 
 		quorum.set("n1")
-		require.NoError(t, st.Create(t.Context(), authority.NewAuthorityStatus()))
+		require.NoError(t, st.Create(t.Context(), resources.NewAuthorityStatus()))
 		synctest.Wait()
 		require.Empty(t, quorum.told, "mfsmaster doesn't answer yet")
 
-		_, err = safe.StateUpdateWithConflicts(t.Context(), st, master.Metadata(), func(m *metadata.MasterStatus) error {
+		_, err = safe.StateUpdateWithConflicts(t.Context(), st, master.Metadata(), func(m *resources.MasterStatus) error {
 			m.TypedSpec().Answering = true
 
 			return nil

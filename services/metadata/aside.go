@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // Aside saves the metadata of a replica that is not mounted: the side of a split

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // replicaDisk makes a file system with metadata up to the version in a file, marked

@@ -5,8 +5,8 @@ import (
 	"os"
 	"time"
 
-	"antler/services/metadata/files"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/services/mfs/files"
 )
 
 // Backups of the metadata that this node makes.

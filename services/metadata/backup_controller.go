@@ -10,7 +10,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/metadata/files"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 const (
@@ -34,7 +36,7 @@ type BackupController struct {
 	// Export copies one that was made into a volume; nil where none is named.
 	Export func(context.Context, files.Source) error
 	Every  time.Duration
-	Events Events
+	Events events.Emitter
 	Now    func() time.Time
 }
 
@@ -43,12 +45,12 @@ func (*BackupController) Name() string { return "metadata.BackupController" }
 
 // Inputs implements controller.Controller.
 func (*BackupController) Inputs() []controller.Input {
-	return []controller.Input{safe.Input[*MasterStatus](controller.InputWeak)}
+	return []controller.Input{safe.Input[*resources.MasterStatus](controller.InputWeak)}
 }
 
 // Outputs implements controller.Controller.
 func (*BackupController) Outputs() []controller.Output {
-	return []controller.Output{{Type: BackupStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.BackupStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -69,7 +71,7 @@ func (c *BackupController) Run(ctx context.Context, r controller.Runtime, logger
 			b.exportOver(err)
 		}
 
-		master, err := Serving(ctx, r)
+		master, err := resources.ServingMaster(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -101,7 +103,7 @@ type backups struct {
 
 	epoch   uint64
 	serving bool
-	status  BackupStatusSpec
+	status  resources.BackupStatusSpec
 }
 
 // made is what an attempt came to.
@@ -115,7 +117,7 @@ type made struct {
 
 // step begins what is due, and ends what this node must not do any more. There is no
 // master where none serves.
-func (b *backups) step(ctx context.Context, master *MasterStatusSpec) {
+func (b *backups) step(ctx context.Context, master *resources.MasterStatusSpec) {
 	if master == nil {
 		// The replica is about to be unmounted.
 		b.cancel()
@@ -193,7 +195,7 @@ func (b *backups) over(ctx context.Context, result made) {
 	switch {
 	case result.err == nil:
 		b.status.Last, b.status.Next, b.status.Error = result.begun, result.begun.Add(b.Every), ""
-		b.Events.Emit("metadata.backed-up", b.epoch, fmt.Sprintf("%s reaches version %d", result.source.Name, result.source.Version))
+		b.Events.Emit(events.MetadataBackedUp, b.epoch, fmt.Sprintf("%s reaches version %d", result.source.Name, result.source.Version))
 		b.export(ctx, result.source)
 	case result.givenUp:
 		b.status.Next = b.Now().Add(backupSettle)
@@ -206,7 +208,7 @@ func (b *backups) over(ctx context.Context, result made) {
 // fail notes why there is no backup. The event is told once, until one succeeds.
 func (b *backups) fail(err error) {
 	if b.status.Error == "" {
-		b.Events.Emit("metadata.backup-failed", b.epoch, err.Error())
+		b.Events.Emit(events.MetadataBackupFailed, b.epoch, err.Error())
 	}
 
 	if b.status.Error != err.Error() {
@@ -217,7 +219,7 @@ func (b *backups) fail(err error) {
 }
 
 func (b *backups) report(ctx context.Context, r controller.Runtime) error {
-	err := safe.WriterModify(ctx, r, NewBackupStatus(), func(res *BackupStatus) error {
+	err := safe.WriterModify(ctx, r, resources.NewBackupStatus(), func(res *resources.BackupStatus) error {
 		*res.TypedSpec() = b.status
 
 		return nil

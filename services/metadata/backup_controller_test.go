@@ -20,7 +20,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/metadata/files"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // fakeBackups notes when they are made, and fails or hangs as told.
@@ -81,7 +83,7 @@ func (f *fakeBackups) fails(err error) {
 	f.err = err
 }
 
-func (f *fakeBackups) Emit(kind string, epoch uint64, message string) {
+func (f *fakeBackups) Emit(kind events.Kind, epoch uint64, message string) {
 	f.note("%s@%d: %s", kind, epoch, message)
 }
 
@@ -102,7 +104,7 @@ func onBackups(t *testing.T, run func(*backupTest)) {
 		rt, err := runtime.NewRuntime(b.state, zaptest.NewLogger(t))
 		require.NoError(t, err)
 		require.NoError(t, rt.RegisterController(&BackupController{Backups: b.fake, Export: b.fake.export, Every: time.Hour, Events: b.fake, Now: time.Now}))
-		require.NoError(t, b.state.Create(t.Context(), NewMasterStatus()))
+		require.NoError(t, b.state.Create(t.Context(), resources.NewMasterStatus()))
 
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -118,11 +120,11 @@ func onBackups(t *testing.T, run func(*backupTest)) {
 	})
 }
 
-func (b *backupTest) master(phase Phase, version uint64) {
+func (b *backupTest) master(phase resources.MasterPhase, version uint64) {
 	b.Helper()
 
-	_, err := b.state.UpdateWithConflicts(b.Context(), NewMasterStatus().Metadata(), func(r resource.Resource) error {
-		*r.(*MasterStatus).TypedSpec() = MasterStatusSpec{Phase: phase, Epoch: 5, MetaVersion: version}
+	_, err := b.state.UpdateWithConflicts(b.Context(), resources.NewMasterStatus().Metadata(), func(r resource.Resource) error {
+		*r.(*resources.MasterStatus).TypedSpec() = resources.MasterStatusSpec{Phase: phase, Epoch: 5, MetaVersion: version}
 
 		return nil
 	})
@@ -146,10 +148,10 @@ func (b *backupTest) happened() []string {
 	return log
 }
 
-func (b *backupTest) status() BackupStatusSpec {
+func (b *backupTest) status() resources.BackupStatusSpec {
 	b.Helper()
 
-	status, err := safe.StateGetByID[*BackupStatus](b.Context(), b.state, BackupStatusID)
+	status, err := safe.StateGetByID[*resources.BackupStatus](b.Context(), b.state, resources.BackupStatusID)
 	require.NoError(b, err)
 
 	return *status.TypedSpec()
@@ -157,27 +159,27 @@ func (b *backupTest) status() BackupStatusSpec {
 
 func TestBackupsAreMadeWhereTheMasterServes(t *testing.T) {
 	onBackups(t, func(b *backupTest) {
-		b.master(PhaseStarting, 0)
+		b.master(resources.MasterPhaseStarting, 0)
 		b.pass(3 * time.Hour)
 		require.Empty(b, b.happened(), "nothing serves here")
 
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle - time.Second)
-		b.master(PhaseServing, 8)
+		b.master(resources.MasterPhaseServing, 8)
 		require.Empty(b, b.happened(), "clients come first")
 
 		b.pass(time.Second)
 		require.Equal(b, []string{"3h0m30s make 8", "3h0m30s metadata.backed-up@5: n1/backup-x reaches version 8"}, b.happened())
 
-		b.master(PhaseServing, 9)
+		b.master(resources.MasterPhaseServing, 9)
 		b.pass(59 * time.Minute)
 		require.Empty(b, b.happened())
 
 		b.pass(time.Minute)
 		require.Equal(b, []string{"4h0m30s make 9", "4h0m30s metadata.backed-up@5: n1/backup-x reaches version 9"}, b.happened())
-		require.Equal(b, BackupStatusSpec{Last: b.fake.start.Add(4*time.Hour + 30*time.Second), Next: b.fake.start.Add(5*time.Hour + 30*time.Second)}, b.status())
+		require.Equal(b, resources.BackupStatusSpec{Last: b.fake.start.Add(4*time.Hour + 30*time.Second), Next: b.fake.start.Add(5*time.Hour + 30*time.Second)}, b.status())
 
-		b.master(PhaseStopping, 9)
+		b.master(resources.MasterPhaseStopping, 9)
 		b.pass(5 * time.Hour)
 		require.Empty(b, b.happened(), "another node's business now")
 		require.Zero(b, b.status().Next)
@@ -196,7 +198,7 @@ func TestBackupsGoOnWhereTheLastRunEnded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onBackups(t, func(b *backupTest) {
 				b.fake.newest = b.fake.start.Add(-tc.age)
-				b.master(PhaseServing, 7)
+				b.master(resources.MasterPhaseServing, 7)
 				b.pass(45 * time.Minute)
 				require.Equal(b, tc.want, b.happened()[0])
 			})
@@ -207,7 +209,7 @@ func TestBackupsGoOnWhereTheLastRunEnded(t *testing.T) {
 func TestABackupThatFailsIsAProblemUntilOneSucceeds(t *testing.T) {
 	onBackups(t, func(b *backupTest) {
 		b.fake.fails(errors.New("the disk is full"))
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle)
 		require.Equal(b, []string{"30s make 7", "30s metadata.backup-failed@5: the disk is full"}, b.happened())
 		require.Equal(b, "the disk is full", b.status().Error)
@@ -227,7 +229,7 @@ func TestABackupThatFailsIsAProblemUntilOneSucceeds(t *testing.T) {
 func TestABackupThatIsNotExportedIsOneAllTheSame(t *testing.T) {
 	onBackups(t, func(b *backupTest) {
 		b.fake.noVolume.Store(true)
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(time.Hour)
 		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: n1/backup-x reaches version 7"}, b.happened())
 		require.Equal(b, "there is no such volume", b.status().ExportError)
@@ -243,7 +245,7 @@ func TestAnExportThatHangsHoldsNoBackupUp(t *testing.T) {
 		b.fake.stuck = make(chan struct{})
 		defer close(b.fake.stuck)
 
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(time.Hour + backupSettle)
 		require.Contains(b, b.happened(), "1h0m30s metadata.backed-up@5: n1/backup-x reaches version 7")
 		require.Contains(b, b.status().ExportError, "still being written")
@@ -254,15 +256,15 @@ func TestAnExportThatHangsHoldsNoBackupUp(t *testing.T) {
 func TestABackupEndsWithTheMaster(t *testing.T) {
 	onBackups(t, func(b *backupTest) {
 		b.fake.hang = true
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle + time.Minute)
 		require.Equal(b, []string{"30s make 7"}, b.happened())
 
-		b.master(PhaseStopping, 7)
+		b.master(resources.MasterPhaseStopping, 7)
 		require.Equal(b, []string{"1m30s ended: context canceled"}, b.happened())
-		require.Equal(b, BackupStatusSpec{}, b.status(), "nobody failed")
+		require.Equal(b, resources.BackupStatusSpec{}, b.status(), "nobody failed")
 
-		b.master(PhaseServing, 7)
+		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle + backupPatience)
 		require.Equal(b, []string{"2m0s make 7", "32m0s ended: context deadline exceeded", "32m0s metadata.backup-failed@5: context deadline exceeded"}, b.happened())
 	})

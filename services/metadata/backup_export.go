@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // export begins to copy a backup into the volume. The next backup doesn't wait for that: without chunkservers it takes a

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/api/compat"
+	"antler/api/config"
 	"antler/services/containers"
-	"antler/services/node/config"
 )
 
 // A changed digest makes the next antlerd restart mfsmaster. Never update digests.txt to make this test pass.

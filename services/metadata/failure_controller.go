@@ -7,8 +7,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/controller"
 	"go.uber.org/zap"
 
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // FailureController kills mfsmaster the moment the kernel finds an error on the replica's
@@ -17,7 +18,7 @@ import (
 // now and then anyway.
 type FailureController struct {
 	Killer Killer
-	Events Events
+	Events events.Emitter
 	// Watch the file system of a path: ext4.Watch, but in tests.
 	Watch func(ctx context.Context, path string) (<-chan struct{}, error)
 }
@@ -27,7 +28,7 @@ func (*FailureController) Name() string { return "metadata.FailureController" }
 
 // Inputs implements controller.Controller.
 func (*FailureController) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(MasterStatusType, MasterStatusID)}
+	return []controller.Input{resources.Input(resources.MasterStatusType, resources.MasterStatusID)}
 }
 
 // Outputs implements controller.Controller.
@@ -50,7 +51,7 @@ func (c *FailureController) Run(ctx context.Context, r controller.Runtime, logge
 		case <-r.EventCh():
 		}
 
-		status, err := resources.Spec[*MasterStatus](ctx, r, MasterStatusID)
+		status, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 		if err != nil {
 			return err
 		}
@@ -72,7 +73,7 @@ func (c *FailureController) kill(ctx context.Context, epoch uint64, logger *zap.
 	for ctx.Err() == nil {
 		err := c.Killer.Kill(ctx, Container, syscall.SIGKILL)
 		if err == nil {
-			c.Events.Emit("metadata.master-killed", epoch, "the kernel found an error on the replica's file system: mfsmaster is killed")
+			c.Events.Emit(events.MetadataMasterKilled, epoch, "the kernel found an error on the replica's file system: mfsmaster is killed")
 
 			return
 		}
@@ -92,7 +93,7 @@ type watch struct {
 func (c *FailureController) begin(ctx context.Context, epoch uint64, logger *zap.Logger) *watch {
 	ctx, cancel := context.WithCancel(ctx)
 
-	failed, err := c.Watch(ctx, config.MetadataPath)
+	failed, err := c.Watch(ctx, constants.MetadataPath)
 	if err != nil {
 		logger.Warn("an error of the replica's file system will be noticed up to a second late", zap.Error(err))
 	}

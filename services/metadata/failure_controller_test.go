@@ -15,8 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/constants"
+	"antler/api/resources"
 	"antler/services/metadata"
-	"antler/services/node/config"
 )
 
 func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
@@ -30,7 +31,7 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 	require.NoError(t, rt.RegisterController(&metadata.FailureController{
 		Killer: v, Events: v,
 		Watch: func(ctx context.Context, path string) (<-chan struct{}, error) {
-			if path != config.MetadataPath {
+			if path != constants.MetadataPath {
 				return nil, errors.New("another path")
 			}
 
@@ -50,12 +51,12 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 		wg.Wait()
 	})
 
-	status := metadata.NewMasterStatus()
+	status := resources.NewMasterStatus()
 	require.NoError(t, st.Create(ctx, status))
 
 	mounted := func(is bool) {
 		_, err := st.UpdateWithConflicts(ctx, status.Metadata(), func(r resource.Resource) error {
-			r.(*metadata.MasterStatus).TypedSpec().Mounted = is
+			r.(*resources.MasterStatus).TypedSpec().Mounted = is
 
 			return nil
 		})

@@ -8,13 +8,14 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/containers"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // giveUp does the next step towards a stopped master and an unmounted file
 // system. It always ends: a clean stop has its time, then comes SIGKILL.
-func (m *master) giveUp(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
+func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	m.status.Answering, m.status.Formatted = false, false
 
 	runs, err := m.runs()
@@ -30,7 +31,7 @@ func (m *master) giveUp(ctx context.Context, spec *MasterSpecSpec) (time.Duratio
 
 	if m.ending {
 		m.ending = false
-		m.emit("master-stopped", "mfsmaster has ended")
+		m.emit(events.MetadataMasterStopped, "mfsmaster has ended")
 	}
 
 	if !m.status.Mounted {
@@ -40,8 +41,8 @@ func (m *master) giveUp(ctx context.Context, spec *MasterSpecSpec) (time.Duratio
 	}
 
 	// The quorum may choose the next holder meanwhile.
-	if m.status.Phase != PhaseFailed {
-		err := m.enter(ctx, PhaseUnmounting)
+	if m.status.Phase != resources.MasterPhaseFailed {
+		err := m.enter(ctx, resources.MasterPhaseUnmounting)
 		if err != nil {
 			return 0, err
 		}
@@ -56,7 +57,7 @@ func (m *master) giveUp(ctx context.Context, spec *MasterSpecSpec) (time.Duratio
 	}
 
 	m.status.Mounted = false
-	m.emit("unmounted", "the replica's file system is unmounted")
+	m.emit(events.MetadataUnmounted, "the replica's file system is unmounted")
 	m.stopped()
 
 	return 0, m.standBy(ctx)
@@ -64,8 +65,8 @@ func (m *master) giveUp(ctx context.Context, spec *MasterSpecSpec) (time.Duratio
 
 func (m *master) stopped() {
 	// What has failed in this epoch stays failed until the next.
-	if m.status.Phase != PhaseFailed {
-		m.status.Phase, m.status.Error = PhaseStopped, ""
+	if m.status.Phase != resources.MasterPhaseFailed {
+		m.status.Phase, m.status.Error = resources.MasterPhaseStopped, ""
 	}
 }
 
@@ -75,8 +76,8 @@ func (m *master) stopped() {
 // goes, and then the master. A client whose connection is closed
 // tries again at once and then only every two seconds; one that hears nothing
 // sends its request again to who answers next.
-func (m *master) stop(ctx context.Context, mode StopMode) (time.Duration, error) {
-	if mode == StopClean && m.running.Running && m.status.Phase == PhaseServing {
+func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Duration, error) {
+	if mode == resources.StopClean && m.running.Running && m.status.Phase == resources.MasterPhaseServing {
 		err := m.save(ctx)
 		if err != nil {
 			return 0, err
@@ -86,20 +87,20 @@ func (m *master) stop(ctx context.Context, mode StopMode) (time.Duration, error)
 		m.drain(ctx)
 	}
 
-	if m.status.Phase != PhaseStopping && m.status.Phase != PhaseFailed {
+	if m.status.Phase != resources.MasterPhaseStopping && m.status.Phase != resources.MasterPhaseFailed {
 		m.stoppingSince = m.Now()
 
-		err := m.enter(ctx, PhaseStopping)
+		err := m.enter(ctx, resources.MasterPhaseStopping)
 		if err != nil {
 			return 0, err
 		}
 	}
 
-	if mode == StopClean && m.running.Running && m.Reachable() && m.Now().Sub(m.stoppingSince) < reachablePatience {
+	if mode == resources.StopClean && m.running.Running && m.Reachable() && m.Now().Sub(m.stoppingSince) < reachablePatience {
 		return reachablePoll, nil
 	}
 
-	if m.running.Running && m.running.PID != m.killed && (mode == StopKill || m.flushes()) {
+	if m.running.Running && m.running.PID != m.killed && (mode == resources.StopKill || m.flushes()) {
 		err := m.kill(ctx)
 		if err != nil {
 			return 0, err
@@ -154,12 +155,12 @@ const (
 // has next to nothing to replay. It serves on meanwhile, and if it can't save, or not
 // in time, the changelog holds everything.
 func (m *master) save(ctx context.Context) error {
-	err := m.enter(ctx, PhaseSaving)
+	err := m.enter(ctx, resources.MasterPhaseSaving)
 	if err != nil {
 		return err
 	}
 
-	m.emit("saving", "mfsmaster saves its metadata")
+	m.emit(events.MetadataSaving, "mfsmaster saves its metadata")
 
 	save, cancel := context.WithTimeout(ctx, m.Timing.StopDeadline)
 	defer cancel()
@@ -174,7 +175,7 @@ func (m *master) save(ctx context.Context) error {
 		return nil
 	}
 
-	m.emit("saved", "mfsmaster saved its metadata")
+	m.emit(events.MetadataSaved, "mfsmaster saved its metadata")
 
 	return nil
 }
@@ -252,7 +253,7 @@ func (m *master) writeSpec(ctx context.Context, stopped bool) error {
 	spec := masterSpec(m.config, m.generation)
 	spec.Stopped = stopped
 
-	err := safe.WriterModify(ctx, m.runtime, containers.NewContainerSpec(Container), func(res *containers.ContainerSpec) error {
+	err := safe.WriterModify(ctx, m.runtime, resources.NewContainerSpec(Container), func(res *resources.ContainerSpec) error {
 		*res.TypedSpec() = spec
 
 		return nil

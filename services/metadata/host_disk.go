@@ -13,10 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/metadata/files"
-	"antler/services/node/config"
-	"antler/services/node/ext4"
+	"antler/api/constants"
+	"antler/services/host/ext4"
+	"antler/services/mfs/files"
 )
 
 // HostDisk is Disk with the tools and system calls of this host.
@@ -48,7 +47,7 @@ const (
 // Mount implements Disk. The kernel replays the journal; a file system that it
 // marked faulty goes through e2fsck first.
 func (d HostDisk) Mount(ctx context.Context, device string) error {
-	err := os.MkdirAll(config.MetadataPath, 0o755)
+	err := os.MkdirAll(constants.MetadataPath, 0o755)
 	if err != nil {
 		return fmt.Errorf("make the mount point: %w", err)
 	}
@@ -58,9 +57,9 @@ func (d HostDisk) Mount(ctx context.Context, device string) error {
 		return err
 	}
 
-	err = unix.Mount(device, config.MetadataPath, "ext4", mountFlags, mountOptions)
+	err = unix.Mount(device, constants.MetadataPath, "ext4", mountFlags, mountOptions)
 	if err != nil {
-		return fmt.Errorf("mount %s at %s: %w", device, config.MetadataPath, err)
+		return fmt.Errorf("mount %s at %s: %w", device, constants.MetadataPath, err)
 	}
 
 	return nil
@@ -91,13 +90,13 @@ func check(ctx context.Context, device string) error {
 func (HostDisk) Mounted() (bool, error) {
 	var parent, mount unix.Stat_t
 
-	err := unix.Stat(config.MetadataPath, &mount)
+	err := unix.Stat(constants.MetadataPath, &mount)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
 
 	if err == nil {
-		err = unix.Stat(config.MetadataParent, &parent)
+		err = unix.Stat(constants.MetadataParent, &parent)
 	}
 
 	if err != nil {
@@ -114,7 +113,7 @@ func (HostDisk) Prepare(empty bool) error {
 		return fmt.Errorf("make the data directory: %w", err)
 	}
 
-	err = os.Chown(DataPath, containers.MFSUser, containers.MFSUser)
+	err = os.Chown(DataPath, constants.MFSUser, constants.MFSUser)
 	if err != nil {
 		return fmt.Errorf("give the data directory to mfs: %w", err)
 	}
@@ -184,7 +183,7 @@ func firstMetadata() error {
 		return fmt.Errorf("write the empty metadata: %w", err)
 	}
 
-	err = os.Chown(temporary, containers.MFSUser, containers.MFSUser)
+	err = os.Chown(temporary, constants.MFSUser, constants.MFSUser)
 	if err != nil {
 		return fmt.Errorf("give the empty metadata to mfs: %w", err)
 	}
@@ -209,12 +208,12 @@ func (HostDisk) LastTime() (time.Time, error) { return files.LastTime(DataPath) 
 func (HostDisk) Healthy() (free uint64, err error) {
 	var stat unix.Statfs_t
 
-	err = unix.Statfs(config.MetadataPath, &stat)
+	err = unix.Statfs(constants.MetadataPath, &stat)
 	if err != nil {
 		return 0, fmt.Errorf("look at the replica's file system: %w", err)
 	}
 
-	failed, err := ext4.Errors(config.MetadataPath)
+	failed, err := ext4.Errors(constants.MetadataPath)
 	if err != nil {
 		return 0, err
 	}
@@ -242,18 +241,18 @@ func (HostDisk) Unmount(ctx context.Context) error {
 	defer ticker.Stop()
 
 	for {
-		err := unix.Unmount(config.MetadataPath, 0)
+		err := unix.Unmount(constants.MetadataPath, 0)
 		if err == nil || errors.Is(err, unix.EINVAL) {
 			return nil
 		}
 
 		if !errors.Is(err, unix.EBUSY) {
-			return fmt.Errorf("unmount %s: %w", config.MetadataPath, err)
+			return fmt.Errorf("unmount %s: %w", constants.MetadataPath, err)
 		}
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("unmount %s: it is in use: %w", config.MetadataPath, ctx.Err())
+			return fmt.Errorf("unmount %s: it is in use: %w", constants.MetadataPath, ctx.Err())
 		case <-ticker.C:
 		}
 	}

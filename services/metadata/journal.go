@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/metadata/files"
+	"antler/api/constants"
+	"antler/services/mfs/files"
 )
 
 // makeJournal makes the changelog's where the replica can write through its disks' caches. Elsewhere the
@@ -23,7 +23,7 @@ func makeJournal() error {
 		return err
 	}
 
-	err = os.Chown(inData(files.Journal), containers.MFSUser, containers.MFSUser)
+	err = os.Chown(inData(files.Journal), constants.MFSUser, constants.MFSUser)
 	if err != nil {
 		return fmt.Errorf("give the changelog's journal to mfs: %w", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // Killer ends a container's process at once, without anybody's help.
@@ -25,7 +25,7 @@ type Killer interface {
 // KillController kills mfsmaster the moment the lease is lost.
 type KillController struct {
 	Killer Killer
-	Events Events
+	Events events.Emitter
 }
 
 // A process that was killed is gone in no time, or hangs in the kernel: then the
@@ -40,7 +40,7 @@ func (*KillController) Name() string { return "metadata.KillController" }
 
 // Inputs implements controller.Controller.
 func (*KillController) Inputs() []controller.Input {
-	return []controller.Input{safe.Input[*authority.AuthorityStatus](controller.InputWeak)}
+	return []controller.Input{safe.Input[*resources.AuthorityStatus](controller.InputWeak)}
 }
 
 // Outputs implements controller.Controller.
@@ -59,7 +59,7 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 		case <-r.EventCh():
 		}
 
-		who, err := resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+		who, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 		if err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (c *KillController) kill(ctx context.Context, epoch uint64, told string) er
 		return fmt.Errorf("mfsmaster hangs in the kernel %s after SIGKILL", killPatience)
 	}
 
-	c.Events.Emit("metadata.master-killed", epoch, told)
+	c.Events.Emit(events.MetadataMasterKilled, epoch, told)
 
 	return nil
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/authority"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/metadata"
 )
 
@@ -52,17 +53,17 @@ func (v *victim) Kill(context.Context, string, syscall.Signal) error {
 	return nil
 }
 
-func (v *victim) Emit(string, uint64, string) {}
+func (v *victim) Emit(events.Kind, uint64, string) {}
 
 func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 	for name, tc := range map[string]struct {
-		statuses []authority.AuthorityStatusSpec
+		statuses []resources.AuthorityStatusSpec
 		refusals int
 	}{
-		"the lease is lost":                  {[]authority.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
-		"the last run's lease ends":          {[]authority.AuthorityStatusSpec{{Starting: true}, {}}, 0},
-		"it was over when antlerd started":   {[]authority.AuthorityStatusSpec{{}}, 0},
-		"the kill has to be tried once more": {[]authority.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
+		"the lease is lost":                  {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
+		"the last run's lease ends":          {[]resources.AuthorityStatusSpec{{Starting: true}, {}}, 0},
+		"it was over when antlerd started":   {[]resources.AuthorityStatusSpec{{}}, 0},
+		"the kill has to be tried once more": {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := &victim{refusals: tc.refusals, killed: make(chan struct{})}
@@ -83,7 +84,7 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 				wg.Wait()
 			})
 
-			status := authority.NewAuthorityStatus()
+			status := resources.NewAuthorityStatus()
 			*status.TypedSpec() = tc.statuses[0]
 			require.NoError(t, st.Create(ctx, status))
 
@@ -92,7 +93,7 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 				require.True(t, alive, "killed while it may serve")
 
 				_, err = st.UpdateWithConflicts(ctx, status.Metadata(), func(r resource.Resource) error {
-					*r.(*authority.AuthorityStatus).TypedSpec() = next
+					*r.(*resources.AuthorityStatus).TypedSpec() = next
 
 					return nil
 				})

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"antler/services/moosefs/protocol"
-	"antler/services/node/config"
+	"antler/api/constants"
+	"antler/services/mfs/protocol"
 )
 
 // LocalMaster is the Prober of the master on this node, whether or not the floating
@@ -44,7 +44,7 @@ func NewLocalMaster() *LocalMaster {
 }
 
 func localClient() protocol.Client {
-	return protocol.Client{Address: localPort(config.MasterClientPort)}
+	return protocol.Client{Address: localPort(constants.MasterClientPort)}
 }
 
 func localPort(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
@@ -117,5 +117,5 @@ func (m *LocalMaster) count(ctx context.Context, now time.Time) error {
 
 // Save implements Prober.
 func (*LocalMaster) Save(ctx context.Context) error {
-	return localClient().Save(ctx, localPort(config.MasterMetaloggerPort))
+	return localClient().Save(ctx, localPort(constants.MasterMetaloggerPort))
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"antler/services/moosefs/protocol"
+	"antler/services/mfs/protocol"
 )
 
 // fakeLine answers what it is told to, and counts the second question.

@@ -10,19 +10,13 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/metadata/files"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/host/process"
+	"antler/services/mfs/files"
+	"antler/services/timing"
 )
-
-// Events records what happened, for the API and the timeline.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
-}
 
 // Info is what a master answers about itself.
 type Info struct {
@@ -117,8 +111,8 @@ type MasterController struct {
 	Disk   Disk
 	Prober Prober
 	Killer Killer
-	Events Events
-	Timing authority.Timing
+	Events events.Emitter
+	Timing timing.Timing
 	Now    func() time.Time
 	// Door keeps clients' requests from the master.
 	Door Door
@@ -130,7 +124,7 @@ type MasterController struct {
 	// Relieve resets this node, if another one can serve.
 	Relieve func(why string) error
 	// Activity tells one that hangs from one that is slow.
-	Activity func(pid int) node.Activity
+	Activity func(pid int) process.Activity
 	// Hurry is closed when this node has to stop within seconds; nil where it never has.
 	// HurriedSave is what saving may still take then.
 	Hurry       <-chan struct{}
@@ -143,20 +137,20 @@ func (*MasterController) Name() string { return "metadata.MasterController" }
 // Inputs implements controller.Controller.
 func (*MasterController) Inputs() []controller.Input {
 	return []controller.Input{
-		safe.Input[*MasterSpec](controller.InputWeak),
-		safe.Input[*replication.ReplicaStatus](controller.InputWeak),
-		resources.Input(containers.ContainerStatusType, Container),
-		resources.Input(containers.InventoryType, containers.InventoryID),
-		resources.Input(node.ConfigType, node.ConfigID),
+		safe.Input[*resources.MasterSpec](controller.InputWeak),
+		safe.Input[*resources.ReplicaStatus](controller.InputWeak),
+		resources.Input(resources.ContainerStatusType, Container),
+		resources.Input(resources.InventoryType, resources.InventoryID),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*MasterController) Outputs() []controller.Output {
 	return []controller.Output{
-		{Type: MasterStatusType, Kind: controller.OutputExclusive},
-		{Type: replication.DeviceUseType, Kind: controller.OutputExclusive},
-		{Type: containers.ContainerSpecType, Kind: controller.OutputShared},
+		{Type: resources.MasterStatusType, Kind: controller.OutputExclusive},
+		{Type: resources.DeviceUseType, Kind: controller.OutputExclusive},
+		{Type: resources.ContainerSpecType, Kind: controller.OutputShared},
 	}
 }
 
@@ -197,7 +191,7 @@ type master struct {
 	logger  *zap.Logger
 	config  *config.Config
 
-	status  MasterStatusSpec
+	status  resources.MasterStatusSpec
 	patient patient
 	// wanted is set while a ContainerSpec of generation stands.
 	wanted     bool
@@ -208,17 +202,17 @@ type master struct {
 	// ran before can be on it.
 	mountedHere bool
 	// inventory is what is known of the containers.
-	inventory containers.InventorySpec
+	inventory resources.InventorySpec
 	// endingSince is when it began to wait for the end of the last mfsmaster.
 	endingSince time.Time
 	// running is the container as last reported, killed the process that was
 	// sent SIGKILL.
-	running containers.ContainerStatusSpec
+	running resources.ContainerStatusSpec
 	killed  int
 	// silentSince is when the first of the failures was, silent the process as it
 	// was then, activity as it was at the last.
 	silentSince      time.Time
-	silent, activity node.Activity
+	silent, activity process.Activity
 	// lookedAt is when activity was taken of a master that starts.
 	lookedAt time.Time
 	// ending: mfsmaster ran when it began to stop, at stoppingSince, and has not ended.
@@ -261,7 +255,7 @@ func (m *master) pass(ctx context.Context) (time.Duration, error) {
 	}
 
 	if m.status.Phase == "" {
-		m.status.Phase = PhaseStopped
+		m.status.Phase = resources.MasterPhaseStopped
 	}
 
 	if !m.status.Mounted {
@@ -290,8 +284,8 @@ func (m *master) pass(ctx context.Context) (time.Duration, error) {
 }
 
 // read the inputs; no spec means that nothing is known yet.
-func (m *master) read(ctx context.Context) (*MasterSpecSpec, error) {
-	cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, m.runtime, node.ConfigID)
+func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
+	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, m.runtime, resources.NodeConfigID)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
@@ -300,19 +294,19 @@ func (m *master) read(ctx context.Context) (*MasterSpecSpec, error) {
 
 	// It is written after the container's status, and so read before it: one that is complete
 	// by now says that what ran before is in the status that follows.
-	inventory, err := resources.Spec[*containers.Inventory](ctx, m.runtime, containers.InventoryID)
+	inventory, err := resources.Spec[*resources.Inventory](ctx, m.runtime, resources.InventoryID)
 	if err != nil {
 		return nil, err
 	}
 
-	m.inventory = containers.InventorySpec{}
+	m.inventory = resources.InventorySpec{}
 	if inventory != nil {
 		m.inventory = *inventory
 	}
 
-	m.running = containers.ContainerStatusSpec{}
+	m.running = resources.ContainerStatusSpec{}
 
-	container, err := resources.Spec[*containers.ContainerStatus](ctx, m.runtime, Container)
+	container, err := resources.Spec[*resources.ContainerStatus](ctx, m.runtime, Container)
 	if err != nil {
 		return nil, err
 	}
@@ -321,19 +315,19 @@ func (m *master) read(ctx context.Context) (*MasterSpecSpec, error) {
 		m.running = *container
 	}
 
-	replica, err := resources.Spec[*replication.ReplicaStatus](ctx, m.runtime, replication.ReplicaStatusID)
+	replica, err := resources.Spec[*resources.ReplicaStatus](ctx, m.runtime, resources.ReplicaStatusID)
 	if err != nil {
 		return nil, err
 	}
 
 	m.frozen = replica != nil && replica.Suspended != ""
 
-	return resources.Spec[*MasterSpec](ctx, m.runtime, MasterSpecID)
+	return resources.Spec[*resources.MasterSpec](ctx, m.runtime, resources.MasterSpecID)
 }
 
 // report the status, and to the replica what is made of it.
 func (m *master) report(ctx context.Context) error {
-	err := safe.WriterModify(ctx, m.runtime, replication.NewDeviceUse(), func(res *replication.DeviceUse) error {
+	err := safe.WriterModify(ctx, m.runtime, resources.NewDeviceUse(), func(res *resources.DeviceUse) error {
 		res.TypedSpec().Mounted = m.status.Mounted
 		res.TypedSpec().Alive = m.running.Running && m.running.PID != m.killed || m.wanted && !m.running.Running
 
@@ -347,7 +341,7 @@ func (m *master) report(ctx context.Context) error {
 }
 
 func (m *master) reportStatus(ctx context.Context) error {
-	err := safe.WriterModify(ctx, m.runtime, NewMasterStatus(), func(res *MasterStatus) error {
+	err := safe.WriterModify(ctx, m.runtime, resources.NewMasterStatus(), func(res *resources.MasterStatus) error {
 		*res.TypedSpec() = m.status
 
 		return nil
@@ -361,14 +355,14 @@ func (m *master) reportStatus(ctx context.Context) error {
 
 // enter a phase, visible to others at once, since the step that follows may
 // take long.
-func (m *master) enter(ctx context.Context, phase Phase) error {
+func (m *master) enter(ctx context.Context, phase resources.MasterPhase) error {
 	m.status.Phase = phase
 
 	return m.report(ctx)
 }
 
-func (m *master) emit(kind, format string, args ...any) {
-	m.Events.Emit("metadata."+kind, m.status.Epoch, fmt.Sprintf(format, args...))
+func (m *master) emit(kind events.Kind, format string, args ...any) {
+	m.Events.Emit(kind, m.status.Epoch, fmt.Sprintf(format, args...))
 }
 
 // kill sends SIGKILL; afterwards the process can tell nobody anything.
@@ -385,6 +379,6 @@ func (m *master) kill(ctx context.Context) error {
 
 // fail says that this node can't serve in this epoch.
 func (m *master) fail(err error) {
-	m.status.Phase, m.status.Answering, m.status.Error = PhaseFailed, false, err.Error()
-	m.emit("failed", "%v", err)
+	m.status.Phase, m.status.Answering, m.status.Error = resources.MasterPhaseFailed, false, err.Error()
+	m.emit(events.MetadataFailed, "%v", err)
 }

@@ -20,13 +20,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/authority"
-	"antler/services/containers"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/host/process"
 	"antler/services/metadata"
-	"antler/services/metadata/files"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/replication"
+	"antler/services/mfs/files"
+	"antler/services/timing"
 )
 
 // machine is everything around the controller, and remembers what was done.
@@ -297,13 +298,13 @@ func (m *machine) now() time.Time {
 	return time.Now().Add(m.ahead)
 }
 
-func (m *machine) activity(int) node.Activity {
+func (m *machine) activity(int) process.Activity {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	m.looked++
 
-	a := node.Activity{At: time.Now(), State: "S"}
+	a := process.Activity{At: time.Now(), State: "S"}
 	if m.slow {
 		a.Turns, a.Waited = m.looked, time.Duration(m.looked)*time.Hour
 	}
@@ -325,11 +326,11 @@ func (m *machine) Kill(context.Context, string, syscall.Signal) error {
 	return m.running(false)
 }
 
-func (m *machine) Emit(kind string, _ uint64, _ string) { m.did(kind) }
+func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { m.did(string(kind)) }
 
 // running reports the container as the containers service would.
 func (m *machine) running(running bool) error {
-	return m.report(func(s *containers.ContainerStatusSpec, asked uint64) {
+	return m.report(func(s *resources.ContainerStatusSpec, asked uint64) {
 		s.Running, s.PID, s.Digest = running, 100, "d"
 
 		if running {
@@ -339,15 +340,15 @@ func (m *machine) running(running bool) error {
 }
 
 // report changes the container's status; asked is the generation of its spec.
-func (m *machine) report(change func(s *containers.ContainerStatusSpec, asked uint64)) error {
-	spec, err := m.state.Get(m.ctx, containers.NewContainerSpec(metadata.Container).Metadata())
+func (m *machine) report(change func(s *resources.ContainerStatusSpec, asked uint64)) error {
+	spec, err := m.state.Get(m.ctx, resources.NewContainerSpec(metadata.Container).Metadata())
 
 	var asked uint64
 	if err == nil {
-		asked = spec.(*containers.ContainerSpec).TypedSpec().Generation
+		asked = spec.(*resources.ContainerSpec).TypedSpec().Generation
 	}
 
-	status := containers.NewContainerStatus(metadata.Container)
+	status := resources.NewContainerStatus(metadata.Container)
 
 	_, err = m.state.Get(m.ctx, status.Metadata())
 	if state.IsNotFoundError(err) {
@@ -359,7 +360,7 @@ func (m *machine) report(change func(s *containers.ContainerStatusSpec, asked ui
 	}
 
 	_, err = m.state.UpdateWithConflicts(m.ctx, status.Metadata(), func(r resource.Resource) error {
-		change(r.(*containers.ContainerStatus).TypedSpec(), asked)
+		change(r.(*resources.ContainerStatus).TypedSpec(), asked)
 
 		return nil
 	}, state.WithUpdateOwner(""))
@@ -373,7 +374,7 @@ func start(t *testing.T, m *machine) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	m.ctx, m.state = ctx, state.WrapCore(namespaced.NewState(inmem.Build))
 
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	timing.ProbeInterval, timing.SettleTime, timing.DrainTime = 5*time.Millisecond, time.Millisecond, time.Millisecond
 
 	if m.hurry != nil {
@@ -387,9 +388,9 @@ func start(t *testing.T, m *machine) {
 		cfg.Cluster.Storage.Durability = config.DurabilityLoseSecondsOnPowerCut
 	}
 
-	require.NoError(t, m.state.Create(ctx, node.NewNodeConfig(cfg)))
+	require.NoError(t, m.state.Create(ctx, resources.NewNodeConfig(cfg)))
 
-	inventory := containers.NewInventory()
+	inventory := resources.NewInventory()
 	inventory.TypedSpec().Complete = !m.afterRestart
 	require.NoError(t, m.state.Create(ctx, inventory))
 
@@ -414,10 +415,10 @@ func start(t *testing.T, m *machine) {
 	})
 }
 
-func (m *machine) want(t *testing.T, want metadata.MasterSpecSpec) {
+func (m *machine) want(t *testing.T, want resources.MasterSpecSpec) {
 	t.Helper()
 
-	spec := metadata.NewMasterSpec()
+	spec := resources.NewMasterSpec()
 
 	_, err := m.state.Get(m.ctx, spec.Metadata())
 	if state.IsNotFoundError(err) {
@@ -428,17 +429,17 @@ func (m *machine) want(t *testing.T, want metadata.MasterSpecSpec) {
 	}
 
 	_, err = m.state.UpdateWithConflicts(m.ctx, spec.Metadata(), func(r resource.Resource) error {
-		*r.(*metadata.MasterSpec).TypedSpec() = want
+		*r.(*resources.MasterSpec).TypedSpec() = want
 
 		return nil
 	})
 	require.NoError(t, err)
 }
 
-func (m *machine) becomes(t *testing.T, check func(*metadata.MasterStatusSpec, *assert.Assertions)) {
+func (m *machine) becomes(t *testing.T, check func(*resources.MasterStatusSpec, *assert.Assertions)) {
 	t.Helper()
 
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.MasterStatusID, func(r *metadata.MasterStatus, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, resources.MasterStatusID, func(r *resources.MasterStatus, a *assert.Assertions) {
 		check(r.TypedSpec(), a)
 	})
 }
@@ -455,7 +456,7 @@ func (m *machine) started(t *testing.T, generation uint64) {
 func (m *machine) askedFor(t *testing.T, generation uint64) {
 	t.Helper()
 
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.Equal(generation, r.TypedSpec().Generation)
 		a.False(r.TypedSpec().Stopped)
 	})
@@ -466,7 +467,7 @@ func (m *machine) askedFor(t *testing.T, generation uint64) {
 func (m *machine) busy(t *testing.T, busy bool) {
 	t.Helper()
 
-	require.NoError(t, m.report(func(s *containers.ContainerStatusSpec, _ uint64) { s.Busy = busy }))
+	require.NoError(t, m.report(func(s *resources.ContainerStatusSpec, _ uint64) { s.Busy = busy }))
 	m.looksAgain(t)
 }
 
@@ -491,23 +492,23 @@ func (m *machine) looksAgain(t *testing.T) {
 func (m *machine) standsBy(t *testing.T, generation uint64) {
 	t.Helper()
 
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.Equal(generation, r.TypedSpec().Generation)
 		a.True(r.TypedSpec().Stopped)
 	})
-	require.NoError(t, m.report(func(s *containers.ContainerStatusSpec, asked uint64) {
+	require.NoError(t, m.report(func(s *resources.ContainerStatusSpec, asked uint64) {
 		s.Running, s.Standby, s.StandbyGeneration = false, true, asked
 	}))
 }
 
-func serve(t *testing.T, m *machine, spec metadata.MasterSpecSpec) {
+func serve(t *testing.T, m *machine, spec resources.MasterSpecSpec) {
 	t.Helper()
 
 	start(t, m)
 	m.want(t, spec)
 	m.started(t, 1)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.True(s.Answering)
 	})
 }
@@ -531,28 +532,32 @@ func aged() *machine {
 func TestFirstBootFormatsOnceAndWaitsForTheRecord(t *testing.T) {
 	m := &machine{version: 1}
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 1, Device: "/dev/drbd0", Format: true})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 1, Device: "/dev/drbd0", Format: true})
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.True(s.Formatted) })
-	rtestutils.AssertNoResource[*containers.ContainerSpec](m.ctx, t, m.state, metadata.Container)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.True(s.Formatted) })
+	rtestutils.AssertNoResource[*resources.ContainerSpec](m.ctx, t, m.state, metadata.Container)
 
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 1, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 1, Device: "/dev/drbd0"})
 	m.started(t, 1)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.True(t, m.was("format"))
 }
 
 func TestRestoreOnABlankReplica(t *testing.T) {
 	m := &machine{version: 40}
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", Format: true, MinMetaVersion: 40, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", Format: true, MinMetaVersion: 40, MetadataID: 7})
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.True(s.Formatted) })
-	rtestutils.AssertNoResource[*containers.ContainerSpec](m.ctx, t, m.state, metadata.Container)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.True(s.Formatted) })
+	rtestutils.AssertNoResource[*resources.ContainerSpec](m.ctx, t, m.state, metadata.Container)
 
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", MinMetaVersion: 40, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", MinMetaVersion: 40, MetadataID: 7})
 	m.started(t, 1)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.Equal(t, []string{"format", "mount", "install 40"}, m.only("format", "mount", "install 40"))
 }
 
@@ -561,10 +566,10 @@ func TestRestoreOnABlankReplica(t *testing.T) {
 func TestRestoreWithoutACopyGivesUp(t *testing.T) {
 	m := &machine{filesystem: true, noCopy: true}
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", Format: true, MinMetaVersion: 40, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 9, Device: "/dev/drbd0", Format: true, MinMetaVersion: 40, MetadataID: 7})
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Equal("there is no copy", s.Error)
 		a.False(s.Formatted)
 	})
@@ -573,10 +578,10 @@ func TestRestoreWithoutACopyGivesUp(t *testing.T) {
 func TestWithoutConsentNothingIsFormatted(t *testing.T) {
 	m := &machine{}
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "holds no file system")
 	})
 	require.False(t, m.was("format"))
@@ -585,24 +590,24 @@ func TestWithoutConsentNothingIsFormatted(t *testing.T) {
 func TestOlderMetadataIsNotStarted(t *testing.T) {
 	m := aged()
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 51, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 51, MetadataID: 7})
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "would destroy newer data")
 	})
-	rtestutils.AssertNoResource[*containers.ContainerSpec](m.ctx, t, m.state, metadata.Container)
+	rtestutils.AssertNoResource[*resources.ContainerSpec](m.ctx, t, m.state, metadata.Container)
 }
 
 func TestMasterThatLoadedOlderMetadataIsKilled(t *testing.T) {
 	m := aged()
 	m.version = 40
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 50, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 50, MetadataID: 7})
 	m.started(t, 1)
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.False(s.Answering)
 	})
 	require.True(t, m.was("kill"))
@@ -613,27 +618,27 @@ func TestAMasterThatRunsIsAdoptedHoweverLateItIsFound(t *testing.T) {
 	m := aged()
 	m.mounted, m.afterRestart = true, true
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 3, MinMetaVersion: 50, MetadataID: 7})
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(uint64(3), s.Epoch) })
+	m.want(t, resources.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 3, MinMetaVersion: 50, MetadataID: 7})
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(uint64(3), s.Epoch) })
 	m.set(func() { m.ahead = time.Hour })
 
-	found := containers.NewContainerStatus(metadata.Container)
+	found := resources.NewContainerStatus(metadata.Container)
 	found.TypedSpec().Unknown = true
 	require.NoError(t, m.state.Create(m.ctx, found))
 
-	_, err := m.state.UpdateWithConflicts(m.ctx, containers.NewInventory().Metadata(), func(r resource.Resource) error {
-		r.(*containers.Inventory).TypedSpec().Complete = true
+	_, err := m.state.UpdateWithConflicts(m.ctx, resources.NewInventory().Metadata(), func(r resource.Resource) error {
+		r.(*resources.Inventory).TypedSpec().Complete = true
 
 		return nil
 	})
 	require.NoError(t, err)
 
 	// A look at all this starts nothing.
-	m.want(t, metadata.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 4, MinMetaVersion: 50, MetadataID: 7})
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(uint64(4), s.Epoch) })
+	m.want(t, resources.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 4, MinMetaVersion: 50, MetadataID: 7})
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(uint64(4), s.Epoch) })
 
 	_, err = m.state.UpdateWithConflicts(m.ctx, found.Metadata(), func(r resource.Resource) error {
-		*r.(*containers.ContainerStatus).TypedSpec() = containers.ContainerStatusSpec{
+		*r.(*resources.ContainerStatus).TypedSpec() = resources.ContainerStatusSpec{
 			Running: true, PID: 100, Adopted: true, Generation: 7, Digest: "d",
 		}
 
@@ -641,11 +646,11 @@ func TestAMasterThatRunsIsAdoptedHoweverLateItIsFound(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Zero(s.Restarts)
 	})
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.Equal(uint64(7), r.TypedSpec().Generation)
 	})
 }
@@ -655,14 +660,14 @@ func TestNothingThatRanBeforeIsWaitedForOnWhatWasMountedHere(t *testing.T) {
 	m := aged()
 	m.afterRestart = true
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 3, MinMetaVersion: 50, MetadataID: 7})
+	m.want(t, resources.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 3, MinMetaVersion: 50, MetadataID: 7})
 	m.started(t, 1)
 	require.True(t, m.was("mount"))
 }
 
 func TestMasterThatDoesNotAnswerIsKilledAndStartedAgain(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.silent = true })
 	m.standsBy(t, 2)
@@ -670,8 +675,8 @@ func TestMasterThatDoesNotAnswerIsKilledAndStartedAgain(t *testing.T) {
 
 	m.set(func() { m.silent = false })
 	m.started(t, 3)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Equal(1, s.Restarts)
 	})
 }
@@ -680,18 +685,20 @@ func TestMasterThatDoesNotAnswerIsKilledAndStartedAgain(t *testing.T) {
 // its directory is no place to tidy while anything may still write there.
 func TestRestartInPlacePreparesWhenNobodyIsAliveAnyMore(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.alive = true })
 	require.NoError(t, m.running(false))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseRestarting, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseRestarting, s.Phase)
+	})
 	m.standsBy(t, 2)
 
 	m.did("gone")
 	m.set(func() { m.alive = false })
 	m.started(t, 3)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Equal(1, s.Restarts)
 	})
 	require.Equal(t, []string{"prepare", "gone", "prepare"}, m.only("prepare", "gone"))
@@ -699,23 +706,25 @@ func TestRestartInPlacePreparesWhenNobodyIsAliveAnyMore(t *testing.T) {
 }
 
 func TestOnlyRestartsInARowMakeANodeGiveUp(t *testing.T) {
-	for served, want := range map[time.Duration]metadata.Phase{time.Minute: metadata.PhaseFailed, time.Hour: metadata.PhaseRestarting} {
+	for served, want := range map[time.Duration]resources.MasterPhase{time.Minute: resources.MasterPhaseFailed, time.Hour: resources.MasterPhaseRestarting} {
 		t.Run(served.String(), func(t *testing.T) {
 			m := aged()
-			serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+			serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 			for restart := uint64(1); restart <= metadata.MaxRestarts; restart++ {
 				require.NoError(t, m.running(false))
 				m.standsBy(t, 2*restart)
 				m.started(t, 2*restart+1)
-				m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+				m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+					a.Equal(resources.MasterPhaseServing, s.Phase)
+				})
 			}
 
 			m.set(func() { m.ahead += served })
 			m.looksAgain(t)
 			m.looksAgain(t)
 			require.NoError(t, m.running(false))
-			m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(want, s.Phase) })
+			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(want, s.Phase) })
 		})
 	}
 }
@@ -727,37 +736,43 @@ func TestWhatAStartEndedAtIsMended(t *testing.T) {
 	m.silent, m.mended = true, "it had left out a session"
 
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.started(t, 1)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseStarting, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStarting, s.Phase)
+	})
 	require.False(t, m.was("mend"))
 
 	require.NoError(t, m.running(false))
 	m.standsBy(t, 2)
 	m.set(func() { m.silent = false })
 	m.started(t, 3)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.Equal(t, []string{"prepare", "prepare", "mend", "metadata.mended"}, m.only("prepare", "mend", "metadata.mended"))
 
 	// One that has served was not kept from starting.
 	require.NoError(t, m.running(false))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(2, s.Restarts) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(2, s.Restarts) })
 	m.standsBy(t, 4)
 	m.started(t, 5)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.Len(t, m.only("mend"), 1)
 }
 
 // Versions that are gone are not served by a restart either.
 func TestRestartInPlaceKeepsTheGuard(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 50})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 50})
 
 	m.set(func() { m.stored.Version = 49 })
 	require.NoError(t, m.running(false))
 	m.standsBy(t, 2)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "ends at version 49")
 	})
 }
@@ -770,14 +785,14 @@ func TestAContainerThatIsBeingMadeIsWaitedFor(t *testing.T) {
 			m.started(t, 1)
 			m.set(func() { m.alive = true })
 			require.NoError(t, m.running(false))
-			m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(1, s.Restarts) })
+			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(1, s.Restarts) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := aged()
 
 			start(t, m)
-			m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+			m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 			stage(t, m)
 
 			m.busy(t, true)
@@ -789,13 +804,13 @@ func TestAContainerThatIsBeingMadeIsWaitedFor(t *testing.T) {
 			require.Len(t, m.only("kill"), killed)
 
 			m.busy(t, false)
-			m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Contains(s.Error, name) })
+			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Contains(s.Error, name) })
 
 			// But not without end: another node may do better.
 			m.busy(t, true)
 			m.set(func() { m.ahead += time.Hour })
-			m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-				a.Equal(metadata.PhaseFailed, s.Phase)
+			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+				a.Equal(resources.MasterPhaseFailed, s.Phase)
 				a.Contains(s.Error, "containerd has not made")
 			})
 		})
@@ -806,12 +821,12 @@ func TestAContainerThatIsNeverMadeGivesUp(t *testing.T) {
 	m := aged()
 
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.askedFor(t, 1)
 	m.busy(t, true)
 	m.set(func() { m.ahead += time.Hour })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "containerd has not made")
 		a.Zero(s.Restarts)
 	})
@@ -823,7 +838,7 @@ func TestMasterThatStartsLateHasItsWholeTime(t *testing.T) {
 	m.silent = true
 
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.askedFor(t, 1)
 	m.busy(t, true)
 	m.set(func() { m.ahead += 2 * time.Minute })
@@ -833,19 +848,21 @@ func TestMasterThatStartsLateHasItsWholeTime(t *testing.T) {
 	require.Empty(t, m.only("kill", "metadata.master-loading"))
 
 	m.set(func() { m.silent = false })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 }
 
 // A process that hangs in the kernel ends some day, or this node says that it can't
 // serve.
 func TestRestartInPlaceIsNotWaitedForWithoutEnd(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.alive, m.hurried = true, true })
 	require.NoError(t, m.running(false))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "the last mfsmaster has not ended")
 	})
 	require.Equal(t, []string{"prepare"}, m.only("prepare"))
@@ -854,7 +871,7 @@ func TestRestartInPlaceIsNotWaitedForWithoutEnd(t *testing.T) {
 // With a disk that answers nothing it can't even end, and the other replica waits.
 func TestANodeWhoseMasterHangsInTheKernelIsRelieved(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.silent, m.alive, m.unheard = true, true, true })
 	require.Eventually(t, func() bool { return m.was("kill") }, 10*time.Second, time.Millisecond)
@@ -869,14 +886,14 @@ func TestANodeWhoseMasterHangsInTheKernelIsRelieved(t *testing.T) {
 
 func TestMasterThatIsSlowIsLeftAlone(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.silent, m.slow = true, true })
 	m.looks(t, 6)
 	require.False(t, m.was("kill"))
 
 	m.set(func() { m.silent = false })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.True(s.Answering) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.True(s.Answering) })
 }
 
 func TestMasterThatLoadsForLongIsLeftAlone(t *testing.T) {
@@ -891,8 +908,8 @@ func TestMasterThatLoadsForLongIsLeftAlone(t *testing.T) {
 	require.Empty(t, m.only("kill"))
 
 	m.set(func() { m.silent = false })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Zero(s.Restarts)
 	})
 }
@@ -905,7 +922,7 @@ func TestMasterThatStartsAndDoesNothingIsStartedAgain(t *testing.T) {
 	m.set(func() { m.ahead += 2 * time.Minute })
 	m.standsBy(t, 2)
 	require.True(t, m.was("kill"))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(1, s.Restarts)
 		a.Contains(s.Error, "did not answer within 30s")
 	})
@@ -918,8 +935,8 @@ func TestMasterThatIsAtWorkWithoutEndGivesUp(t *testing.T) {
 	m.set(func() { m.ahead += time.Hour })
 	m.standsBy(t, 2)
 	require.True(t, m.was("kill"))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "at work for 15m")
 	})
 }
@@ -932,7 +949,7 @@ func starting(t *testing.T, slow bool) *machine {
 	m.silent, m.slow = true, slow
 
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.started(t, 1)
 	m.looksAgain(t)
 
@@ -941,11 +958,11 @@ func starting(t *testing.T, slow bool) *machine {
 
 func TestMasterIsStoppedWhenItsFileSystemFails(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.sick = errors.New("read-only") })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFailed, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFailed, s.Phase)
 		a.Contains(s.Error, "read-only")
 	})
 	require.True(t, m.was("kill"))
@@ -954,7 +971,7 @@ func TestMasterIsStoppedWhenItsFileSystemFails(t *testing.T) {
 func TestTheClockIsHeldAgainstTheMetadataBeforeAStart(t *testing.T) {
 	m := aged()
 	start(t, m)
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.askedFor(t, 1)
 
 	const heard = "heard of the last change of the metadata: 1000"
@@ -965,11 +982,11 @@ func TestTheClockIsHeldAgainstTheMetadataBeforeAStart(t *testing.T) {
 // The next dump comes between two looks. What is kept of earlier ones makes room for it.
 func TestMasterHasRoomForTheNextDump(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.filled, m.dump, m.expendable, m.older = 1<<29, 1<<29, 1<<28, true })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.EqualValues(1<<28, s.ReplicaFree)
 	})
 	require.False(t, m.was("kill"))
@@ -978,11 +995,11 @@ func TestMasterHasRoomForTheNextDump(t *testing.T) {
 // A week of changelogs may be more than fits, and nobody has to be told of that.
 func TestMasterMakesRoomBeforeAnybodyHasTo(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.set(func() { m.filled, m.expendable, m.older = 1<<30-metadata.LowFree+1, 1<<29, true })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.set(func() { m.filled, m.expendable, m.older = 1<<30-constants.LowReplicaFree+1, 1<<29, true })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Greater(s.ReplicaFree, uint64(1<<29))
 	})
 	require.False(t, m.was("kill"))
@@ -991,12 +1008,14 @@ func TestMasterMakesRoomBeforeAnybodyHasTo(t *testing.T) {
 // Its disk may hang just then, and mfsmaster with it.
 func TestMasterIsLookedAfterWhileRoomIsMade(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	hangs := make(chan struct{})
-	m.set(func() { m.hangs, m.filled, m.expendable, m.older = hangs, 1<<30-metadata.LowFree+1, 1<<29, true })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Less(s.ReplicaFree, uint64(metadata.LowFree))
+	m.set(func() {
+		m.hangs, m.filled, m.expendable, m.older = hangs, 1<<30-constants.LowReplicaFree+1, 1<<29, true
+	})
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Less(s.ReplicaFree, uint64(constants.LowReplicaFree))
 	})
 	m.set(func() { m.silent = true })
 	m.standsBy(t, 2)
@@ -1014,23 +1033,25 @@ func TestMasterIsLookedAfterWhileRoomIsMade(t *testing.T) {
 // What nothing needs goes by itself.
 func TestMasterMakesRoomOnAFullFileSystem(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.filled, m.expendable = 1<<30, 1<<29 })
 	m.standsBy(t, 2)
 	m.started(t, 3)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.True(t, m.was("kill"))
 }
 
 // The other replica is as full, and nobody could make room where nothing is mounted.
 func TestMasterWaitsForRoomOnAFullFileSystem(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.set(func() { m.filled = 1<<30 - metadata.LeastFree + 1 })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseFull, s.Phase)
+	m.set(func() { m.filled = 1<<30 - constants.MinReplicaFree + 1 })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseFull, s.Phase)
 		a.True(s.Mounted)
 		a.False(s.Answering)
 		a.Contains(s.Error, "is full (7 MiB are left beside the next dump of the metadata)")
@@ -1039,12 +1060,12 @@ func TestMasterWaitsForRoomOnAFullFileSystem(t *testing.T) {
 	require.True(t, m.was("kill"))
 	m.standsBy(t, 2)
 	m.looksAgain(t)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseFull, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(resources.MasterPhaseFull, s.Phase) })
 
 	m.set(func() { m.filled = 0 })
 	m.started(t, 3)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseServing, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
 		a.Empty(s.Error)
 		a.EqualValues(1<<30, s.ReplicaFree)
 	})
@@ -1052,15 +1073,15 @@ func TestMasterWaitsForRoomOnAFullFileSystem(t *testing.T) {
 
 func TestLeaseLostKillsAndUnmounts(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopKill})
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseStopped, s.Phase)
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopKill})
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStopped, s.Phase)
 		a.False(s.Mounted)
 	})
 	require.True(t, m.was("kill"))
-	rtestutils.AssertResource(m.ctx, t, m.state, replication.DeviceUseID, func(r *replication.DeviceUse, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, resources.DeviceUseID, func(r *resources.DeviceUse, a *assert.Assertions) {
 		a.False(r.TypedSpec().Mounted)
 		a.False(r.TypedSpec().Alive)
 	})
@@ -1070,7 +1091,7 @@ func TestLeaseLostKillsAndUnmounts(t *testing.T) {
 func TestClientsAreLetInWhenThereIsRoomForCopies(t *testing.T) {
 	m := aged()
 	m.chunkservers = 1
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
 	require.Equal(t, []string{"prepare", "hold"}, m.only("prepare", "hold", "open"))
 
@@ -1089,7 +1110,7 @@ func TestClientsAreLetInWhenThereIsRoomForCopies(t *testing.T) {
 func TestClientsWaitUntilAMasterThatDoesNotFlushHasCountedItsSpace(t *testing.T) {
 	m := aged()
 	m.lossy, m.chunkservers = true, 2
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
 	require.False(t, m.was("open"))
 
@@ -1100,7 +1121,7 @@ func TestClientsWaitUntilAMasterThatDoesNotFlushHasCountedItsSpace(t *testing.T)
 func TestADoorThatIsStuckIsTriedAgain(t *testing.T) {
 	m := aged()
 	m.jammed = errors.New("no nftables")
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	require.Eventually(t, func() bool { return len(m.only("open")) > 2 }, 5*time.Second, time.Millisecond)
 	require.False(t, m.was("metadata.clients-admitted"))
 
@@ -1110,47 +1131,47 @@ func TestADoorThatIsStuckIsTriedAgain(t *testing.T) {
 
 func TestClientsDoNotWaitWithoutEndForChunkservers(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
 	require.False(t, m.was("open"))
 
-	m.set(func() { m.ahead += authority.DefaultTiming().ChunkserverWait })
+	m.set(func() { m.ahead += timing.Default().ChunkserverWait })
 	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
 }
 
 // Clients wait for the next holder, and the kernel knows of the end first.
 func TestContainerdsWordForAnEndIsNotWaitedFor(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
 	m.set(func() { m.alive, m.unheard = true, true })
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopKill})
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopKill})
 	require.Eventually(t, func() bool { return m.was("kill") }, 5*time.Second, time.Millisecond)
 	m.looksAgain(t)
 	require.False(t, m.was("unmount"), "it may still write")
 
 	m.set(func() { m.alive = false })
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseStopped, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStopped, s.Phase)
 		a.False(s.Mounted)
 	})
 	require.Len(t, m.only("kill"), 1)
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Stopped)
 	})
 }
 
 func TestSwitchoverLeavesNoRequestHalfDone(t *testing.T) {
 	m := aged()
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopClean})
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseStopped, s.Phase)
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStopped, s.Phase)
 		a.False(s.Mounted)
 	})
 	require.Equal(t, []string{"save", "close", "kill", "unmount"}, m.only("save", "close", "kill", "unmount"))
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Stopped)
 	})
 }
@@ -1159,28 +1180,32 @@ func TestSwitchoverLeavesNoRequestHalfDone(t *testing.T) {
 func TestASwitchoverThatIsCalledOffLetsClientsInAgain(t *testing.T) {
 	m := aged()
 	m.reachable = true
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
 
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopClean})
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
 	require.Eventually(t, func() bool { return m.was("close") }, 5*time.Second, time.Millisecond)
 
-	m.want(t, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	require.Eventually(t, func() bool { return m.only("open", "close")[len(m.only("open", "close"))-1] == "open" }, 5*time.Second, time.Millisecond)
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseServing, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+	})
 	require.False(t, m.was("kill"))
 }
 
 func TestANodeThatIsKilledSoonWaitsForNothingThatTheNextOneCanDoWithout(t *testing.T) {
 	m := aged()
 	m.hurry = make(chan struct{})
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopClean})
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
 	require.Eventually(t, func() bool { return m.was("save") }, 5*time.Second, time.Millisecond)
 
 	close(m.hurry) // in the middle of it
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) { a.Equal(metadata.PhaseStopped, s.Phase) })
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStopped, s.Phase)
+	})
 	require.Equal(t, []string{"save", "close", "kill", "unmount"}, m.only("save", "close", "kill", "unmount"))
 }
 
@@ -1189,17 +1214,17 @@ func TestANodeThatIsKilledSoonWaitsForNothingThatTheNextOneCanDoWithout(t *testi
 func TestSwitchoverWithoutFlushesStopsInOrder(t *testing.T) {
 	m := aged()
 	m.lossy = true
-	serve(t, m, metadata.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 
-	m.want(t, metadata.MasterSpecSpec{Epoch: 2, Stop: metadata.StopClean})
-	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *containers.ContainerSpec, a *assert.Assertions) {
+	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
+	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Stopped)
 	})
 	require.False(t, m.was("unmount"), "mfsmaster still saves its metadata")
 
 	require.NoError(t, m.running(false))
-	m.becomes(t, func(s *metadata.MasterStatusSpec, a *assert.Assertions) {
-		a.Equal(metadata.PhaseStopped, s.Phase)
+	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseStopped, s.Phase)
 		a.False(s.Mounted)
 	})
 	require.False(t, m.was("kill"))

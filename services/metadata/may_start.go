@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 
-	"antler/services/metadata/files"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // mayStart says why stored must not be started against the quorum's record, or
 // nil. Older metadata makes mfsmaster delete the chunks it doesn't know.
-func mayStart(stored files.Stored, spec MasterSpecSpec) error {
+func mayStart(stored files.Stored, spec resources.MasterSpecSpec) error {
 	switch {
 	case stored.Version == 0 && !stored.New:
 		return errors.New("there is no metadata that could be loaded: `antlerctl metadata sources` shows what other places hold")

@@ -11,9 +11,10 @@ import (
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/state"
 
-	"antler/services/containers"
-	"antler/services/metadata/files"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // rebuildContainer is the name of the container in which mfsmaster only loads metadata.
@@ -77,7 +78,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 
 	// One that antlerd left when it was restarted is another.
 	generation := uint64(r.Now().UnixNano())
-	spec := containers.NewContainerSpec(rebuildContainer)
+	spec := resources.NewContainerSpec(rebuildContainer)
 	*spec.TypedSpec() = rebuildSpec(r.Config, r.Stage, generation)
 
 	err = r.withdraw(ctx)
@@ -91,12 +92,12 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 
 	defer func() { err = errors.Join(err, r.withdraw(context.WithoutCancel(ctx))) }()
 
-	var last containers.ContainerStatusSpec
+	var last resources.ContainerStatusSpec
 
-	_, err = r.State.WatchFor(ctx, containers.NewContainerStatus(rebuildContainer).Metadata(),
+	_, err = r.State.WatchFor(ctx, resources.NewContainerStatus(rebuildContainer).Metadata(),
 		state.WithEventTypes(state.Created, state.Updated),
 		state.WithCondition(func(res resource.Resource) (bool, error) {
-			if status, ok := res.(*containers.ContainerStatus); ok {
+			if status, ok := res.(*resources.ContainerStatus); ok {
 				last = *status.TypedSpec()
 			}
 
@@ -111,7 +112,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 
 // withdraw the wish for a container, if there is one.
 func (r *Rebuilder) withdraw(ctx context.Context) error {
-	err := r.State.Destroy(ctx, containers.NewContainerSpec(rebuildContainer).Metadata())
+	err := r.State.Destroy(ctx, resources.NewContainerSpec(rebuildContainer).Metadata())
 	if state.IsNotFoundError(err) {
 		return nil
 	}
@@ -120,11 +121,11 @@ func (r *Rebuilder) withdraw(ctx context.Context) error {
 }
 
 // rebuildSpec is mfsmaster's container with another directory, and no hurry.
-func rebuildSpec(cfg *config.Config, stage string, generation uint64) containers.ContainerSpecSpec {
+func rebuildSpec(cfg *config.Config, stage string, generation uint64) resources.ContainerSpecSpec {
 	spec := masterSpec(cfg, generation)
 	spec.Args = []string{"/usr/sbin/mfsmaster", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "restore"}
-	spec.Files["mfs/mfsmaster.cfg"] = containers.File{Content: masterSettings(cfg.Cluster, stage), Owner: containers.MFSUser}
-	spec.Mounts = []containers.Mount{{Source: stage, Destination: stage}}
+	spec.Files["mfs/mfsmaster.cfg"] = resources.ContainerFile{Content: masterSettings(cfg.Cluster, stage), Owner: constants.MFSUser}
+	spec.Mounts = []resources.ContainerMount{{Source: stage, Destination: stage}}
 	spec.Env = masterEnv(cfg.Cluster)
 	spec.Spare, spec.Nice, spec.OOMScoreAdj = false, 0, 0
 

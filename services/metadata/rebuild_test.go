@@ -12,10 +12,10 @@ import (
 	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/containers"
+	"antler/api/config"
+	"antler/api/resources"
 	"antler/services/metadata"
-	"antler/services/metadata/files"
-	"antler/services/node/config"
+	"antler/services/mfs/files"
 )
 
 func TestRebuild(t *testing.T) {
@@ -49,7 +49,7 @@ func TestRebuild(t *testing.T) {
 				require.ErrorContains(t, err, tc.want)
 			}
 
-			_, err = st.Get(t.Context(), containers.NewContainerSpec("mfsmaster-restore").Metadata())
+			_, err = st.Get(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata())
 			require.True(t, state.IsNotFoundError(err), "nothing of it stays")
 		})
 	}
@@ -57,7 +57,7 @@ func TestRebuild(t *testing.T) {
 
 // runOnce is containerd, and the program that the first container is for.
 func runOnce(t *testing.T, st state.State, program func()) {
-	asked, err := st.WatchFor(t.Context(), containers.NewContainerSpec("mfsmaster-restore").Metadata(), state.WithEventTypes(state.Created))
+	asked, err := st.WatchFor(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata(), state.WithEventTypes(state.Created))
 	if err != nil {
 		return
 	}
@@ -69,9 +69,9 @@ func runOnce(t *testing.T, st state.State, program func()) {
 
 	program()
 
-	spec, _ := asked.(*containers.ContainerSpec)
-	status := containers.NewContainerStatus("mfsmaster-restore")
-	*status.TypedSpec() = containers.ContainerStatusSpec{Generation: spec.TypedSpec().Generation, LogPath: log}
+	spec, _ := asked.(*resources.ContainerSpec)
+	status := resources.NewContainerStatus("mfsmaster-restore")
+	*status.TypedSpec() = resources.ContainerStatusSpec{Generation: spec.TypedSpec().Generation, LogPath: log}
 
 	if err = st.Create(t.Context(), status); err != nil {
 		t.Errorf("tell of the container's end: %v", err)

@@ -10,20 +10,20 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/state"
 
-	"antler/services/containers"
-	"antler/services/metadata/files"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/services/mfs/files"
 )
 
 // StagePath is where a restore gathers what it will start from, before anything
 // else is touched.
-const StagePath = config.StateDir + "/restore"
+const StagePath = constants.StateDir + "/restore"
 
 // HostPlaces are the places of this node that may hold metadata.
 func HostPlaces(node string, backup config.Backup) files.Places {
 	places := files.Places{
-		Node: node, Data: DataPath, SavedIn: config.MetadataPath,
-		Metalogger: filepath.Join(config.StateDir, "metalogger"), Backups: []string{config.DefaultBackupDir},
+		Node: node, Data: DataPath, SavedIn: constants.MetadataPath,
+		Metalogger: filepath.Join(constants.StateDir, "metalogger"), Backups: []string{config.DefaultBackupDir},
 	}
 
 	if dir := backup.Dir(); dir != config.DefaultBackupDir {
@@ -36,8 +36,8 @@ func HostPlaces(node string, backup config.Backup) files.Places {
 // HostAside saves the metadata of this node's replica where it can't be mounted.
 func HostAside(node, device string) *Aside {
 	return &Aside{
-		Device: device, Data: strings.TrimPrefix(DataPath, config.MetadataPath),
-		Scratch: filepath.Join(config.StateDir, "aside"), Backups: config.DefaultBackupDir, Node: node,
+		Device: device, Data: strings.TrimPrefix(DataPath, constants.MetadataPath),
+		Scratch: filepath.Join(constants.StateDir, "aside"), Backups: config.DefaultBackupDir, Node: node,
 	}
 }
 
@@ -61,6 +61,6 @@ func giveToMFS(dir string) error {
 			return err
 		}
 
-		return os.Lchown(path, containers.MFSUser, containers.MFSUser)
+		return os.Lchown(path, constants.MFSUser, constants.MFSUser)
 	})
 }

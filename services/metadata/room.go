@@ -8,15 +8,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"antler/services/node/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 const (
-	// LeastFree is what must be free beside the next dump, for the changelog to go on while
-	// somebody makes room: some hours' worth, in bytes.
-	LeastFree = 8 << 20
-	// LowFree is when somebody should, in bytes.
-	LowFree = 8 * LeastFree
 	// freeStep is what the free room is told in steps of.
 	freeStep = 1 << 20
 )
@@ -48,17 +45,17 @@ func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
 	beside := free - min(free, m.nextDump)
 	m.status.ReplicaFree = beside / freeStep * freeStep
 
-	if m.status.Phase != PhaseFull {
+	if m.status.Phase != resources.MasterPhaseFull {
 		makes = m.tidy(beside) || makes
 	}
 
 	// The changelog can go on meanwhile.
-	if beside < LeastFree && (!makes || free < LeastFree) {
+	if beside < constants.MinReplicaFree && (!makes || free < constants.MinReplicaFree) {
 		return m.waitForRoom(ctx)
 	}
 
-	if m.status.Phase == PhaseFull {
-		m.status.Phase, m.status.Error = PhaseStopped, ""
+	if m.status.Phase == resources.MasterPhaseFull {
+		m.status.Phase, m.status.Error = resources.MasterPhaseStopped, ""
 	}
 
 	return 0, nil
@@ -66,7 +63,7 @@ func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
 
 // tidy begins to make room before anybody has to: once each time that less is free than before.
 func (m *master) tidy(free uint64) bool {
-	if free >= LowFree {
+	if free >= constants.LowReplicaFree {
 		m.low = false
 
 		return false
@@ -84,18 +81,18 @@ func (m *master) tidy(free uint64) bool {
 
 // waitForRoom without a master, which would acknowledge what it can't write down.
 func (m *master) waitForRoom(ctx context.Context) (time.Duration, error) {
-	if m.status.Phase != PhaseFull {
+	if m.status.Phase != resources.MasterPhaseFull {
 		err := errors.Join(m.kill(ctx), m.unwant(ctx))
 		if err != nil {
 			return 0, err
 		}
 
-		m.status.Phase, m.status.Answering = PhaseFull, false
-		m.emit("full", "the replica's file system is full: mfsmaster is stopped")
+		m.status.Phase, m.status.Answering = resources.MasterPhaseFull, false
+		m.emit(events.MetadataFull, "the replica's file system is full: mfsmaster is stopped")
 	}
 
 	m.status.Error = fmt.Sprintf("the replica's file system is full (%d MiB are left beside the next dump of the metadata): remove %s/saved-* and what else doesn't belong there; service goes on by itself with %d MiB",
-		m.status.ReplicaFree>>20, config.MetadataPath, LeastFree>>20)
+		m.status.ReplicaFree>>20, constants.MetadataPath, constants.MinReplicaFree>>20)
 
 	over, err := m.over()
 	if err == nil && over && !m.frozen {
@@ -132,7 +129,7 @@ func (m *master) makesRoom() bool {
 		m.room = nil
 
 		if made.removed != "" {
-			m.emit("room-made", "%s were removed: the replica's file system is nearly full", made.removed)
+			m.emit(events.MetadataRoomMade, "%s were removed: the replica's file system is nearly full", made.removed)
 		}
 
 		if made.err != nil {

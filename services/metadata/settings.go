@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/containers"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
 )
 
 // Container is the name of mfsmaster's container.
@@ -16,26 +17,26 @@ const Container = "mfsmaster"
 
 // DataPath is the master's data directory, under the same name on this host and
 // in its container.
-const DataPath = config.MetadataPath + "/mfs"
+const DataPath = constants.MetadataPath + "/mfs"
 
 // masterSpec is mfsmaster's container. Only its data path is writable: what it
 // dumps elsewhere in distress ends with the container and can't come back as
 // newer metadata.
-func masterSpec(cfg *config.Config, generation uint64) containers.ContainerSpecSpec {
-	return containers.ContainerSpecSpec{
+func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSpec {
+	return resources.ContainerSpecSpec{
 		// -a restores from changelogs whatever a crash left.
 		Args: []string{"/usr/sbin/mfsmaster", "-f", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "start"},
-		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+config.LeasePath, heapSteps),
-		Files: map[string]containers.File{
+		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+constants.LeasePath, heapSteps),
+		Files: map[string]resources.ContainerFile{
 			// Read before it becomes mfs, and after.
-			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath), Owner: containers.MFSUser},
-			"mfs/mfsexports.cfg":  {Content: Exports(cfg.Cluster), Owner: containers.MFSUser},
+			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath), Owner: constants.MFSUser},
+			"mfs/mfsexports.cfg":  {Content: Exports(cfg.Cluster), Owner: constants.MFSUser},
 			"mfs/mfstopology.cfg": {World: true},
 		},
-		Mounts: []containers.Mount{
+		Mounts: []resources.ContainerMount{
 			// The container is made before the replica is mounted.
-			{Source: config.MetadataParent, Destination: config.MetadataParent, Slave: true},
-			{Source: filepath.Dir(config.LeasePath), Destination: filepath.Dir(config.LeasePath), ReadOnly: true},
+			{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true},
+			{Source: filepath.Dir(constants.LeasePath), Destination: filepath.Dir(constants.LeasePath), ReadOnly: true},
 		},
 		Capabilities: []string{"CAP_SYS_NICE"},
 		// Its controller decides.

@@ -7,9 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
 	"antler/image/preload"
-	"antler/services/containers"
-	"antler/services/node/config"
 )
 
 func cluster() config.Cluster {
@@ -66,12 +67,12 @@ func TestMasterWritesNowhereButItsDataPath(t *testing.T) {
 	spec := masterSpec(&config.Config{Cluster: cluster()}, 1)
 
 	// Below it, mfs owns nothing but the data path.
-	require.Equal(t, containers.Mount{Source: config.MetadataParent, Destination: config.MetadataParent, Slave: true}, spec.Mounts[0])
+	require.Equal(t, resources.ContainerMount{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true}, spec.Mounts[0])
 
 	for _, other := range spec.Mounts[1:] {
 		require.True(t, other.ReadOnly, other)
 	}
 
-	require.True(t, strings.HasPrefix(DataPath, config.MetadataPath+"/"))
+	require.True(t, strings.HasPrefix(DataPath, constants.MetadataPath+"/"))
 	require.NotContains(t, strings.Join(spec.Args, " "), "antlerd")
 }

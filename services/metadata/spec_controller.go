@@ -9,11 +9,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // SpecController says whether mfsmaster should run on this node.
@@ -25,15 +22,15 @@ func (*SpecController) Name() string { return "metadata.SpecController" }
 // Inputs implements controller.Controller.
 func (*SpecController) Inputs() []controller.Input {
 	return []controller.Input{
-		safe.Input[*authority.AuthorityStatus](controller.InputWeak),
-		safe.Input[*replication.ReplicaStatus](controller.InputWeak),
-		resources.Input(node.ConfigType, node.ConfigID),
+		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
+		safe.Input[*resources.ReplicaStatus](controller.InputWeak),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*SpecController) Outputs() []controller.Output {
-	return []controller.Output{{Type: MasterSpecType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.MasterSpecType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -45,17 +42,17 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 		case <-r.EventCh():
 		}
 
-		who, err := resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+		who, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 		if err != nil {
 			return err
 		}
 
-		replica, err := resources.Spec[*replication.ReplicaStatus](ctx, r, replication.ReplicaStatusID)
+		replica, err := resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
 		if err != nil {
 			return err
 		}
 
-		cfg, err := resources.Spec[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := resources.Spec[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return err
 		}
@@ -64,7 +61,7 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 			continue
 		}
 
-		before, err := resources.Spec[*MasterSpec](ctx, r, MasterSpecID)
+		before, err := resources.Spec[*resources.MasterSpec](ctx, r, resources.MasterSpecID)
 		if err != nil {
 			return err
 		}
@@ -76,7 +73,7 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 
 		wanted.Chunkservers = expectedChunkservers(who, cfg.Cluster.Storage.Copies)
 
-		err = safe.WriterModify(ctx, r, NewMasterSpec(), func(spec *MasterSpec) error {
+		err = safe.WriterModify(ctx, r, resources.NewMasterSpec(), func(spec *resources.MasterSpec) error {
 			*spec.TypedSpec() = wanted
 
 			return nil
@@ -91,7 +88,7 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 
 // expectedChunkservers is how many of the cluster's chunkservers there should be before
 // anybody writes.
-func expectedChunkservers(who *authority.AuthorityStatusSpec, copies int) int {
+func expectedChunkservers(who *resources.AuthorityStatusSpec, copies int) int {
 	alive := 0
 
 	for _, m := range who.Members {
@@ -107,14 +104,14 @@ func expectedChunkservers(who *authority.AuthorityStatusSpec, copies int) int {
 // everything else that takes the right to serve away kills it. before is the last
 // decision, nil after a start of antlerd. It reports false while too little is
 // known to decide: what runs goes on.
-func wantedMaster(who *authority.AuthorityStatusSpec, replica *replication.ReplicaStatusSpec, before *MasterSpecSpec) (MasterSpecSpec, bool) {
-	spec := MasterSpecSpec{
+func wantedMaster(who *resources.AuthorityStatusSpec, replica *resources.ReplicaStatusSpec, before *resources.MasterSpecSpec) (resources.MasterSpecSpec, bool) {
+	spec := resources.MasterSpecSpec{
 		Epoch:          who.Epoch,
 		Device:         replica.Device,
 		MinMetaVersion: who.MetaVersion,
 		MetadataID:     who.MetadataID,
 		Forced:         who.Forced().Epoch,
-		Stop:           StopKill,
+		Stop:           resources.StopKill,
 	}
 
 	switch {
@@ -124,7 +121,7 @@ func wantedMaster(who *authority.AuthorityStatusSpec, replica *replication.Repli
 	case !who.IsHolder || !who.LeaseValid:
 		return spec, true
 	case who.HandsOver():
-		spec.Stop = StopClean
+		spec.Stop = resources.StopClean
 
 		return spec, true
 	}
@@ -136,7 +133,7 @@ func wantedMaster(who *authority.AuthorityStatusSpec, replica *replication.Repli
 	// The kernel hasn't told yet, or the replica's role not yet been put down to
 	// this epoch: so it is for a moment after a start of antlerd, when a master
 	// may serve from before.
-	case replica.Phase == replication.PhaseUnknown,
+	case replica.Phase == resources.ReplicaPhaseUnknown,
 		!running && replica.Usable() && !replica.ReadyFor(who.Epoch):
 		return spec, false
 	}

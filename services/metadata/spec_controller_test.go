@@ -5,12 +5,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"antler/services/authority"
-	"antler/services/replication"
+	"antler/api/resources"
 )
 
 func TestExpectedChunkservers(t *testing.T) {
-	who := authority.AuthorityStatusSpec{Members: []authority.MemberStatus{
+	who := resources.AuthorityStatusSpec{Members: []resources.MemberStatus{
 		{Name: "n1", Alive: true, Roles: []string{"metadata", "chunkserver"}},
 		{Name: "n2", Alive: true, Roles: []string{"metadata", "chunkserver"}},
 		{Name: "n3", Alive: true, Roles: []string{"witness"}},
@@ -28,67 +27,67 @@ func TestExpectedChunkservers(t *testing.T) {
 func TestWantedMaster(t *testing.T) {
 	const epoch = 7
 
-	holder := authority.AuthorityStatusSpec{Self: "n1", Epoch: epoch, IsHolder: true, LeaseValid: true, Formatted: true, MetaVersion: 42, MetadataID: 9}
+	holder := resources.AuthorityStatusSpec{Self: "n1", Epoch: epoch, IsHolder: true, LeaseValid: true, Formatted: true, MetaVersion: 42, MetadataID: 9}
 
-	with := func(change func(*authority.AuthorityStatusSpec)) authority.AuthorityStatusSpec {
+	with := func(change func(*resources.AuthorityStatusSpec)) resources.AuthorityStatusSpec {
 		who := holder
 		change(&who)
 
 		return who
 	}
 
-	ready := replication.ReplicaStatusSpec{
-		Phase: replication.PhaseUp, Role: replication.RolePrimary, Disk: "UpToDate", Epoch: epoch, Device: "/dev/drbd0",
+	ready := resources.ReplicaStatusSpec{
+		Phase: resources.ReplicaPhaseUp, Role: resources.RolePrimary, Disk: "UpToDate", Epoch: epoch, Device: "/dev/drbd0",
 	}
 
-	but := func(change func(*replication.ReplicaStatusSpec)) replication.ReplicaStatusSpec {
+	but := func(change func(*resources.ReplicaStatusSpec)) resources.ReplicaStatusSpec {
 		replica := ready
 		change(&replica)
 
 		return replica
 	}
 
-	secondary := but(func(r *replication.ReplicaStatusSpec) { r.Role = replication.RoleSecondary })
+	secondary := but(func(r *resources.ReplicaStatusSpec) { r.Role = resources.RoleSecondary })
 	// So it is for a moment after a start of antlerd on a serving node.
-	adopted := but(func(r *replication.ReplicaStatusSpec) { r.Epoch = 0 })
-	untold := replication.ReplicaStatusSpec{}
-	diskless := but(func(r *replication.ReplicaStatusSpec) { r.Disk = "Diskless" })
-	frozen := but(func(r *replication.ReplicaStatusSpec) { r.Suspended = "fencing" })
-	suspended := but(func(r *replication.ReplicaStatusSpec) { r.Suspended = "user" })
-	complaining := but(func(r *replication.ReplicaStatusSpec) { r.Error = "split brain" })
+	adopted := but(func(r *resources.ReplicaStatusSpec) { r.Epoch = 0 })
+	untold := resources.ReplicaStatusSpec{}
+	diskless := but(func(r *resources.ReplicaStatusSpec) { r.Disk = "Diskless" })
+	frozen := but(func(r *resources.ReplicaStatusSpec) { r.Suspended = "fencing" })
+	suspended := but(func(r *resources.ReplicaStatusSpec) { r.Suspended = "user" })
+	complaining := but(func(r *resources.ReplicaStatusSpec) { r.Error = "split brain" })
 
-	running := &MasterSpecSpec{Run: true, Epoch: epoch}
-	runningBefore := &MasterSpecSpec{Run: true, Epoch: epoch - 1}
+	running := &resources.MasterSpecSpec{Run: true, Epoch: epoch}
+	runningBefore := &resources.MasterSpecSpec{Run: true, Epoch: epoch - 1}
 
 	for _, c := range []struct {
 		name    string
-		who     authority.AuthorityStatusSpec
-		replica replication.ReplicaStatusSpec
-		before  *MasterSpecSpec
+		who     resources.AuthorityStatusSpec
+		replica resources.ReplicaStatusSpec
+		before  *resources.MasterSpecSpec
 		decided bool
 		run     bool
-		stop    StopMode
+		stop    resources.StopMode
 	}{
-		{"granted and promoted", holder, ready, nil, true, true, StopKill},
-		{"granted, not yet promoted", holder, secondary, nil, true, false, StopKill},
-		{"it serves", holder, ready, running, true, true, StopKill},
-		{"the lease is lost", with(func(w *authority.AuthorityStatusSpec) { w.LeaseValid = false }), ready, running, true, false, StopKill},
-		{"another holds", with(func(w *authority.AuthorityStatusSpec) { w.IsHolder = false }), ready, running, true, false, StopKill},
-		{"switchover", with(func(w *authority.AuthorityStatusSpec) { w.Target = "n2" }), ready, running, true, false, StopClean},
-		{"this node goes down", with(func(w *authority.AuthorityStatusSpec) { w.Leaving = true }), ready, running, true, false, StopClean},
-		{"switchover to this node", with(func(w *authority.AuthorityStatusSpec) { w.Target = "n1" }), ready, running, true, true, StopKill},
+		{"granted and promoted", holder, ready, nil, true, true, resources.StopKill},
+		{"granted, not yet promoted", holder, secondary, nil, true, false, resources.StopKill},
+		{"it serves", holder, ready, running, true, true, resources.StopKill},
+		{"the lease is lost", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), ready, running, true, false, resources.StopKill},
+		{"another holds", with(func(w *resources.AuthorityStatusSpec) { w.IsHolder = false }), ready, running, true, false, resources.StopKill},
+		{"switchover", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n2" }), ready, running, true, false, resources.StopClean},
+		{"this node goes down", with(func(w *resources.AuthorityStatusSpec) { w.Leaving = true }), ready, running, true, false, resources.StopClean},
+		{"switchover to this node", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n1" }), ready, running, true, true, resources.StopKill},
 
-		{"antlerd starts: the lease isn't known", with(func(w *authority.AuthorityStatusSpec) { w.Starting, w.LeaseValid = true, false }), ready, nil, false, false, ""},
+		{"antlerd starts: the lease isn't known", with(func(w *resources.AuthorityStatusSpec) { w.Starting, w.LeaseValid = true, false }), ready, nil, false, false, ""},
 		{"antlerd starts: the kernel hasn't told", holder, untold, nil, false, false, ""},
 		{"antlerd starts: the epoch of the replica isn't known", holder, adopted, nil, false, false, ""},
-		{"antlerd starts: no lease any more", with(func(w *authority.AuthorityStatusSpec) { w.LeaseValid = false }), untold, nil, true, false, StopKill},
+		{"antlerd starts: no lease any more", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), untold, nil, true, false, resources.StopKill},
 
-		{"frozen for the quorum's word", holder, frozen, running, true, true, StopKill},
-		{"suspended for another reason", holder, suspended, running, true, false, StopKill},
-		{"the disk failed", holder, diskless, running, true, false, StopKill},
-		{"no longer primary", holder, secondary, running, true, false, StopKill},
-		{"trouble with the peer", holder, complaining, running, true, true, StopKill},
-		{"the next epoch on the same node", holder, ready, runningBefore, true, true, StopKill},
+		{"frozen for the quorum's word", holder, frozen, running, true, true, resources.StopKill},
+		{"suspended for another reason", holder, suspended, running, true, false, resources.StopKill},
+		{"the disk failed", holder, diskless, running, true, false, resources.StopKill},
+		{"no longer primary", holder, secondary, running, true, false, resources.StopKill},
+		{"trouble with the peer", holder, complaining, running, true, true, resources.StopKill},
+		{"the next epoch on the same node", holder, ready, runningBefore, true, true, resources.StopKill},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, decided := wantedMaster(&c.who, &c.replica, c.before)

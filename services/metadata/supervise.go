@@ -7,19 +7,22 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // supervise asks the master, and restarts it when it has ended or doesn't
 // answer.
-func (m *master) supervise(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
+func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	current := m.running.Generation == m.generation
 
 	switch {
 	case m.running.Running && current:
 		return m.ask(ctx, spec)
-	case current && m.status.Phase != PhaseRecovering && m.status.Phase != PhaseRestarting:
-		m.emit("master-stopped", "mfsmaster ended: `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
-		m.stumbled = m.status.Phase == PhaseStarting
+	case current && m.status.Phase != resources.MasterPhaseRecovering && m.status.Phase != resources.MasterPhaseRestarting:
+		m.emit(events.MetadataMasterStopped, "mfsmaster ended: `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
+		m.stumbled = m.status.Phase == resources.MasterPhaseStarting
 
 		return m.restart(ctx, "mfsmaster ended")
 	case current && m.ended():
@@ -40,20 +43,20 @@ func (m *master) supervise(ctx context.Context, spec *MasterSpecSpec) (time.Dura
 func (m *master) ended() bool { return !m.running.Running && m.running.Digest != "" }
 
 // ask the master something over its own protocol.
-func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
-	if m.announced != m.running.PID && m.status.Phase != PhaseServing {
+func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
+	if m.announced != m.running.PID && m.status.Phase != resources.MasterPhaseServing {
 		// Its container may have taken long.
 		m.announced, m.started = m.running.PID, m.Now()
-		m.emit("master-started", "mfsmaster runs (process %d)", m.running.PID)
+		m.emit(events.MetadataMasterStarted, "mfsmaster runs (process %d)", m.running.PID)
 	}
 
 	// A restart in place stays one until the master answers: the address stays
 	// here meanwhile.
-	if m.status.Phase != PhaseServing && !m.begins() {
+	if m.status.Phase != resources.MasterPhaseServing && !m.begins() {
 		// It may have run for long, where a switchover was called off.
 		m.started = m.Now()
 
-		err := m.enter(ctx, PhaseStarting)
+		err := m.enter(ctx, resources.MasterPhaseStarting)
 		if err != nil {
 			return 0, err
 		}
@@ -68,9 +71,9 @@ func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, 
 		return m.abandon(ctx, fmt.Errorf("mfsmaster loaded version %d, the cluster has served version %d: it would destroy newer data: `antlerctl metadata sources` shows what other places hold", info.MetaVersion, spec.MinMetaVersion))
 	}
 
-	if m.status.Phase != PhaseServing {
+	if m.status.Phase != resources.MasterPhaseServing {
 		m.answeredAt = m.Now()
-		m.emit("master-answering", "mfsmaster %s answers, metadata version %d", info.Version, info.MetaVersion)
+		m.emit(events.MetadataMasterAnswering, "mfsmaster %s answers, metadata version %d", info.Version, info.MetaVersion)
 	}
 
 	if m.Now().Sub(m.answeredAt) >= steadyAfter {
@@ -82,7 +85,7 @@ func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, 
 	}
 
 	m.failures = 0
-	m.status.Phase, m.status.Answering, m.status.Error = PhaseServing, true, ""
+	m.status.Phase, m.status.Answering, m.status.Error = resources.MasterPhaseServing, true, ""
 	m.status.Version, m.status.MetaVersion, m.status.MetadataID = info.Version, info.MetaVersion, info.MetadataID
 	m.status.TotalSpace, m.status.FreeSpace, m.status.Chunks = info.TotalSpace, info.FreeSpace, info.Chunks
 	m.status.Chunkservers = info.Chunkservers
@@ -97,7 +100,7 @@ func (m *master) ask(ctx context.Context, spec *MasterSpecSpec) (time.Duration, 
 // admit lets clients' requests in once enough chunkservers are connected. Before that
 // MooseFS would make a new chunk with one copy, acknowledge what is written to it, and
 // think of the second copy a minute later.
-func (m *master) admit(spec *MasterSpecSpec) time.Duration {
+func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 	have, want := m.status.Chunkservers, spec.Chunkservers
 
 	// Until it has added up their space it tells all but root that there is none. The library that flushes for it sees to
@@ -120,7 +123,7 @@ func (m *master) admit(spec *MasterSpecSpec) time.Duration {
 	}
 
 	m.holding = false
-	m.emit("clients-admitted", "%d chunkservers are connected, %d were waited for: clients' requests are let in", have, want)
+	m.emit(events.MetadataClientsAdmitted, "%d chunkservers are connected, %d were waited for: clients' requests are let in", have, want)
 
 	return m.Timing.ProbeInterval
 }
@@ -141,7 +144,7 @@ func (m *master) probe(ctx context.Context) (Info, error) {
 
 // begins reports whether the master runs and has yet to answer for the first time.
 func (m *master) begins() bool {
-	return m.status.Phase == PhaseStarting || m.status.Phase == PhaseRestarting
+	return m.status.Phase == resources.MasterPhaseStarting || m.status.Phase == resources.MasterPhaseRestarting
 }
 
 // unanswered counts: a master that has answered before has ProbesFailed tries.
@@ -164,7 +167,7 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 
 	if m.failures == 1 {
 		m.silentSince, m.silent = m.Now(), m.activity
-		m.emit("master-silent", "mfsmaster doesn't answer: %v", err)
+		m.emit(events.MetadataMasterSilent, "mfsmaster doesn't answer: %v", err)
 	}
 
 	switch {
@@ -178,7 +181,7 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 
 	wait, err := m.restart(ctx, "mfsmaster runs and doesn't answer")
 	if err == nil {
-		m.emit("master-killed", "%s", why)
+		m.emit(events.MetadataMasterKilled, "%s", why)
 	}
 
 	return wait, err
@@ -221,7 +224,7 @@ func (m *master) atWork(now time.Time) bool {
 	m.activity, m.lookedAt = m.Activity(m.running.PID), now
 
 	if first {
-		m.emit("master-loading", "mfsmaster still loads its metadata, %s after its start", now.Sub(m.started).Round(time.Second))
+		m.emit(events.MetadataMasterLoading, "mfsmaster still loads its metadata, %s after its start", now.Sub(m.started).Round(time.Second))
 
 		return true
 	}
@@ -248,7 +251,7 @@ func (m *master) restart(ctx context.Context, why string) (time.Duration, error)
 	m.status.Restarts++
 	m.status.Error = why
 
-	err = m.enter(ctx, PhaseRestarting)
+	err = m.enter(ctx, resources.MasterPhaseRestarting)
 	if err != nil {
 		return 0, err
 	}

@@ -7,21 +7,23 @@ import (
 
 	"go.uber.org/zap"
 
-	"antler/services/metadata/files"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // takeOver does the next step towards a serving master.
-func (m *master) takeOver(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
+func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.status.Epoch != spec.Epoch {
 		m.status.Epoch, m.status.Restarts, m.status.Error = spec.Epoch, 0, ""
 		m.status.Formatted, m.inARow = false, 0
 
-		if m.status.Phase == PhaseFailed {
-			m.status.Phase = PhaseStopped
+		if m.status.Phase == resources.MasterPhaseFailed {
+			m.status.Phase = resources.MasterPhaseStopped
 		}
 	}
 
-	if m.status.Phase == PhaseFailed {
+	if m.status.Phase == resources.MasterPhaseFailed {
 		return 0, nil
 	}
 
@@ -53,7 +55,7 @@ func (m *master) takeOver(ctx context.Context, spec *MasterSpecSpec) (time.Durat
 
 // mount checks and mounts the file system, after making it where the quorum has
 // consented and there is none.
-func (m *master) mount(ctx context.Context, spec *MasterSpecSpec) error {
+func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) error {
 	there, err := m.Disk.HasFileSystem(spec.Device)
 	if err != nil {
 		return err
@@ -64,7 +66,7 @@ func (m *master) mount(ctx context.Context, spec *MasterSpecSpec) error {
 	}
 
 	if !there {
-		err = m.enter(ctx, PhaseFormatting)
+		err = m.enter(ctx, resources.MasterPhaseFormatting)
 		if err != nil {
 			return err
 		}
@@ -75,7 +77,7 @@ func (m *master) mount(ctx context.Context, spec *MasterSpecSpec) error {
 		}
 	}
 
-	err = m.enter(ctx, PhaseMounting)
+	err = m.enter(ctx, resources.MasterPhaseMounting)
 	if err != nil {
 		return err
 	}
@@ -89,14 +91,14 @@ func (m *master) mount(ctx context.Context, spec *MasterSpecSpec) error {
 	}
 
 	m.status.Mounted, m.mountedHere = true, true
-	m.emit("mounted", "%s is checked and mounted", spec.Device)
+	m.emit(events.MetadataMounted, "%s is checked and mounted", spec.Device)
 
 	return nil
 }
 
 // format finishes the first metadata and waits for the quorum to record it:
 // nothing is served before that.
-func (m *master) format(ctx context.Context, spec *MasterSpecSpec) error {
+func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) error {
 	if !m.status.Formatted {
 		made, err := m.firstContent(spec)
 
@@ -110,17 +112,17 @@ func (m *master) format(ctx context.Context, spec *MasterSpecSpec) error {
 			return err
 		}
 
-		m.emit("formatted", "%s", made)
+		m.emit(events.MetadataFormatted, "%s", made)
 	}
 
 	m.status.Formatted = true
 
-	return m.enter(ctx, PhaseFormatting)
+	return m.enter(ctx, resources.MasterPhaseFormatting)
 }
 
 // firstContent is the empty metadata of a new cluster, or what a person restores:
 // only then has anything been served before.
-func (m *master) firstContent(spec *MasterSpecSpec) (made string, err error) {
+func (m *master) firstContent(spec *resources.MasterSpecSpec) (made string, err error) {
 	if spec.MinMetaVersion == 0 {
 		return "file system and empty metadata are made", m.Disk.Prepare(true)
 	}
@@ -133,7 +135,7 @@ func (m *master) firstContent(spec *MasterSpecSpec) (made string, err error) {
 // start looks at what would be loaded, and starts mfsmaster if that is at least
 // what the quorum knows to have been served. It does so after a takeover and for a
 // restart in place alike: what ran before may have been killed in either case.
-func (m *master) start(ctx context.Context, spec *MasterSpecSpec) (time.Duration, error) {
+func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.running.Running && m.generation == 0 && m.running.PID != m.killed {
 		return m.adopt(ctx)
 	}
@@ -194,8 +196,8 @@ func (m *master) start(ctx context.Context, spec *MasterSpecSpec) (time.Duration
 	m.generation = max(m.generation, m.running.Generation) + 1
 
 	// A restart in place stays one until the master answers: see ask.
-	if m.status.Phase != PhaseRestarting {
-		err = m.enter(ctx, PhaseRecovering)
+	if m.status.Phase != resources.MasterPhaseRestarting {
+		err = m.enter(ctx, resources.MasterPhaseRecovering)
 		if err != nil {
 			return 0, err
 		}
@@ -223,7 +225,7 @@ func (m *master) mend() error {
 	m.stumbled = false
 
 	if what != "" {
-		m.emit("mended", "%s", what)
+		m.emit(events.MetadataMended, "%s", what)
 	}
 
 	return nil

@@ -13,10 +13,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/containers"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // storeRetry is how often a store that is not ready is looked at again: a disk
@@ -27,7 +26,7 @@ const storeRetry = 10 * time.Second
 // chunk stores that are ready.
 type ChunkserverController struct {
 	Stores Stores
-	Events Events
+	Events events.Emitter
 	// DataPath is the chunkserver's own directory on the host.
 	DataPath string
 }
@@ -43,13 +42,13 @@ func (*ChunkserverController) Inputs() []controller.Input {
 // Outputs implements controller.Controller.
 func (*ChunkserverController) Outputs() []controller.Output {
 	return []controller.Output{
-		{Type: containers.ContainerSpecType, Kind: controller.OutputShared},
-		{Type: ChunkStoreStatusType, Kind: controller.OutputExclusive},
+		{Type: resources.ContainerSpecType, Kind: controller.OutputShared},
+		{Type: resources.ChunkStoreStatusType, Kind: controller.OutputExclusive},
 	}
 }
 
 func nodeConfigInput() controller.Input {
-	return resources.Input(node.ConfigType, node.ConfigID)
+	return resources.Input(resources.NodeConfigType, resources.NodeConfigID)
 }
 
 // Run implements controller.Controller.
@@ -64,7 +63,7 @@ func (c *ChunkserverController) Run(ctx context.Context, r controller.Runtime, l
 		case <-retry:
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -131,13 +130,13 @@ func (c *ChunkserverController) report(
 	wasReady := false
 	place := configured.Device + configured.Path
 
-	err := safe.WriterModify(ctx, r, NewChunkStoreStatus(strconv.Itoa(index)), func(status *ChunkStoreStatus) error {
+	err := safe.WriterModify(ctx, r, resources.NewChunkStoreStatus(strconv.Itoa(index)), func(status *resources.ChunkStoreStatus) error {
 		spec := status.TypedSpec()
 		wasReady = spec.Ready || spec.Error != ""
-		*spec = ChunkStoreStatusSpec{Configured: place, Ready: storeErr == nil, Path: store.Path, Durable: durable}
+		*spec = resources.ChunkStoreStatusSpec{Configured: place, Ready: storeErr == nil, Path: store.Path, Durable: durable}
 
 		if storeErr != nil {
-			*spec = ChunkStoreStatusSpec{Configured: place, Error: storeErr.Error()}
+			*spec = resources.ChunkStoreStatusSpec{Configured: place, Error: storeErr.Error()}
 		}
 
 		return nil
@@ -147,15 +146,15 @@ func (c *ChunkserverController) report(
 	}
 
 	if storeErr != nil && !wasReady {
-		c.Events.Emit("chunkstore.refused", 0, storeErr.Error())
+		c.Events.Emit(events.ChunkstoreRefused, 0, storeErr.Error())
 	}
 
 	return nil
 }
 
 // writeContainer writes the spec of a container.
-func writeContainer(ctx context.Context, r controller.Writer, name string, spec containers.ContainerSpecSpec) error {
-	err := safe.WriterModify(ctx, r, containers.NewContainerSpec(name), func(res *containers.ContainerSpec) error {
+func writeContainer(ctx context.Context, r controller.Writer, name string, spec resources.ContainerSpecSpec) error {
+	err := safe.WriterModify(ctx, r, resources.NewContainerSpec(name), func(res *resources.ContainerSpec) error {
 		*res.TypedSpec() = spec
 
 		return nil

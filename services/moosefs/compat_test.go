@@ -16,9 +16,10 @@ import (
 	"go.uber.org/zap"
 
 	"antler/api/compat"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
 	"antler/services/containers"
-	"antler/services/node"
-	"antler/services/node/config"
 )
 
 const releasedVolumeID = "0b5f3a1c-6d2e-4c87-9f10-3e4a5b6c7d8e"
@@ -60,17 +61,17 @@ func TestReleasedMountDigestsAreUnchanged(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	mount := NewVolumeMountSpec(releasedVolumeID)
-	*mount.TypedSpec() = VolumeMountSpecSpec{Volume: "photos", Options: []string{"mfscachemode=DIRECT"}}
+	mount := resources.NewVolumeMountSpec(releasedVolumeID)
+	*mount.TypedSpec() = resources.VolumeMountSpecSpec{Volume: "photos", Options: []string{"mfscachemode=DIRECT"}}
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
-	require.NoError(t, st.Create(ctx, node.NewNodeConfig(releasedConfig())))
+	require.NoError(t, st.Create(ctx, resources.NewNodeConfig(releasedConfig())))
 	require.NoError(t, st.Create(ctx, mount))
 
 	rt, err := runtime.NewRuntime(st, zap.NewNop())
 	require.NoError(t, err)
-	require.NoError(t, rt.RegisterController(&MountController{ClientPath: config.MountPath, AdminPath: config.AdminMountPath}))
-	require.NoError(t, rt.RegisterController(&VolumeMountController{Dir: config.VolumeMountDir}))
+	require.NoError(t, rt.RegisterController(&MountController{ClientPath: constants.MountPath, AdminPath: constants.AdminMountPath}))
+	require.NoError(t, rt.RegisterController(&VolumeMountController{Dir: constants.VolumeMountDir}))
 
 	done := make(chan error, 1)
 
@@ -79,7 +80,7 @@ func TestReleasedMountDigestsAreUnchanged(t *testing.T) {
 	var digests []string
 
 	for _, name := range []string{ClientMountContainer, AdminMountContainer, VolumeMountContainer(releasedVolumeID)} {
-		spec, err := safe.StateWatchFor[*containers.ContainerSpec](ctx, st, containers.NewContainerSpec(name).Metadata(),
+		spec, err := safe.StateWatchFor[*resources.ContainerSpec](ctx, st, resources.NewContainerSpec(name).Metadata(),
 			state.WithEventTypes(state.Created))
 		require.NoError(t, err)
 
@@ -92,7 +93,7 @@ func TestReleasedMountDigestsAreUnchanged(t *testing.T) {
 }
 
 func TestReleasedMountRecordRestores(t *testing.T) {
-	want := VolumeMountSpecSpec{Volume: "photos", Options: []string{"mfscachemode=DIRECT"}}
+	want := resources.VolumeMountSpecSpec{Volume: "photos", Options: []string{"mfscachemode=DIRECT"}}
 
 	writer := &VolumeMounts{Records: t.TempDir()}
 	require.NoError(t, writer.record(releasedVolumeID, want))
@@ -101,7 +102,7 @@ func TestReleasedMountRecordRestores(t *testing.T) {
 	reader := &VolumeMounts{State: state.WrapCore(namespaced.NewState(inmem.Build)), Records: compat.Path("mounts")}
 	require.NoError(t, reader.Restore(t.Context()))
 
-	got, err := safe.StateGetByID[*VolumeMountSpec](t.Context(), reader.State, releasedVolumeID)
+	got, err := safe.StateGetByID[*resources.VolumeMountSpec](t.Context(), reader.State, releasedVolumeID)
 	require.NoError(t, err)
 	require.Equal(t, want, *got.TypedSpec())
 }

@@ -23,12 +23,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/metadata"
-	"antler/services/moosefs/protocol"
-	"antler/services/node"
-	"antler/services/node/config"
+	"antler/services/mfs/protocol"
 )
 
 func testConfig() *config.Config {
@@ -57,7 +56,7 @@ func startControllers(t *testing.T, controllers ...controller.Controller) (conte
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 
-	require.NoError(t, st.Create(ctx, node.NewNodeConfig(testConfig())))
+	require.NoError(t, st.Create(ctx, resources.NewNodeConfig(testConfig())))
 
 	rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 	require.NoError(t, err)
@@ -83,11 +82,11 @@ type recordedEvents struct {
 	all []string
 }
 
-func (e *recordedEvents) Emit(kind string, _ uint64, message string) {
+func (e *recordedEvents) Emit(kind events.Kind, _ uint64, message string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	e.all = append(e.all, kind+": "+message)
+	e.all = append(e.all, string(kind)+": "+message)
 }
 
 func (e *recordedEvents) text() string {
@@ -113,7 +112,7 @@ func TestChunkserverRunsWithTheStoresThatAreReady(t *testing.T) {
 		DataPath: filepath.Join(t.TempDir(), "chunkserver"),
 	})
 
-	rtestutils.AssertResource(ctx, t, st, ChunkserverContainer, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, ChunkserverContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		spec := c.TypedSpec()
 		assert.True(spec.Restart)
 		assert.NotContains(strings.Join(spec.Args, " "), "secret")
@@ -125,11 +124,11 @@ func TestChunkserverRunsWithTheStoresThatAreReady(t *testing.T) {
 		assert.Contains(cfg, "CSSERV_LISTEN_HOST = 10.0.0.1\n")
 		assert.Contains(cfg, "AUTH_CODE = cs-secret\n")
 	})
-	rtestutils.AssertResource(ctx, t, st, "0", func(s *ChunkStoreStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "0", func(s *resources.ChunkStoreStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Ready)
 		assert.True(s.TypedSpec().Durable)
 	})
-	rtestutils.AssertResource(ctx, t, st, "1", func(s *ChunkStoreStatus, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, "1", func(s *resources.ChunkStoreStatus, assert *assert.Assertions) {
 		assert.False(s.TypedSpec().Ready)
 		assert.Contains(s.TypedSpec().Error, "photos")
 	})
@@ -142,8 +141,8 @@ func TestMetaloggerTellsHowFarItIs(t *testing.T) {
 
 	ctx, st := startControllers(t, &MetaloggerStatusController{DataPath: dir})
 
-	rtestutils.AssertResource(ctx, t, st, MetaloggerStatusID, func(m *MetaloggerStatus, assert *assert.Assertions) {
-		assert.Equal(MetaloggerStatusSpec{MetaVersion: 43, LastChange: time.Unix(1795402299, 0)}, *m.TypedSpec())
+	rtestutils.AssertResource(ctx, t, st, resources.MetaloggerStatusID, func(m *resources.MetaloggerStatus, assert *assert.Assertions) {
+		assert.Equal(resources.MetaloggerStatusSpec{MetaVersion: 43, LastChange: time.Unix(1795402299, 0)}, *m.TypedSpec())
 	})
 }
 
@@ -151,22 +150,22 @@ func TestMetalogger(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "metalogger")
 	ctx, st := startControllers(t, &MetaloggerController{DataPath: path})
 
-	record := authority.NewAuthorityStatus()
+	record := resources.NewAuthorityStatus()
 	record.TypedSpec().ConsentID, record.TypedSpec().HaveQuorum = "consent", true
 	require.NoError(t, st.Create(ctx, record))
 
-	rtestutils.AssertResource(ctx, t, st, MetaloggerContainer, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, MetaloggerContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Contains(c.TypedSpec().Files["mfs/mfsmetalogger.cfg"].Content, "MASTER_HOST = 10.0.0.100\n")
 		assert.Equal(path, c.TypedSpec().Mounts[0].Source)
 	})
 
-	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *authority.AuthorityStatus) error {
-		r.TypedSpec().Audit = []authority.Audit{{Kind: authority.KindForceGrant, Epoch: 7}, {Kind: authority.KindDiscard, Epoch: 8}}
+	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
+		r.TypedSpec().Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Epoch: 7}, {Kind: authority.KindDiscard, Epoch: 8}}
 
 		return nil
 	})
 	require.NoError(t, err)
-	rtestutils.AssertResource(ctx, t, st, MetaloggerContainer, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, MetaloggerContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Equal(path+"-7", c.TypedSpec().Mounts[0].Source, "it would go on with what was given up")
 	})
 }
@@ -174,16 +173,16 @@ func TestMetalogger(t *testing.T) {
 // Without the quorum a node knows only what was decided before it was off.
 func TestMetaloggerWaitsForTheQuorum(t *testing.T) {
 	c := &MetaloggerController{DataPath: filepath.Join(t.TempDir(), "metalogger")}
-	record := &authority.AuthorityStatusSpec{ConsentID: "consent"}
+	record := &resources.AuthorityStatusSpec{ConsentID: "consent"}
 	require.Empty(t, c.directory(record))
 
-	record.HaveQuorum, record.Audit = true, []authority.Audit{{Kind: authority.KindForceGrant, Epoch: 7}}
+	record.HaveQuorum, record.Audit = true, []resources.Audit{{Kind: resources.CommandForceGrant, Epoch: 7}}
 	require.Equal(t, c.DataPath+"-7", c.directory(record))
 }
 
 // updateMaster changes the master's status.
-func updateMaster(ctx context.Context, st state.State, change func(*metadata.MasterStatus)) (*metadata.MasterStatus, error) {
-	return safe.StateUpdateWithConflicts(ctx, st, metadata.NewMasterStatus().Metadata(), func(m *metadata.MasterStatus) error {
+func updateMaster(ctx context.Context, st state.State, change func(*resources.MasterStatus)) (*resources.MasterStatus, error) {
+	return safe.StateUpdateWithConflicts(ctx, st, resources.NewMasterStatus().Metadata(), func(m *resources.MasterStatus) error {
 		change(m)
 
 		return nil
@@ -193,7 +192,7 @@ func updateMaster(ctx context.Context, st state.State, change func(*metadata.Mas
 func TestMounts(t *testing.T) {
 	ctx, st := startControllers(t, &MountController{ClientPath: "/m/client", AdminPath: "/m/admin"})
 
-	rtestutils.AssertResource(ctx, t, st, ClientMountContainer, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, ClientMountContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		spec := c.TypedSpec()
 		options := spec.Files["mfs/mfsmount.cfg"]
 		assert.Contains(options.Content, "mfspassword=client-secret\n")
@@ -205,7 +204,7 @@ func TestMounts(t *testing.T) {
 	})
 
 	// Before there is a master.
-	rtestutils.AssertResource(ctx, t, st, AdminMountContainer, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, AdminMountContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Contains(c.TypedSpec().Files["mfs/mfsmount.cfg"].Content, "mfspassword=admin-secret\n")
 		assert.Contains(c.TypedSpec().Files["mfs/mfsmount.cfg"].Content, "mfsxattrcacheto=0\n")
 		assert.True(c.TypedSpec().RestartOnChange)
@@ -221,18 +220,18 @@ func TestMountStatus(t *testing.T) {
 		Prober: fakeProber{}, Paths: map[string]string{ClientMountContainer: "/m"},
 	})
 
-	container := containers.NewContainerStatus(ClientMountContainer)
+	container := resources.NewContainerStatus(ClientMountContainer)
 	container.TypedSpec().Running = true
 	require.NoError(t, st.Create(ctx, container))
-	require.NoError(t, st.Create(ctx, containers.NewContainerStatus("other")))
+	require.NoError(t, st.Create(ctx, resources.NewContainerStatus("other")))
 
-	rtestutils.AssertResource(ctx, t, st, ClientMountContainer, func(s *MountStatus, assert *assert.Assertions) {
-		assert.Equal(MountStatusSpec{Path: "/m", Mounted: true, Alive: true}, *s.TypedSpec())
+	rtestutils.AssertResource(ctx, t, st, ClientMountContainer, func(s *resources.MountStatus, assert *assert.Assertions) {
+		assert.Equal(resources.MountStatusSpec{Path: "/m", Mounted: true, Alive: true}, *s.TypedSpec())
 	})
-	rtestutils.AssertNoResource[*MountStatus](ctx, t, st, "other")
+	rtestutils.AssertNoResource[*resources.MountStatus](ctx, t, st, "other")
 
 	require.NoError(t, st.Destroy(ctx, container.Metadata()))
-	rtestutils.AssertNoResource[*MountStatus](ctx, t, st, ClientMountContainer)
+	rtestutils.AssertNoResource[*resources.MountStatus](ctx, t, st, ClientMountContainer)
 }
 
 func TestHostMountsSeesNoMount(t *testing.T) {
@@ -255,20 +254,20 @@ func statusOnTheServingNode(t *testing.T) {
 		Master: func(string) (Master, func()) { return answeringMaster{}, func() {} }, Runner: run, Events: events,
 	})
 
-	mount := NewMountStatus(AdminMountContainer)
-	*mount.TypedSpec() = MountStatusSpec{Path: "/m", Mounted: true, Alive: true}
+	mount := resources.NewMountStatus(AdminMountContainer)
+	*mount.TypedSpec() = resources.MountStatusSpec{Path: "/m", Mounted: true, Alive: true}
 	require.NoError(t, st.Create(ctx, mount))
 
-	master := metadata.NewMasterStatus()
+	master := resources.NewMasterStatus()
 	master.TypedSpec().Answering, master.TypedSpec().Epoch = true, 4
 	require.NoError(t, st.Create(ctx, master))
 
 	time.Sleep(afterTakeover / 2)
 	synctest.Wait()
-	rtestutils.AssertNoResource[*Status](ctx, t, st, StatusID)
+	rtestutils.AssertNoResource[*resources.MooseFSStatus](ctx, t, st, resources.MooseFSStatusID)
 	assert.Empty(t, events.text(), "clients come first")
 
-	rtestutils.AssertResource(ctx, t, st, StatusID, func(s *Status, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, st, resources.MooseFSStatusID, func(s *resources.MooseFSStatus, assert *assert.Assertions) {
 		spec := s.TypedSpec()
 		assert.True(spec.DefaultsSet)
 		assert.Equal("4.57.5", spec.Version)
@@ -285,9 +284,9 @@ func statusOnTheServingNode(t *testing.T) {
 		}
 	})
 
-	_, err := updateMaster(ctx, st, func(m *metadata.MasterStatus) { m.TypedSpec().Answering = false })
+	_, err := updateMaster(ctx, st, func(m *resources.MasterStatus) { m.TypedSpec().Answering = false })
 	require.NoError(t, err)
-	rtestutils.AssertNoResource[*Status](ctx, t, st, StatusID)
+	rtestutils.AssertNoResource[*resources.MooseFSStatus](ctx, t, st, resources.MooseFSStatusID)
 	assert.Contains(t, events.text(), "storage.defaults: new data gets 2 copies")
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // Every MooseFS since 4.57 begins with the storage classes "2CP" and "3CP", and

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/node/config"
-	"antler/services/replication"
+	"antler/api/config"
+	"antler/services/host/command"
 )
 
 // fakeRunner answers questions and records everything else.
@@ -22,11 +22,11 @@ type fakeRunner struct {
 	ran     []string
 }
 
-func (f *fakeRunner) Run(_ context.Context, command ...string) (string, error) {
+func (f *fakeRunner) Run(_ context.Context, args ...string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	line := strings.Join(command, " ")
+	line := strings.Join(args, " ")
 
 	if answer, asked := f.answers[line]; asked {
 		return answer, nil
@@ -34,8 +34,8 @@ func (f *fakeRunner) Run(_ context.Context, command ...string) (string, error) {
 
 	f.ran = append(f.ran, line)
 
-	if code := f.codes[command[0]]; code != 0 {
-		return "", &replication.CommandError{Command: command, Code: code, Output: "no"}
+	if code := f.codes[args[0]]; code != 0 {
+		return "", &command.Error{Command: args, Code: code, Output: "no"}
 	}
 
 	return "", nil

@@ -11,11 +11,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // Machines asks whether machines are there at all.
@@ -27,7 +25,7 @@ type Machines interface {
 
 // chunkserverPorts are those at which chunkservers meet others: the master's for
 // them, and their own.
-var chunkserverPorts = []uint16{config.MasterChunkserverPort, config.ChunkserverPort}
+var chunkserverPorts = []uint16{constants.MasterChunkserverPort, constants.ChunkserverPort}
 
 // Disconnector ends this node's connections with the chunkserver of a machine that is
 // gone, be it this node's master, chunkserver or mount that has them. By themselves
@@ -44,7 +42,7 @@ var chunkserverPorts = []uint16{config.MasterChunkserverPort, config.Chunkserver
 type Disconnector struct {
 	Sockets  Sockets
 	Machines Machines
-	Events   Events
+	Events   events.Emitter
 
 	suspects map[string]*suspect
 }
@@ -92,9 +90,9 @@ func (*Disconnector) Name() string { return "moosefs.Disconnector" }
 func (*Disconnector) Inputs() []controller.Input {
 	return []controller.Input{
 		nodeConfigInput(),
-		resources.Input(replication.ReplicaSpecType, replication.ReplicaSpecID),
-		resources.Input(replication.ReplicaStatusType, replication.ReplicaStatusID),
-		{Namespace: resources.Namespace, Type: authority.NodeReportType, Kind: controller.InputWeak},
+		resources.Input(resources.ReplicaSpecType, resources.ReplicaSpecID),
+		resources.Input(resources.ReplicaStatusType, resources.ReplicaStatusID),
+		{Namespace: resources.Namespace, Type: resources.NodeReportType, Kind: controller.InputWeak},
 	}
 }
 
@@ -132,12 +130,12 @@ func (c *Disconnector) Run(ctx context.Context, r controller.Runtime, logger *za
 
 // suspected is what speaks against other nodes, by their names.
 func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[string]suspicion, error) {
-	cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 
-	reports, err := safe.ReaderListAll[*authority.NodeReport](ctx, r)
+	reports, err := safe.ReaderListAll[*resources.NodeReport](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes' reports: %w", err)
 	}
@@ -165,13 +163,13 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 
 // lostPeer is the node with the other replica, if the two have no connection.
 func (*Disconnector) lostPeer(ctx context.Context, r controller.Reader) (string, error) {
-	spec, err := resources.Spec[*replication.ReplicaSpec](ctx, r, replication.ReplicaSpecID)
+	spec, err := resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 	if err != nil || spec == nil {
 		return "", err
 	}
 
-	status, err := resources.Spec[*replication.ReplicaStatus](ctx, r, replication.ReplicaStatusID)
-	if err != nil || status == nil || status.Phase != replication.PhaseUp || status.Connection == replication.Connected {
+	status, err := resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
+	if err != nil || status == nil || status.Phase != resources.ReplicaPhaseUp || status.Connection == resources.ConnectionConnected {
 		return "", err
 	}
 
@@ -223,7 +221,7 @@ func (c *Disconnector) disconnect(name string, s *suspect, logger *zap.Logger) {
 	}
 
 	if count > 0 {
-		c.Events.Emit("chunkservers.disconnected", 0,
+		c.Events.Emit(events.ChunkserversDisconnected, 0,
 			fmt.Sprintf("%s does not answer: ended %d connections with it, of chunkservers", name, count))
 	}
 }

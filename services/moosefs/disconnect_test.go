@@ -17,8 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"antler/services/authority"
-	"antler/services/replication"
+	"antler/api/resources"
 )
 
 // fakeMachines counts how often they are asked; those that are not up take their time.
@@ -71,7 +70,7 @@ func TestDisconnectorEndsWhatAMachineThatIsGoneHas(t *testing.T) {
 	ctx, st := startControllers(t, &Disconnector{Sockets: sockets, Machines: &fakeMachines{}, Events: events})
 
 	for _, name := range []string{"n1", "n2", "stranger"} { // the first is this node
-		require.NoError(t, st.Create(ctx, authority.NewNodeReport(name)))
+		require.NoError(t, st.Create(ctx, resources.NewNodeReport(name)))
 	}
 
 	require.Equal(t, peerAddress, (<-sockets).remote)
@@ -96,19 +95,19 @@ func TestDisconnectorSuspects(t *testing.T) {
 
 	require.Empty(t, suspects(), "nothing is known yet")
 
-	report := authority.NewNodeReport("n2")
+	report := resources.NewNodeReport("n2")
 	report.TypedSpec().Alive = true
 	require.NoError(t, st.Create(ctx, report))
 	require.Empty(t, suspects())
 
-	spec, status := replication.NewReplicaSpec(), replication.NewReplicaStatus()
+	spec, status := resources.NewReplicaSpec(), resources.NewReplicaStatus()
 	spec.TypedSpec().Peer = "n2"
-	status.TypedSpec().Phase, status.TypedSpec().Connection = replication.PhaseUp, replication.Connected
+	status.TypedSpec().Phase, status.TypedSpec().Connection = resources.ReplicaPhaseUp, resources.ConnectionConnected
 	require.NoError(t, st.Create(ctx, spec))
 	require.NoError(t, st.Create(ctx, status))
 	require.Empty(t, suspects())
 
-	_, err := safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *replication.ReplicaStatus) error {
+	_, err := safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *resources.ReplicaStatus) error {
 		r.TypedSpec().Connection = "Connecting"
 
 		return nil
@@ -116,15 +115,15 @@ func TestDisconnectorSuspects(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unlinked: true}}, suspects(), "the replica's link is gone, whatever the quorum hears")
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *replication.ReplicaStatus) error {
-		r.TypedSpec().Phase = replication.PhaseDown
+	_, err = safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *resources.ReplicaStatus) error {
+		r.TypedSpec().Phase = resources.ReplicaPhaseDown
 
 		return nil
 	})
 	require.NoError(t, err)
 	require.Empty(t, suspects(), "a replica that is down has no link to lose")
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *authority.NodeReport) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Alive = false
 
 		return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"antler/services/moosefs/protocol"
+	"antler/services/mfs/protocol"
 )
 
 // Master is asked about the storage. Client is one.

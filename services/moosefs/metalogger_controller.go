@@ -8,12 +8,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/metadata/files"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // MetaloggerController runs mfsmetalogger on nodes with that role. It ends when
@@ -28,12 +25,12 @@ func (*MetaloggerController) Name() string { return "moosefs.MetaloggerControlle
 
 // Inputs implements controller.Controller.
 func (*MetaloggerController) Inputs() []controller.Input {
-	return []controller.Input{nodeConfigInput(), resources.Input(authority.AuthorityStatusType, authority.AuthorityStatusID)}
+	return []controller.Input{nodeConfigInput(), resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID)}
 }
 
 // Outputs implements controller.Controller.
 func (*MetaloggerController) Outputs() []controller.Output {
-	return []controller.Output{{Type: containers.ContainerSpecType, Kind: controller.OutputShared}}
+	return []controller.Output{{Type: resources.ContainerSpecType, Kind: controller.OutputShared}}
 }
 
 // Run implements controller.Controller.
@@ -45,7 +42,7 @@ func (c *MetaloggerController) Run(ctx context.Context, r controller.Runtime, _ 
 		case <-r.EventCh():
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -54,7 +51,7 @@ func (c *MetaloggerController) Run(ctx context.Context, r controller.Runtime, _ 
 			continue
 		}
 
-		record, err := resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+		record, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 		if err != nil {
 			return err
 		}
@@ -85,7 +82,7 @@ func (c *MetaloggerController) Run(ctx context.Context, r controller.Runtime, _ 
 
 // directory is where the metalogger writes; "" before anybody has served, and while there is no quorum to say what a person has
 // decided meanwhile: in the wrong one it would remove what it finds.
-func (c *MetaloggerController) directory(record *authority.AuthorityStatusSpec) string {
+func (c *MetaloggerController) directory(record *resources.AuthorityStatusSpec) string {
 	if record == nil || record.ConsentID == "" || !record.HaveQuorum {
 		return ""
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/metadata/files"
-	"antler/services/node"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // metaloggerInterval is how often it is looked how far the metalogger is. A master makes a
@@ -35,7 +35,7 @@ func (*MetaloggerStatusController) Inputs() []controller.Input {
 
 // Outputs implements controller.Controller.
 func (*MetaloggerStatusController) Outputs() []controller.Output {
-	return []controller.Output{{Type: MetaloggerStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.MetaloggerStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -51,7 +51,7 @@ func (c *MetaloggerStatusController) Run(ctx context.Context, r controller.Runti
 		case <-ticker.C:
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -65,8 +65,8 @@ func (c *MetaloggerStatusController) Run(ctx context.Context, r controller.Runti
 			return fmt.Errorf("look how far the metalogger is: %w", err)
 		}
 
-		err = safe.WriterModify(ctx, r, NewMetaloggerStatus(), func(res *MetaloggerStatus) error {
-			*res.TypedSpec() = MetaloggerStatusSpec{MetaVersion: version, LastChange: last}
+		err = safe.WriterModify(ctx, r, resources.NewMetaloggerStatus(), func(res *resources.MetaloggerStatus) error {
+			*res.TypedSpec() = resources.MetaloggerStatusSpec{MetaVersion: version, LastChange: last}
 
 			return nil
 		})

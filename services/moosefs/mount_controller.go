@@ -8,9 +8,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/containers"
-	"antler/services/node"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // MountController mounts MooseFS: at ClientPath on nodes with the client role,
@@ -33,7 +32,7 @@ func (*MountController) Inputs() []controller.Input {
 
 // Outputs implements controller.Controller.
 func (*MountController) Outputs() []controller.Output {
-	return []controller.Output{{Type: containers.ContainerSpecType, Kind: controller.OutputShared}}
+	return []controller.Output{{Type: resources.ContainerSpecType, Kind: controller.OutputShared}}
 }
 
 // Run implements controller.Controller.
@@ -45,7 +44,7 @@ func (c *MountController) Run(ctx context.Context, r controller.Runtime, _ *zap.
 		case <-r.EventCh():
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}

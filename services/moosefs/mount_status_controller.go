@@ -12,8 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 const (
@@ -49,18 +48,18 @@ func (*MountStatusController) Name() string { return "moosefs.MountStatusControl
 func (*MountStatusController) Inputs() []controller.Input {
 	return []controller.Input{{
 		Namespace: resources.Namespace,
-		Type:      containers.ContainerStatusType,
+		Type:      resources.ContainerStatusType,
 		Kind:      controller.InputWeak,
 	}, {
 		Namespace: resources.Namespace,
-		Type:      VolumeMountSpecType,
+		Type:      resources.VolumeMountSpecType,
 		Kind:      controller.InputWeak,
 	}}
 }
 
 // Outputs implements controller.Controller.
 func (*MountStatusController) Outputs() []controller.Output {
-	return []controller.Output{{Type: MountStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.MountStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -101,7 +100,7 @@ func (c *MountStatusController) reconcile(ctx context.Context, r controller.Runt
 			next = mountStartInterval
 		}
 
-		err = safe.WriterModify(ctx, r, NewMountStatus(name), func(res *MountStatus) error {
+		err = safe.WriterModify(ctx, r, resources.NewMountStatus(name), func(res *resources.MountStatus) error {
 			*res.TypedSpec() = spec
 
 			return nil
@@ -111,13 +110,13 @@ func (c *MountStatusController) reconcile(ctx context.Context, r controller.Runt
 		}
 	}
 
-	return next, safe.CleanupOutputs[*MountStatus](ctx, r)
+	return next, safe.CleanupOutputs[*resources.MountStatus](ctx, r)
 }
 
 // mount is one to be asked.
 type mount struct {
 	path, volume string
-	container    containers.ContainerStatusSpec
+	container    resources.ContainerStatusSpec
 }
 
 // mounts returns those that have a container, by its name.
@@ -127,7 +126,7 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 		known[name] = mount{path: path}
 	}
 
-	volumes, err := safe.ReaderListAll[*VolumeMountSpec](ctx, r)
+	volumes, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list the mounts of volumes: %w", err)
 	}
@@ -137,7 +136,7 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 		known[VolumeMountContainer(id)] = mount{path: volumeMountPath(c.VolumeDir, id), volume: v.TypedSpec().Volume}
 	}
 
-	statuses, err := safe.ReaderListAll[*containers.ContainerStatus](ctx, r)
+	statuses, err := safe.ReaderListAll[*resources.ContainerStatus](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
@@ -157,11 +156,11 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 }
 
 // probeAll asks all of them at once: one that gives no answer holds up no other.
-func (c *MountStatusController) probeAll(ctx context.Context, mounts map[string]mount) map[string]MountStatusSpec {
+func (c *MountStatusController) probeAll(ctx context.Context, mounts map[string]mount) map[string]resources.MountStatusSpec {
 	var (
 		group sync.WaitGroup
 		mu    sync.Mutex
-		out   = map[string]MountStatusSpec{}
+		out   = map[string]resources.MountStatusSpec{}
 	)
 
 	for name, m := range mounts {
@@ -180,8 +179,8 @@ func (c *MountStatusController) probeAll(ctx context.Context, mounts map[string]
 	return out
 }
 
-func (c *MountStatusController) probe(ctx context.Context, m mount) MountStatusSpec {
-	out := MountStatusSpec{Path: m.path, Volume: m.volume, PID: m.container.PID, Error: m.container.Error}
+func (c *MountStatusController) probe(ctx context.Context, m mount) resources.MountStatusSpec {
+	out := resources.MountStatusSpec{Path: m.path, Volume: m.volume, PID: m.container.PID, Error: m.container.Error}
 	if !m.container.Running {
 		return out
 	}

@@ -12,11 +12,10 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/address"
-	"antler/services/authority"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // Sockets ends TCP connections of this host, whoever owns them.
@@ -49,8 +48,8 @@ type Neighbours interface {
 // storagePorts are those of the master that chunkservers and metaloggers are connected
 // to, clientPorts those of mounts.
 var (
-	storagePorts = []uint16{config.MasterMetaloggerPort, config.MasterChunkserverPort}
-	clientPorts  = []uint16{config.MasterClientPort}
+	storagePorts = []uint16{constants.MasterMetaloggerPort, constants.MasterChunkserverPort}
+	clientPorts  = []uint16{constants.MasterClientPort}
 )
 
 // here stands for this machine among the link-layer addresses.
@@ -110,7 +109,7 @@ type Reconnector struct {
 	Neighbours Neighbours
 	// Ask returns nil once the master answers a request.
 	Ask    func(ctx context.Context, master netip.AddrPort) error
-	Events Events
+	Events events.Emitter
 
 	// heard is when this run of the controller heard of an epoch for the first time.
 	heard time.Time
@@ -140,9 +139,9 @@ func (*Reconnector) Name() string { return "moosefs.Reconnector" }
 func (*Reconnector) Inputs() []controller.Input {
 	return []controller.Input{
 		nodeConfigInput(),
-		resources.Input(address.AddressStatusType, address.AddressStatusID),
-		resources.Input(authority.AuthorityStatusType, authority.AuthorityStatusID),
-		{Namespace: resources.Namespace, Type: authority.NodeReportType, Kind: controller.InputWeak},
+		resources.Input(resources.AddressStatusType, resources.AddressStatusID),
+		resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID),
+		{Namespace: resources.Namespace, Type: resources.NodeReportType, Kind: controller.InputWeak},
 	}
 }
 
@@ -176,12 +175,12 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 			continue
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
 
-		floating, err := FloatingIPv4(cfg.TypedSpec().Cluster)
+		floating, err := config.FloatingIPv4(cfg.TypedSpec().Cluster)
 		if err != nil {
 			return err
 		}
@@ -219,7 +218,7 @@ func (c *Reconnector) hasten(floating netip.Addr, logger *zap.Logger) func() {
 // pass looks at what has changed; machine is the one that the kernel has just told to have
 // the floating address, if it has.
 func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating netip.Addr, machine string, logger *zap.Logger) error {
-	local, err := resources.Spec[*address.AddressStatus](ctx, r, address.AddressStatusID)
+	local, err := resources.Spec[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
 	if err != nil {
 		return err
 	}
@@ -286,7 +285,7 @@ func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
 
 	for {
 		go func() {
-			err := c.Ask(ctx, netip.AddrPortFrom(floating, config.MasterClientPort))
+			err := c.Ask(ctx, netip.AddrPortFrom(floating, constants.MasterClientPort))
 
 			select {
 			case ended <- err:
@@ -324,6 +323,6 @@ func (c *Reconnector) reconnect(floating netip.Addr, ports []uint16, since time.
 		zap.String("sign", sign), zap.Duration("silence", time.Since(since)), zap.Int("ended", count))
 
 	if count > 0 {
-		c.Events.Emit("clients.reconnect", c.epoch, fmt.Sprintf("%s: ended %d connections to the old master", sign, count))
+		c.Events.Emit(events.ClientsReconnect, c.epoch, fmt.Sprintf("%s: ended %d connections to the old master", sign, count))
 	}
 }

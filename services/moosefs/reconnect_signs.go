@@ -10,14 +10,12 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/address"
-	"antler/services/authority"
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 // sign says what speaks for a new master, if anything does, and since when a
 // connection must have been silent to be one to the old.
-func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *address.AddressStatusSpec, moved bool) (time.Time, string, error) {
+func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *resources.AddressStatusSpec, moved bool) (time.Time, string, error) {
 	now := time.Now()
 
 	err := c.noteEpoch(ctx, r, now)
@@ -51,7 +49,7 @@ func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *addr
 
 // silentSign is one that this node has to find for itself.
 func (c *Reconnector) silentSign(
-	ctx context.Context, r controller.Reader, local *address.AddressStatusSpec, fresh time.Time,
+	ctx context.Context, r controller.Reader, local *resources.AddressStatusSpec, fresh time.Time,
 ) (time.Time, string, error) {
 	if local != nil && c.epoch > 0 && local.Announced && local.Epoch > c.held {
 		c.held = local.Epoch
@@ -70,7 +68,7 @@ func (c *Reconnector) silentSign(
 // noteEpoch keeps the current epoch. Those that are heard of while settling are
 // of the past.
 func (c *Reconnector) noteEpoch(ctx context.Context, r controller.Reader, now time.Time) error {
-	record, err := resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+	record, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil || record == nil || record.Epoch <= c.epoch {
 		return err
 	}
@@ -100,7 +98,7 @@ func (c *Reconnector) report(ctx context.Context, r controller.Reader) (string, 
 		return "", nil
 	}
 
-	reports, err := safe.ReaderListAll[*authority.NodeReport](ctx, r)
+	reports, err := safe.ReaderListAll[*resources.NodeReport](ctx, r)
 	if err != nil {
 		return "", fmt.Errorf("list the nodes' reports: %w", err)
 	}

@@ -20,9 +20,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"antler/services/address"
-	"antler/services/authority"
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 type destroyed struct {
@@ -92,12 +90,12 @@ func TestReconnectorFollowsTheSigns(t *testing.T) {
 	ctx, st := startControllers(t, c)
 
 	// What antlerd learns of at its start is no news: everybody is connected.
-	record := authority.NewAuthorityStatus()
+	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Epoch = 4
 	require.NoError(t, st.Create(ctx, record))
 
-	report := authority.NewNodeReport("n2")
-	report.TypedSpec().Report.Master = authority.MasterReport{Answering: true, Epoch: 4}
+	report := resources.NewNodeReport("n2")
+	report.TypedSpec().Report.Master = resources.MasterReport{Answering: true, Epoch: 4}
 	require.NoError(t, st.Create(ctx, report))
 
 	neighbours.machines <- "02:00:00:00:00:01"
@@ -167,7 +165,7 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 	c.admitted, c.Ask = make(chan move), func(context.Context, netip.AddrPort) error { return nil }
 	floating := netip.MustParseAddr("10.0.0.100")
 
-	record := authority.NewAuthorityStatus()
+	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Epoch = 5
 	require.NoError(t, st.Create(ctx, record))
 
@@ -186,7 +184,7 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 	assert.Empty(t, sockets.ended)
 	assert.Equal(t, "node n2 serves", (<-c.admitted).sign)
 
-	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *authority.AuthorityStatus) error {
+	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 6
 
 		return nil
@@ -214,14 +212,14 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 	assert.Equal(t, "the address moved", (<-c.admitted).sign)
 
 	c.looked = time.Now().Add(-time.Minute)
-	_, err = safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *authority.AuthorityStatus) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 7
 
 		return nil
 	})
 	require.NoError(t, err)
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, answering(5).Metadata(), func(r *authority.NodeReport) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, answering(5).Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Report.Master.Epoch = 7
 
 		return nil
@@ -260,9 +258,9 @@ func TestTheAddressMoves(t *testing.T) {
 	assert.Equal(t, int32(1), neighbours.forgotten.Load(), "once it is here")
 }
 
-func answering(epoch uint64) *authority.NodeReport {
-	report := authority.NewNodeReport("n2")
-	report.TypedSpec().Report.Master = authority.MasterReport{Answering: true, Epoch: epoch}
+func answering(epoch uint64) *resources.NodeReport {
+	report := resources.NewNodeReport("n2")
+	report.TypedSpec().Report.Master = resources.MasterReport{Answering: true, Epoch: epoch}
 
 	return report
 }
@@ -274,7 +272,7 @@ func TestReconnectorSigns(t *testing.T) {
 	sign := func(moved bool) (time.Time, string) {
 		t.Helper()
 
-		local, err := resources.Spec[*address.AddressStatus](ctx, reader{st}, address.AddressStatusID)
+		local, err := resources.Spec[*resources.AddressStatus](ctx, reader{st}, resources.AddressStatusID)
 		require.NoError(t, err)
 
 		since, text, err := c.sign(ctx, reader{st}, local, moved)
@@ -286,14 +284,14 @@ func TestReconnectorSigns(t *testing.T) {
 	_, text := sign(false)
 	assert.Empty(t, text)
 
-	record := authority.NewAuthorityStatus()
+	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Epoch = 4
 	require.NoError(t, st.Create(ctx, record))
 
 	report := answering(4)
 	require.NoError(t, st.Create(ctx, report))
 
-	local := address.NewAddressStatus()
+	local := resources.NewAddressStatus()
 	local.TypedSpec().Announced, local.TypedSpec().Epoch = true, 4
 	require.NoError(t, st.Create(ctx, local))
 
@@ -301,7 +299,7 @@ func TestReconnectorSigns(t *testing.T) {
 	assert.Empty(t, text, "an antlerd that was restarted finds everybody connected")
 
 	c.heard = time.Now().Add(-time.Hour)
-	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *authority.AuthorityStatus) error {
+	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 5
 
 		return nil
@@ -311,7 +309,7 @@ func TestReconnectorSigns(t *testing.T) {
 	_, text = sign(false)
 	assert.Empty(t, text, "granted, but it is the old master that answered")
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *authority.NodeReport) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Report.Master.Epoch = 5
 
 		return nil
@@ -332,7 +330,7 @@ func TestReconnectorSigns(t *testing.T) {
 	assert.Equal(t, "the address moved", text)
 	assert.Equal(t, first, since, "connections made since the first sign are the new master's")
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, local.Metadata(), func(r *address.AddressStatus) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, local.Metadata(), func(r *resources.AddressStatus) error {
 		r.TypedSpec().Epoch = 6
 
 		return nil

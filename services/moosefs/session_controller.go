@@ -12,9 +12,10 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/moosefs/protocol"
-	"antler/services/node"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/mfs/protocol"
 )
 
 // SessionController ends the sessions that mounts of this node have left behind whose
@@ -26,7 +27,7 @@ type SessionController struct {
 	Master func(address string) (s Sessions, done func())
 	// VolumeDir holds the mounts of single volumes; config.VolumeMountDir.
 	VolumeDir string
-	Events    Events
+	Events    events.Emitter
 }
 
 // sessionsAgain is when the master is asked again that gave no answer, or hasn't missed
@@ -40,8 +41,8 @@ func (*SessionController) Name() string { return "moosefs.SessionController" }
 func (*SessionController) Inputs() []controller.Input {
 	return []controller.Input{
 		nodeConfigInput(),
-		{Namespace: resources.Namespace, Type: MountStatusType, Kind: controller.InputWeak},
-		{Namespace: resources.Namespace, Type: VolumeMountSpecType, Kind: controller.InputWeak},
+		{Namespace: resources.Namespace, Type: resources.MountStatusType, Kind: controller.InputWeak},
+		{Namespace: resources.Namespace, Type: resources.VolumeMountSpecType, Kind: controller.InputWeak},
 	}
 }
 
@@ -91,7 +92,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 // processes are those of the mounts that live, by their paths: with another one, the
 // last one's session is over.
 func processes(ctx context.Context, r controller.Reader) (map[string]int, error) {
-	mounts, err := safe.ReaderListAll[*MountStatus](ctx, r)
+	mounts, err := safe.ReaderListAll[*resources.MountStatus](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list the mounts: %w", err)
 	}
@@ -111,12 +112,12 @@ func processes(ctx context.Context, r controller.Reader) (map[string]int, error)
 // not if the master thinks that one of them is connected, or knows too little: to one that
 // has just started not all mounts have come back.
 func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mounts map[string]int) (bool, error) {
-	cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
 		return false, fmt.Errorf("read configuration: %w", err)
 	}
 
-	address, err := MasterAddress(cfg.TypedSpec().Cluster)
+	address, err := config.MasterAddress(cfg.TypedSpec().Cluster)
 	if err != nil {
 		return false, err
 	}
@@ -144,7 +145,7 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 		return s.Address == self && (s.ID < last[s.Path] || gone(s.Path))
 	})
 	if ended > 0 {
-		c.Events.Emit("sessions.ended", 0, fmt.Sprintf("ended %d sessions of mounts that are gone from this node: their file locks are free", ended))
+		c.Events.Emit(events.SessionsEnded, 0, fmt.Sprintf("ended %d sessions of mounts that are gone from this node: their file locks are free", ended))
 	}
 
 	for path := range mounts {
@@ -159,7 +160,7 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 // notWanted returns what tells whether a path is one for the mount of a volume that has
 // none here: kubelet mounts after a restart of the node what its pods use then.
 func (c *SessionController) notWanted(ctx context.Context, r controller.Reader) (func(path string) bool, error) {
-	specs, err := safe.ReaderListAll[*VolumeMountSpec](ctx, r)
+	specs, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list the mounts of volumes: %w", err)
 	}

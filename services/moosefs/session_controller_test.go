@@ -14,7 +14,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/moosefs/protocol"
+	"antler/api/resources"
+	"antler/services/mfs/protocol"
 )
 
 // sessionMaster knows sessions, and ends those without a connection.
@@ -94,7 +95,7 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 			protocol.Session{ID: 4, Address: self, Path: "/somebody/elses"},
 			protocol.Session{ID: 6, Address: other, Path: "/mnt"},
 			protocol.Session{ID: 7, Address: self, Path: "/mounts/ended", Closed: true})
-		require.NoError(t, st.Create(ctx, NewVolumeMountSpec("staged")))
+		require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec("staged")))
 		mounted(ctx, t, st, 200, true)
 		time.Sleep(time.Second)
 
@@ -145,13 +146,13 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 func mounted(ctx context.Context, t *testing.T, st state.State, pid int, alive bool) {
 	t.Helper()
 
-	spec := MountStatusSpec{Path: "/mnt", Mounted: true, PID: pid, Alive: alive}
-	res := NewMountStatus(ClientMountContainer)
+	spec := resources.MountStatusSpec{Path: "/mnt", Mounted: true, PID: pid, Alive: alive}
+	res := resources.NewMountStatus(ClientMountContainer)
 	*res.TypedSpec() = spec
 
 	err := st.Create(ctx, res)
 	if state.IsConflictError(err) {
-		_, err = safe.StateUpdateWithConflicts(ctx, st, res.Metadata(), func(m *MountStatus) error {
+		_, err = safe.StateUpdateWithConflicts(ctx, st, res.Metadata(), func(m *resources.MountStatus) error {
 			*m.TypedSpec() = spec
 
 			return nil

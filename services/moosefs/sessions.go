@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"antler/services/moosefs/protocol"
+	"antler/services/mfs/protocol"
 )
 
 // Sessions are the clients that a master knows. It keeps one that it has no connection

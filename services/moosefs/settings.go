@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/containers"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
 	"antler/services/volume"
 )
 
@@ -38,28 +39,6 @@ func lines(settings []setting) string {
 	return out.String()
 }
 
-// FloatingIPv4 returns the address at which the master is reached. MooseFS
-// speaks IPv4 only; without such an address nothing here can run.
-func FloatingIPv4(cluster config.Cluster) (netip.Addr, error) {
-	for _, prefix := range cluster.Floating {
-		if prefix.Addr().Is4() {
-			return prefix.Addr(), nil
-		}
-	}
-
-	return netip.Addr{}, fmt.Errorf("cluster %q has no floating IPv4 address, and MooseFS speaks nothing else: add one to cluster.floating", cluster.Name)
-}
-
-// MasterAddress returns where clients reach the master.
-func MasterAddress(cluster config.Cluster) (string, error) {
-	floating, err := FloatingIPv4(cluster)
-	if err != nil {
-		return "", err
-	}
-
-	return netip.AddrPortFrom(floating, config.MasterClientPort).String(), nil
-}
-
 // common are the settings of both daemons. BIND_HOST: the node that serves
 // reaches the floating address from that very address unless told otherwise,
 // and the master takes what comes from another address for another server.
@@ -86,18 +65,18 @@ const (
 	pathReserve   = "256MiB"
 )
 
-func chunkserverSpec(cfg *config.Config, stores []Store) (containers.ContainerSpecSpec, error) {
-	floating, err := FloatingIPv4(cfg.Cluster)
+func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpecSpec, error) {
+	floating, err := config.FloatingIPv4(cfg.Cluster)
 	if err != nil {
-		return containers.ContainerSpecSpec{}, err
+		return resources.ContainerSpecSpec{}, err
 	}
 
 	self := cfg.Self()
 	settings := append(common(self, floating),
-		setting{"MASTER_PORT", strconv.Itoa(config.MasterChunkserverPort)},
+		setting{"MASTER_PORT", strconv.Itoa(constants.MasterChunkserverPort)},
 		setting{"AUTH_CODE", cfg.Cluster.ChunkserverSecret},
 		setting{"CSSERV_LISTEN_HOST", self.Address.String()},
-		setting{"CSSERV_LISTEN_PORT", strconv.Itoa(config.ChunkserverPort)},
+		setting{"CSSERV_LISTEN_PORT", strconv.Itoa(constants.ChunkserverPort)},
 		setting{"HDD_CONF_FILENAME", "/etc/mfs/mfshdd.cfg"},
 		// It bounds how long a chunk that nobody writes to stays in memory only;
 		// see the package's documentation for what makes a write durable.
@@ -106,12 +85,12 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (containers.ContainerSp
 		setting{"ALLOW_STARTING_WITH_INVALID_DISKS", "1"},
 	)
 
-	mounts := []containers.Mount{{Source: filepath.Join(config.StateDir, "chunkserver"), Destination: dataPath}}
+	mounts := []resources.ContainerMount{{Source: filepath.Join(constants.StateDir, "chunkserver"), Destination: dataPath}}
 
 	var disks strings.Builder
 
 	for _, store := range stores {
-		inside := filepath.Join(config.StateDir, "chunks", strconv.Itoa(store.Index))
+		inside := filepath.Join(constants.StateDir, "chunks", strconv.Itoa(store.Index))
 		reserve := pathReserve
 
 		if store.Device != "" {
@@ -120,16 +99,16 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (containers.ContainerSp
 
 		fmt.Fprintf(&disks, "%s -%s\n", inside, reserve)
 
-		mounts = append(mounts, containers.Mount{Source: store.Path, Destination: inside})
+		mounts = append(mounts, resources.ContainerMount{Source: store.Path, Destination: inside})
 	}
 
-	return containers.ContainerSpecSpec{
+	return resources.ContainerSpecSpec{
 		Args: []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
 		// Its table of chunks, 128 MiB however few they are, takes memory only where it is written to: see image/preload.
 		Env: []string{"LD_PRELOAD=/usr/lib/antler/tables.so"},
-		Files: map[string]containers.File{
-			"mfs/mfschunkserver.cfg": {Content: lines(settings), Owner: containers.MFSUser},
-			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: containers.MFSUser},
+		Files: map[string]resources.ContainerFile{
+			"mfs/mfschunkserver.cfg": {Content: lines(settings), Owner: constants.MFSUser},
+			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: constants.MFSUser},
 		},
 		Mounts:          mounts,
 		Capabilities:    []string{"CAP_SYS_NICE"},
@@ -141,14 +120,14 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (containers.ContainerSp
 	}, nil
 }
 
-func metaloggerSpec(cfg *config.Config, path string) (containers.ContainerSpecSpec, error) {
-	floating, err := FloatingIPv4(cfg.Cluster)
+func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpec, error) {
+	floating, err := config.FloatingIPv4(cfg.Cluster)
 	if err != nil {
-		return containers.ContainerSpecSpec{}, err
+		return resources.ContainerSpecSpec{}, err
 	}
 
 	settings := append(common(cfg.Self(), floating),
-		setting{"MASTER_PORT", strconv.Itoa(config.MasterMetaloggerPort)},
+		setting{"MASTER_PORT", strconv.Itoa(constants.MasterMetaloggerPort)},
 		setting{"MASTER_TIMEOUT", "10"},
 		// The whole metadata every six hours, and changelogs (one an hour) for
 		// twelve times as long: a download that fails a few times in a row
@@ -158,10 +137,10 @@ func metaloggerSpec(cfg *config.Config, path string) (containers.ContainerSpecSp
 		setting{"BACK_META_KEEP_PREVIOUS", "3"},
 	)
 
-	return containers.ContainerSpecSpec{
+	return resources.ContainerSpecSpec{
 		Args:            []string{"/usr/sbin/mfsmetalogger", "-f", "-c", "/etc/mfs/mfsmetalogger.cfg", "start"},
-		Files:           map[string]containers.File{"mfs/mfsmetalogger.cfg": {Content: lines(settings), Owner: containers.MFSUser}},
-		Mounts:          []containers.Mount{{Source: path, Destination: dataPath}},
+		Files:           map[string]resources.ContainerFile{"mfs/mfsmetalogger.cfg": {Content: lines(settings), Owner: constants.MFSUser}},
+		Mounts:          []resources.ContainerMount{{Source: path, Destination: dataPath}},
 		Capabilities:    []string{"CAP_SYS_NICE"},
 		Restart:         true,
 		RestartOnChange: true,
@@ -209,16 +188,16 @@ const (
 
 func writeCacheOf(mib int) string { return "mfswritecachesize=" + strconv.Itoa(mib) }
 
-func mountSpec(cfg *config.Config, path, password string) (containers.ContainerSpecSpec, error) {
-	floating, err := FloatingIPv4(cfg.Cluster)
+func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSpecSpec, error) {
+	floating, err := config.FloatingIPv4(cfg.Cluster)
 	if err != nil {
-		return containers.ContainerSpecSpec{}, err
+		return resources.ContainerSpecSpec{}, err
 	}
 
 	// mfsmount reads /etc/mfs/mfsmount.cfg by itself; one option to a line.
 	options := []string{
 		"mfsmaster=" + floating.String(),
-		"mfsport=" + strconv.Itoa(config.MasterClientPort),
+		"mfsport=" + strconv.Itoa(constants.MasterClientPort),
 		// A session is taken up again only from the same address.
 		"mfsbind=" + cfg.Self().Address.String(),
 		"mfspassword=" + password,
@@ -239,12 +218,12 @@ func mountSpec(cfg *config.Config, path, password string) (containers.ContainerS
 		"mfsdelayedinit",
 	}
 
-	return containers.ContainerSpecSpec{
+	return resources.ContainerSpecSpec{
 		Args: []string{"/usr/bin/mfsmount", "-f", path},
-		Files: map[string]containers.File{
+		Files: map[string]resources.ContainerFile{
 			mountConfig: {Content: strings.Join(options, "\n") + "\n"},
 		},
-		Mounts:       []containers.Mount{{Source: path, Destination: path, Shared: true}},
+		Mounts:       []resources.ContainerMount{{Source: path, Destination: path, Shared: true}},
 		Fuse:         true,
 		Capabilities: []string{"CAP_SYS_NICE"},
 		Restart:      true,
@@ -255,7 +234,7 @@ func mountSpec(cfg *config.Config, path, password string) (containers.ContainerS
 
 // volumeMountSpec is that of a mount that shows one volume. Of an option that is
 // there twice mfsmount takes the last.
-func volumeMountSpec(cfg *config.Config, path string, mount VolumeMountSpecSpec) (containers.ContainerSpecSpec, error) {
+func volumeMountSpec(cfg *config.Config, path string, mount resources.VolumeMountSpecSpec) (resources.ContainerSpecSpec, error) {
 	spec, err := mountSpec(cfg, path, cfg.Cluster.Password)
 	if err != nil {
 		return spec, err

@@ -14,8 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/config"
-	"antler/services/node/sockdiag"
+	"antler/api/constants"
+	"antler/services/host/sockdiag"
 )
 
 // HostSockets ends connections of this machine: see package sockdiag.
@@ -146,7 +146,7 @@ const answerTime = 1200 * time.Millisecond
 func (HostMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 	dialer := net.Dialer{Timeout: answerTime}
 
-	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(ip, config.APIPort).String())
+	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(ip, constants.APIPort).String())
 	if err == nil {
 		_ = conn.Close()
 

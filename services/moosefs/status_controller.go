@@ -13,10 +13,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/metadata"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // statusInterval is how often the master is asked; five questions cost it less
@@ -38,7 +37,7 @@ type StatusController struct {
 	// the last one.
 	Master func(address string) (m Master, done func())
 	Runner Runner
-	Events Events
+	Events events.Emitter
 }
 
 // Name implements controller.Controller.
@@ -48,13 +47,13 @@ func (*StatusController) Name() string { return "moosefs.StatusController" }
 func (*StatusController) Inputs() []controller.Input {
 	return []controller.Input{
 		nodeConfigInput(), masterStatusInput(),
-		resources.Input(MountStatusType, AdminMountContainer),
+		resources.Input(resources.MountStatusType, AdminMountContainer),
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*StatusController) Outputs() []controller.Output {
-	return []controller.Output{{Type: StatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.MooseFSStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -72,7 +71,7 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, logger
 		case <-timer.C:
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -136,7 +135,7 @@ func (c *StatusController) look(ctx context.Context, r controller.ReaderWriter, 
 func takeBack(ctx context.Context, r controller.Runtime) error {
 	r.StartTrackingOutputs()
 
-	err := safe.CleanupOutputs[*Status](ctx, r)
+	err := safe.CleanupOutputs[*resources.MooseFSStatus](ctx, r)
 	if err != nil {
 		return fmt.Errorf("take back what is no longer so: %w", err)
 	}
@@ -147,7 +146,7 @@ func takeBack(ctx context.Context, r controller.Runtime) error {
 // serving returns the epoch in which this node's master answers, or 0. One that saves
 // before it stops does so, too.
 func serving(ctx context.Context, r controller.Reader) (uint64, error) {
-	master, err := resources.Spec[*metadata.MasterStatus](ctx, r, metadata.MasterStatusID)
+	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil || master == nil || !master.Answering {
 		return 0, err
 	}
@@ -157,7 +156,7 @@ func serving(ctx context.Context, r controller.Reader) (uint64, error) {
 
 // setDefaults reports whether the defaults are right.
 func (c *StatusController) setDefaults(ctx context.Context, r controller.Reader, storage config.Storage, epoch uint64, logger *zap.Logger) bool {
-	mount, err := safe.ReaderGetByID[*MountStatus](ctx, r, AdminMountContainer)
+	mount, err := safe.ReaderGetByID[*resources.MountStatus](ctx, r, AdminMountContainer)
 	if err != nil || !mount.TypedSpec().Alive {
 		return false
 	}
@@ -172,13 +171,13 @@ func (c *StatusController) setDefaults(ctx context.Context, r controller.Reader,
 		return false
 	}
 
-	c.Events.Emit("storage.defaults", epoch, fmt.Sprintf("new data gets %d copies and stays in the trash for %d s", storage.Copies, storage.TrashTime))
+	c.Events.Emit(events.StorageDefaults, epoch, fmt.Sprintf("new data gets %d copies and stays in the trash for %d s", storage.Copies, storage.TrashTime))
 
 	return true
 }
 
 func (c *StatusController) report(ctx context.Context, r controller.Writer, cluster config.Cluster, defaults bool) error {
-	address, err := MasterAddress(cluster)
+	address, err := config.MasterAddress(cluster)
 	if err != nil {
 		return err
 	}
@@ -189,7 +188,7 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 	spec, askErr := ask(ctx, master, cluster)
 	spec.DefaultsSet = defaults
 
-	err = safe.WriterModify(ctx, r, NewStatus(), func(res *Status) error {
+	err = safe.WriterModify(ctx, r, resources.NewMooseFSStatus(), func(res *resources.MooseFSStatus) error {
 		if askErr == nil {
 			*res.TypedSpec() = spec
 		} else {
@@ -207,10 +206,10 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 }
 
 // ask puts the answers of a master together.
-func ask(ctx context.Context, master Master, cluster config.Cluster) (StatusSpec, error) {
+func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.MooseFSStatusSpec, error) {
 	info, err := master.Info(ctx)
 	if err != nil {
-		return StatusSpec{}, err
+		return resources.MooseFSStatusSpec{}, err
 	}
 
 	chunkservers, err1 := master.Chunkservers(ctx)
@@ -220,10 +219,10 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (StatusSpec
 
 	err = errors.Join(err1, err2, err3, err4)
 	if err != nil {
-		return StatusSpec{}, err
+		return resources.MooseFSStatusSpec{}, err
 	}
 
-	spec := StatusSpec{
+	spec := resources.MooseFSStatusSpec{
 		Version: info.Version.String(), MetaVersion: info.MetaVersion, Asked: info.Now,
 		TotalSpace: info.TotalSpace, FreeSpace: info.AvailSpace, TrashSpace: info.TrashSpace,
 		Chunks: health.Chunks, Missing: health.Missing, Endangered: health.Endangered,
@@ -237,7 +236,7 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (StatusSpec
 	}
 
 	for _, cs := range chunkservers {
-		spec.Chunkservers = append(spec.Chunkservers, ChunkserverStatus{
+		spec.Chunkservers = append(spec.Chunkservers, resources.ChunkserverStatus{
 			Address: cs.Address.String(), Node: member(cluster, cs.Address.Addr()),
 			Connected: cs.Connected, Maintenance: cs.Maintenance, Version: cs.Version.String(),
 			Used: cs.Used, Total: cs.Total, Chunks: cs.Chunks, Errors: cs.Errors,
@@ -245,14 +244,14 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (StatusSpec
 	}
 
 	for _, ml := range metaloggers {
-		spec.Metaloggers = append(spec.Metaloggers, ConnectedMetalogger{
+		spec.Metaloggers = append(spec.Metaloggers, resources.ConnectedMetalogger{
 			Address: ml.Address.String(), Node: member(cluster, ml.Address), Version: ml.Version.String(),
 		})
 	}
 
 	// The master's order is that of its hash tables.
-	slices.SortFunc(spec.Chunkservers, func(a, b ChunkserverStatus) int { return strings.Compare(a.Address, b.Address) })
-	slices.SortFunc(spec.Metaloggers, func(a, b ConnectedMetalogger) int { return strings.Compare(a.Address, b.Address) })
+	slices.SortFunc(spec.Chunkservers, func(a, b resources.ChunkserverStatus) int { return strings.Compare(a.Address, b.Address) })
+	slices.SortFunc(spec.Metaloggers, func(a, b resources.ConnectedMetalogger) int { return strings.Compare(a.Address, b.Address) })
 
 	return spec, nil
 }
@@ -269,5 +268,5 @@ func member(cluster config.Cluster, address netip.Addr) string {
 }
 
 func masterStatusInput() controller.Input {
-	return resources.Input(metadata.MasterStatusType, metadata.MasterStatusID)
+	return resources.Input(resources.MasterStatusType, resources.MasterStatusID)
 }

@@ -13,9 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/node/config"
-	"antler/services/replication"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/services/host/blockdev"
+	"antler/services/host/command"
 )
 
 // chunkLabel is the ext4 label of a chunk store that antlerd formatted.
@@ -149,7 +150,7 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 
 	// 0 is clean, 1 is repaired.
 	_, err = h.Runner.Run(ctx, "e2fsck", "-p", device)
-	if exit := new(replication.CommandError); err != nil && (!errors.As(err, &exit) || exit.Code != 1) {
+	if exit := new(command.Error); err != nil && (!errors.As(err, &exit) || exit.Code != 1) {
 		return fmt.Errorf("check the file system on %s: %w (look at it with e2fsck; chunks have copies elsewhere)", device, err)
 	}
 
@@ -174,7 +175,7 @@ func formattingMark(point string) string { return point + ".formatting" }
 // an error that says what is there.
 func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, error) {
 	_, err := h.Device.Size(device)
-	taken := new(replication.TakenError)
+	taken := new(blockdev.TakenError)
 
 	switch {
 	case errors.As(err, &taken):
@@ -322,7 +323,7 @@ func ownedDirectory(path string) error {
 		return fmt.Errorf("make chunk directory: %w", err)
 	}
 
-	err = os.Chown(path, containers.MFSUser, containers.MFSUser)
+	err = os.Chown(path, constants.MFSUser, constants.MFSUser)
 	if err != nil {
 		return fmt.Errorf("give %s to MooseFS: %w", path, err)
 	}

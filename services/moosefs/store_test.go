@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"antler/services/replication"
+	"antler/services/host/blockdev"
 )
 
 type fakeDevice struct {
@@ -40,7 +40,7 @@ func TestStoreInspection(t *testing.T) {
 		{name: "ours", wipefs: ours},
 		{name: "missing", device: fakeDevice{err: fs.ErrNotExist}, err: "is not there"},
 		{name: "in use", device: fakeDevice{err: unix.EBUSY}, err: "is in use"},
-		{name: "somebody else's", device: fakeDevice{err: &replication.TakenError{By: "is Talos's volume u-photos"}, blank: true}, err: "chunk store /dev/vdb is Talos's volume u-photos: name another"},
+		{name: "somebody else's", device: fakeDevice{err: &blockdev.TakenError{By: "is Talos's volume u-photos"}, blank: true}, err: "chunk store /dev/vdb is Talos's volume u-photos: name another"},
 		{name: "another file system", wipefs: theirs, err: "holds xfs"},
 		{name: "another ext4", wipefs: unlabelled, err: "holds ext4"},
 		{name: "more than one signature", wipefs: both, err: "holds dos"},

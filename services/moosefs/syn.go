@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // synEvery is how long the kernel waits for an answer to a SYN for the master before it
@@ -46,7 +46,7 @@ const (
 // short as the first one is up to net.ipv4.tcp_syn_linear_timeouts.
 func (HostSockets) Hasten(remote netip.Addr) (io.Closer, error) {
 	return hastenIn(cgroupRoot, remote, masterPorts{
-		first: config.MasterMetaloggerPort, last: config.MasterClientPort, chunkservers: config.MasterChunkserverPort,
+		first: constants.MasterMetaloggerPort, last: constants.MasterClientPort, chunkservers: constants.MasterChunkserverPort,
 	})
 }
 

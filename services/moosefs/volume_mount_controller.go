@@ -3,15 +3,14 @@ package moosefs
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"github.com/cosi-project/runtime/pkg/controller"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/containers"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // VolumeMountController has a container for each VolumeMountSpec. Like the
@@ -28,13 +27,13 @@ func (*VolumeMountController) Name() string { return "moosefs.VolumeMountControl
 func (*VolumeMountController) Inputs() []controller.Input {
 	return []controller.Input{
 		nodeConfigInput(),
-		{Namespace: resources.Namespace, Type: VolumeMountSpecType, Kind: controller.InputWeak},
+		{Namespace: resources.Namespace, Type: resources.VolumeMountSpecType, Kind: controller.InputWeak},
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*VolumeMountController) Outputs() []controller.Output {
-	return []controller.Output{{Type: containers.ContainerSpecType, Kind: controller.OutputShared}}
+	return []controller.Output{{Type: resources.ContainerSpecType, Kind: controller.OutputShared}}
 }
 
 // Run implements controller.Controller.
@@ -46,7 +45,7 @@ func (c *VolumeMountController) Run(ctx context.Context, r controller.Runtime, _
 		case <-r.EventCh():
 		}
 
-		cfg, err := safe.ReaderGetByID[*node.NodeConfig](ctx, r, node.ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -58,7 +57,7 @@ func (c *VolumeMountController) Run(ctx context.Context, r controller.Runtime, _
 			return err
 		}
 
-		err = safe.CleanupOutputs[*containers.ContainerSpec](ctx, r)
+		err = safe.CleanupOutputs[*resources.ContainerSpec](ctx, r)
 		if err != nil {
 			return fmt.Errorf("take back the mounts of volumes: %w", err)
 		}
@@ -68,7 +67,7 @@ func (c *VolumeMountController) Run(ctx context.Context, r controller.Runtime, _
 }
 
 func (c *VolumeMountController) write(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
-	mounts, err := safe.ReaderListAll[*VolumeMountSpec](ctx, r)
+	mounts, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
 		return fmt.Errorf("list the mounts of volumes: %w", err)
 	}
@@ -89,3 +88,10 @@ func (c *VolumeMountController) write(ctx context.Context, r controller.Runtime,
 
 	return nil
 }
+
+// VolumeMountContainer is the name of the container that mounts the volume with
+// this id.
+func VolumeMountContainer(id string) string { return "mfsvolume-" + id }
+
+// volumeMountPath is where that is, below dir.
+func volumeMountPath(dir, id string) string { return filepath.Join(dir, id) }

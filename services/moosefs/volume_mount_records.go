@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"antler/api/resources"
 )
 
 // record writes down that a mount is wanted. It is there whole or not at all.
-func (m *VolumeMounts) record(id string, want VolumeMountSpecSpec) error {
+func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) error {
 	content, err := json.Marshal(want)
 	if err != nil {
 		return err
@@ -78,7 +80,7 @@ func (m *VolumeMounts) restore(ctx context.Context, id string) error {
 		return err
 	}
 
-	res := NewVolumeMountSpec(id)
+	res := resources.NewVolumeMountSpec(id)
 
 	err = json.Unmarshal(content, res.TypedSpec())
 	if err == nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/moosefs/protocol"
+	"antler/api/resources"
+	"antler/services/mfs/protocol"
 	"antler/services/volume"
 )
 
@@ -73,9 +73,9 @@ func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []st
 		return err
 	}
 
-	want := VolumeMountSpecSpec{Volume: name, Options: options}
+	want := resources.VolumeMountSpecSpec{Volume: name, Options: options}
 
-	have, err := safe.StateGetByID[*VolumeMountSpec](ctx, m.State, id)
+	have, err := safe.StateGetByID[*resources.VolumeMountSpec](ctx, m.State, id)
 
 	switch {
 	case state.IsNotFoundError(err):
@@ -94,13 +94,13 @@ func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []st
 
 // add records what is wanted before it is asked for: a mount that nobody
 // remembers would be stopped under a pod when antlerd is restarted.
-func (m *VolumeMounts) add(ctx context.Context, id string, want VolumeMountSpecSpec) error {
+func (m *VolumeMounts) add(ctx context.Context, id string, want resources.VolumeMountSpecSpec) error {
 	err := m.record(id, want)
 	if err != nil {
 		return err
 	}
 
-	res := NewVolumeMountSpec(id)
+	res := resources.NewVolumeMountSpec(id)
 	*res.TypedSpec() = want
 
 	return m.State.Create(ctx, res)
@@ -111,12 +111,12 @@ func (m *VolumeMounts) await(ctx context.Context, name, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, volumeMountDeadline)
 	defer cancel()
 
-	last := MountStatusSpec{Path: volumeMountPath(m.Dir, id), Error: "its container is being made"}
+	last := resources.MountStatusSpec{Path: volumeMountPath(m.Dir, id), Error: "its container is being made"}
 
-	_, err := m.State.WatchFor(ctx, NewMountStatus(VolumeMountContainer(id)).Metadata(),
+	_, err := m.State.WatchFor(ctx, resources.NewMountStatus(VolumeMountContainer(id)).Metadata(),
 		state.WithEventTypes(state.Created, state.Updated),
 		state.WithCondition(func(r resource.Resource) (bool, error) {
-			if status, ok := r.(*MountStatus); ok {
+			if status, ok := r.(*resources.MountStatus); ok {
 				last = *status.TypedSpec()
 			}
 
@@ -142,7 +142,7 @@ func (m *VolumeMounts) Open(ctx context.Context, name, id string) (*os.File, err
 		return nil, err
 	}
 
-	if _, err := safe.StateGetByID[*VolumeMountSpec](ctx, m.State, id); err != nil {
+	if _, err := safe.StateGetByID[*resources.VolumeMountSpec](ctx, m.State, id); err != nil {
 		if state.IsNotFoundError(err) {
 			return nil, fmt.Errorf("volume %s has no mount of its own here: stage it first: %w", name, volume.ErrUnavailable)
 		}
@@ -228,7 +228,7 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, volumeMountDeadline)
 	defer cancel()
 
-	err := m.State.Destroy(ctx, NewVolumeMountSpec(id).Metadata())
+	err := m.State.Destroy(ctx, resources.NewVolumeMountSpec(id).Metadata())
 	if err != nil && !state.IsNotFoundError(err) {
 		return fmt.Errorf("end the mount of volume %s: %w", id, err)
 	}
@@ -236,8 +236,8 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 	container := VolumeMountContainer(id)
 
 	for _, left := range []resource.Pointer{
-		containers.NewContainerSpec(container).Metadata(), containers.NewContainerStatus(container).Metadata(),
-		NewMountStatus(container).Metadata(),
+		resources.NewContainerSpec(container).Metadata(), resources.NewContainerStatus(container).Metadata(),
+		resources.NewMountStatus(container).Metadata(),
 	} {
 		_, err = m.State.WatchFor(ctx, left, state.WithEventTypes(state.Destroyed))
 		if err != nil {

@@ -18,9 +18,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"antler/services/containers"
-	"antler/services/moosefs/protocol"
-	"antler/services/resources"
+	"antler/api/resources"
+	"antler/services/mfs/protocol"
 	"antler/services/volume"
 )
 
@@ -33,11 +32,11 @@ type runningContainers struct{}
 func (runningContainers) Name() string { return "containers.Controller" }
 
 func (runningContainers) Inputs() []controller.Input {
-	return []controller.Input{{Namespace: resources.Namespace, Type: containers.ContainerSpecType, Kind: controller.InputWeak}}
+	return []controller.Input{{Namespace: resources.Namespace, Type: resources.ContainerSpecType, Kind: controller.InputWeak}}
 }
 
 func (runningContainers) Outputs() []controller.Output {
-	return []controller.Output{{Type: containers.ContainerStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.ContainerStatusType, Kind: controller.OutputExclusive}}
 }
 
 func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
@@ -50,7 +49,7 @@ func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 
 		r.StartTrackingOutputs()
 
-		specs, err := safe.ReaderListAll[*containers.ContainerSpec](ctx, r)
+		specs, err := safe.ReaderListAll[*resources.ContainerSpec](ctx, r)
 		if err != nil {
 			return err
 		}
@@ -61,7 +60,7 @@ func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 				return err
 			}
 
-			err = safe.WriterModify(ctx, r, containers.NewContainerStatus(spec.Metadata().ID()), func(s *containers.ContainerStatus) error {
+			err = safe.WriterModify(ctx, r, resources.NewContainerStatus(spec.Metadata().ID()), func(s *resources.ContainerStatus) error {
 				s.TypedSpec().Running = true
 
 				return nil
@@ -71,7 +70,7 @@ func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 			}
 		}
 
-		err = safe.CleanupOutputs[*containers.ContainerStatus](ctx, r)
+		err = safe.CleanupOutputs[*resources.ContainerStatus](ctx, r)
 		if err != nil {
 			return err
 		}
@@ -120,16 +119,16 @@ func TestVolumeMountComesAndGoes(t *testing.T) {
 		require.NoError(t, b.Ensure(ctx, "db", someID, options), "idempotent")
 	}
 
-	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		spec, path := c.TypedSpec(), filepath.Join(b.Dir, someID)
 		assert.Equal([]string{"/usr/bin/mfsmount", "-f", path}, spec.Args)
-		assert.Equal([]containers.Mount{{Source: path, Destination: path, Shared: true}}, spec.Mounts)
+		assert.Equal([]resources.ContainerMount{{Source: path, Destination: path, Shared: true}}, spec.Mounts)
 		assert.True(strings.HasSuffix(spec.Files[mountConfig].Content, "\nmfssubfolder=/volumes/db/data\nmfswritecachesize=32\nmfscachemode=DIRECT\nmfsnoxattrs\n"))
 		assert.Contains(spec.Files[mountConfig].Content, "mfspassword=client-secret\n", "without the admin flag")
 		assert.False(spec.RestartOnChange, "a pod has files open")
 	})
-	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(s *MountStatus, assert *assert.Assertions) {
-		assert.Equal(MountStatusSpec{Path: filepath.Join(b.Dir, someID), Volume: "db", Mounted: true, Alive: true}, *s.TypedSpec())
+	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(s *resources.MountStatus, assert *assert.Assertions) {
+		assert.Equal(resources.MountStatusSpec{Path: filepath.Join(b.Dir, someID), Volume: "db", Mounted: true, Alive: true}, *s.TypedSpec())
 	})
 
 	root, err := b.Open(ctx, "db", someID)
@@ -152,7 +151,7 @@ func TestVolumeMountComesAndGoes(t *testing.T) {
 	}
 
 	require.NoFileExists(t, filepath.Join(b.Logs, "mfsvolume-"+someID+".log"))
-	rtestutils.AssertNoResource[*containers.ContainerStatus](ctx, t, b.State, "mfsvolume-"+someID)
+	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, b.State, "mfsvolume-"+someID)
 }
 
 // A container that was there before antlerd was restarted is asked for again, with
@@ -165,13 +164,13 @@ func TestVolumeMountsAreRestored(t *testing.T) {
 	ctx, after := newMountBench(t)
 	after.Records = before.Records
 	require.NoError(t, after.Restore(ctx))
-	rtestutils.AssertResource(ctx, t, after.State, "mfsvolume-"+someID, func(c *containers.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, after.State, "mfsvolume-"+someID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Contains(c.TypedSpec().Files[mountConfig].Content, "mfssubfolder=/volumes/db/data\nmfswritecachesize=32\nmfscachemode=NO\n")
 	})
 
 	ctx, rebooted := newMountBench(t)
 	require.NoError(t, rebooted.Restore(ctx))
-	rtestutils.AssertNoResource[*VolumeMountSpec](ctx, t, rebooted.State, someID)
+	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, rebooted.State, someID)
 	_, err := rebooted.Open(ctx, "db", someID)
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 	require.ErrorContains(t, err, "stage it first")
@@ -191,7 +190,7 @@ func TestDamagedRecordKeepsNoOther(t *testing.T) {
 	require.ErrorContains(t, err, "aaaa")
 	require.ErrorContains(t, err, "bbbb")
 	require.ErrorContains(t, err, "BBBB")
-	rtestutils.AssertResources(ctx, t, b.State, []resource.ID{someID}, func(*VolumeMountSpec, *assert.Assertions) {})
+	rtestutils.AssertResources(ctx, t, b.State, []resource.ID{someID}, func(*resources.VolumeMountSpec, *assert.Assertions) {})
 }
 
 // The mount has to be what the master shows to this very session.
@@ -272,7 +271,7 @@ func TestVolumeMountsDontEscape(t *testing.T) {
 		require.ErrorIs(t, err, volume.ErrInvalid, evil)
 	}
 
-	rtestutils.AssertNoResource[*VolumeMountSpec](ctx, t, b.State, someID)
+	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, b.State, someID)
 	require.NoDirExists(t, b.Records)
 	require.NoDirExists(t, b.Dir)
 }
@@ -296,7 +295,7 @@ func TestVolumeMountThatDoesNotCome(t *testing.T) {
 	ctx, st := startControllers(t)
 	m := NewVolumeMounts(VolumeMounts{State: st, Dir: t.TempDir(), Records: t.TempDir()})
 
-	status := NewMountStatus(VolumeMountContainer(someID))
+	status := resources.NewMountStatus(VolumeMountContainer(someID))
 	status.TypedSpec().Error = "no connection to a master"
 	require.NoError(t, st.Create(ctx, status))
 
@@ -307,6 +306,6 @@ func TestVolumeMountThatDoesNotCome(t *testing.T) {
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
-	require.NoError(t, st.Create(ctx, NewVolumeMountSpec(someID)))
+	require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec(someID)))
 	require.ErrorIs(t, m.Remove(short, someID), volume.ErrUnavailable)
 }

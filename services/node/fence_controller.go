@@ -9,15 +9,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
 )
-
-// Events is the cluster's log of what happened.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
-}
 
 // FenceController is the last line: it feeds the watchdog while antlerd lives,
 // and resets the node when the lease is lost and mfsmaster can't be stopped in
@@ -42,7 +36,7 @@ type FenceController struct {
 	// Reset resets the machine.
 	Reset func() error
 	// Events may be nil.
-	Events Events
+	Events events.Emitter
 	// Now is the monotonic clock.
 	Now func() time.Time
 	// CanAnswer says whether the process may still answer a client.
@@ -56,8 +50,8 @@ func (*FenceController) Name() string { return "node.FenceController" }
 func (c *FenceController) Inputs() []controller.Input {
 	return []controller.Input{
 		// Only so that a lease that ends before its time is seen at once.
-		safe.Input[*authority.AuthorityStatus](controller.InputWeak),
-		resources.Input(containers.ContainerStatusType, c.Master),
+		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
+		resources.Input(resources.ContainerStatusType, c.Master),
 	}
 }
 
@@ -148,7 +142,7 @@ func (c *FenceController) Fence(why string, logger *zap.Logger) error {
 	logger.Error("resetting this node", zap.String("reason", why))
 
 	if c.Events != nil {
-		c.Events.Emit("node.fence", 0, why+": resetting this node")
+		c.Events.Emit(events.NodeFence, 0, why+": resetting this node")
 	}
 
 	<-time.After(c.Tell)
@@ -165,7 +159,7 @@ func (c *FenceController) feed(logger *zap.Logger) {
 
 // master returns the process of a running master, or 0.
 func (c *FenceController) master(ctx context.Context, r controller.Reader) (int, error) {
-	master, err := resources.Spec[*containers.ContainerStatus](ctx, r, c.Master)
+	master, err := resources.Spec[*resources.ContainerStatus](ctx, r, c.Master)
 	if err != nil || master == nil {
 		return 0, err
 	}

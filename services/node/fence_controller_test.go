@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/authority"
-	"antler/services/containers"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/node"
 )
 
@@ -30,7 +30,7 @@ type machine struct {
 }
 
 // Emit implements node.Events. It never holds the controller up.
-func (m *machine) Emit(kind string, _ uint64, _ string) { _ = signal(m.told, kind) }
+func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { _ = signal(m.told, string(kind)) }
 
 // run has the controller look after a node whose StatusController hangs: the
 // resource says for ever that the lease is valid.
@@ -48,11 +48,11 @@ func (m *machine) run(t *testing.T) {
 		Reset: func() error { return errors.Join(signal(m.reset, struct{}{}), m.fails) }, Events: m, Now: time.Now, CanAnswer: func(pid int) bool { return pid == 7 },
 	}))
 
-	stale := authority.NewAuthorityStatus()
+	stale := resources.NewAuthorityStatus()
 	stale.TypedSpec().LeaseValid = true
 	require.NoError(t, st.Create(t.Context(), stale))
 
-	master := containers.NewContainerStatus("mfsmaster")
+	master := resources.NewContainerStatus("mfsmaster")
 	master.TypedSpec().PID = 7
 	require.NoError(t, st.Create(t.Context(), master))
 

@@ -8,44 +8,12 @@ import (
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/controller"
-	"github.com/cosi-project/runtime/pkg/resource"
-	"github.com/cosi-project/runtime/pkg/resource/meta"
-	"github.com/cosi-project/runtime/pkg/resource/typed"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
-
-// ModuleStatusType is the type of ModuleStatus.
-const ModuleStatusType = resource.Type("ModuleStatuses.antler")
-
-// ModuleStatus says of one kernel module whether it is there as needed.
-type ModuleStatus = typed.Resource[ModuleStatusSpec, ModuleStatusExtension]
-
-// NewModuleStatus returns the status of the module called id.
-func NewModuleStatus(id resource.ID) *ModuleStatus {
-	return typed.NewResource[ModuleStatusSpec, ModuleStatusExtension](
-		resources.Metadata(ModuleStatusType, id), ModuleStatusSpec{})
-}
-
-// ModuleStatusSpec is the state of a kernel module.
-type ModuleStatusSpec struct {
-	Loaded bool   `yaml:"loaded"`
-	Error  string `yaml:"error,omitempty"`
-}
-
-// DeepCopy implements typed.DeepCopyable.
-func (s ModuleStatusSpec) DeepCopy() ModuleStatusSpec { return s }
-
-// ModuleStatusExtension defines the type for COSI.
-type ModuleStatusExtension struct{}
-
-// ResourceDefinition implements meta.ResourceDefinitionProvider.
-func (ModuleStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
-	return resources.Define(ModuleStatusType, "module")
-}
 
 // Loader puts a kernel module in.
 type Loader interface {
@@ -71,12 +39,12 @@ func (*ModuleController) Name() string { return "node.ModuleController" }
 
 // Inputs implements controller.Controller.
 func (*ModuleController) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(ConfigType, ConfigID)}
+	return []controller.Input{resources.Input(resources.NodeConfigType, resources.NodeConfigID)}
 }
 
 // Outputs implements controller.Controller.
 func (*ModuleController) Outputs() []controller.Output {
-	return []controller.Output{{Type: ModuleStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.ModuleStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -88,7 +56,7 @@ func (c *ModuleController) Run(ctx context.Context, r controller.Runtime, logger
 		case <-r.EventCh():
 		}
 
-		cfg, err := safe.ReaderGetByID[*NodeConfig](ctx, r, ConfigID)
+		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -99,7 +67,7 @@ func (c *ModuleController) Run(ctx context.Context, r controller.Runtime, logger
 				logger.Warn("kernel module is missing", zap.String("module", module.name), zap.Error(loadErr))
 			}
 
-			err = safe.WriterModify(ctx, r, NewModuleStatus(module.name), func(status *ModuleStatus) error {
+			err = safe.WriterModify(ctx, r, resources.NewModuleStatus(module.name), func(status *resources.ModuleStatus) error {
 				status.TypedSpec().Loaded = loadErr == nil
 				status.TypedSpec().Error = errorText(loadErr)
 

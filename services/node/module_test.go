@@ -15,8 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/config"
+	"antler/api/resources"
 	"antler/services/node"
-	"antler/services/node/config"
 )
 
 // loaded is a Loader of modules that are all there already.
@@ -41,7 +42,7 @@ func TestTheHelperOfDRBD(t *testing.T) {
 
 			ctx, cancel := context.WithCancel(t.Context())
 			store := state.WrapCore(namespaced.NewState(inmem.Build))
-			require.NoError(t, store.Create(ctx, node.NewNodeConfig(&config.Config{
+			require.NoError(t, store.Create(ctx, resources.NewNodeConfig(&config.Config{
 				Cluster: config.Cluster{Nodes: []config.Member{{Name: "n1", Roles: []config.Role{config.RoleMetadata}}}},
 				Node:    config.Node{Name: "n1"},
 			})))
@@ -55,7 +56,7 @@ func TestTheHelperOfDRBD(t *testing.T) {
 			done := make(chan error, 1)
 			go func() { done <- rt.Run(ctx) }()
 
-			rtestutils.AssertResource(ctx, t, store, "drbd", func(s *node.ModuleStatus, a *assert.Assertions) {
+			rtestutils.AssertResource(ctx, t, store, "drbd", func(s *resources.ModuleStatus, a *assert.Assertions) {
 				a.True(s.TypedSpec().Loaded)
 				a.Empty(s.TypedSpec().Error)
 			})

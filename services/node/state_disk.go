@@ -7,48 +7,13 @@ import (
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/controller"
-	"github.com/cosi-project/runtime/pkg/resource"
-	"github.com/cosi-project/runtime/pkg/resource/meta"
-	"github.com/cosi-project/runtime/pkg/resource/typed"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/ext4"
-	"antler/services/resources"
+	"antler/api/resources"
+	"antler/services/host/ext4"
 )
-
-// StateDiskStatusType is the type of StateDiskStatus.
-const StateDiskStatusType = resource.Type("StateDiskStatuses.antler")
-
-// StateDiskStatusID is the id of the one StateDiskStatus.
-const StateDiskStatusID = resource.ID("state")
-
-// StateDiskStatus says whether what the node may not forget can still be written: a flash
-// card that is worn out turns read-only, and the node runs on until its next start.
-type StateDiskStatus = typed.Resource[StateDiskStatusSpec, StateDiskStatusExtension]
-
-// NewStateDiskStatus returns it with nothing wrong.
-func NewStateDiskStatus() *StateDiskStatus {
-	return typed.NewResource[StateDiskStatusSpec, StateDiskStatusExtension](
-		resources.Metadata(StateDiskStatusType, StateDiskStatusID), StateDiskStatusSpec{})
-}
-
-// StateDiskStatusSpec is what is wrong, if anything is.
-type StateDiskStatusSpec struct {
-	Error string `yaml:"error,omitempty"`
-}
-
-// DeepCopy implements typed.DeepCopyable.
-func (s StateDiskStatusSpec) DeepCopy() StateDiskStatusSpec { return s }
-
-// StateDiskStatusExtension defines the type for COSI.
-type StateDiskStatusExtension struct{}
-
-// ResourceDefinition implements meta.ResourceDefinitionProvider.
-func (StateDiskStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
-	return resources.Define(StateDiskStatusType, "statedisk")
-}
 
 // StateDiskController looks at the disk now and then.
 type StateDiskController struct {
@@ -69,7 +34,7 @@ func (*StateDiskController) Inputs() []controller.Input { return nil }
 
 // Outputs implements controller.Controller.
 func (*StateDiskController) Outputs() []controller.Output {
-	return []controller.Output{{Type: StateDiskStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.StateDiskStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -78,7 +43,7 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 	defer ticker.Stop()
 
 	for {
-		err := safe.WriterModify(ctx, r, NewStateDiskStatus(), func(status *StateDiskStatus) error {
+		err := safe.WriterModify(ctx, r, resources.NewStateDiskStatus(), func(status *resources.StateDiskStatus) error {
 			status.TypedSpec().Error = ""
 			if wrong := c.Look(); wrong != nil {
 				status.TypedSpec().Error = wrong.Error()

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/resources"
 	"antler/services/node"
 )
 
@@ -43,7 +44,7 @@ func TestACardThatTakesNoMoreWritesIsToldOf(t *testing.T) {
 	t.Cleanup(running.Wait)
 
 	says := func(want string) {
-		rtestutils.AssertResource(t.Context(), t, st, node.StateDiskStatusID, func(r *node.StateDiskStatus, a *assert.Assertions) {
+		rtestutils.AssertResource(t.Context(), t, st, resources.StateDiskStatusID, func(r *resources.StateDiskStatus, a *assert.Assertions) {
 			a.Equal(want, r.TypedSpec().Error)
 		})
 	}

@@ -6,45 +6,11 @@ import (
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/controller"
-	"github.com/cosi-project/runtime/pkg/resource"
-	"github.com/cosi-project/runtime/pkg/resource/meta"
-	"github.com/cosi-project/runtime/pkg/resource/typed"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/resources"
+	"antler/api/resources"
 )
-
-// WatchdogStatusType is the type of WatchdogStatus.
-const WatchdogStatusType = resource.Type("WatchdogStatuses.antler")
-
-// WatchdogStatusID is the id of the one WatchdogStatus.
-const WatchdogStatusID = resource.ID("watchdog")
-
-// WatchdogStatus says whether the node is reset where antlerd or the kernel hangs.
-type WatchdogStatus = typed.Resource[WatchdogStatusSpec, WatchdogStatusExtension]
-
-// NewWatchdogStatus returns it with nothing wrong.
-func NewWatchdogStatus() *WatchdogStatus {
-	return typed.NewResource[WatchdogStatusSpec, WatchdogStatusExtension](
-		resources.Metadata(WatchdogStatusType, WatchdogStatusID), WatchdogStatusSpec{})
-}
-
-// WatchdogStatusSpec is what is wrong, if anything has been for long.
-type WatchdogStatusSpec struct {
-	Error string `yaml:"error,omitempty"`
-}
-
-// DeepCopy implements typed.DeepCopyable.
-func (s WatchdogStatusSpec) DeepCopy() WatchdogStatusSpec { return s }
-
-// WatchdogStatusExtension defines the type for COSI.
-type WatchdogStatusExtension struct{}
-
-// ResourceDefinition implements meta.ResourceDefinitionProvider.
-func (WatchdogStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
-	return resources.Define(WatchdogStatusType, "watchdog")
-}
 
 // WatchdogController arms the watchdog as soon as it is there: on a board its driver may be
 // loaded after antlerd was started. FenceController feeds it.
@@ -71,7 +37,7 @@ func (*WatchdogController) Inputs() []controller.Input { return nil }
 
 // Outputs implements controller.Controller.
 func (*WatchdogController) Outputs() []controller.Output {
-	return []controller.Output{{Type: WatchdogStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.WatchdogStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -110,7 +76,7 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 }
 
 func report(ctx context.Context, w controller.Writer, wrong string) error {
-	err := safe.WriterModify(ctx, w, NewWatchdogStatus(), func(status *WatchdogStatus) error {
+	err := safe.WriterModify(ctx, w, resources.NewWatchdogStatus(), func(status *resources.WatchdogStatus) error {
 		status.TypedSpec().Error = wrong
 
 		return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/resources"
 	"antler/services/node"
 )
 
@@ -48,7 +49,7 @@ func TestAWatchdogThatComesLateIsArmed(t *testing.T) {
 	t.Cleanup(running.Wait)
 
 	says := func(want string) {
-		rtestutils.AssertResource(t.Context(), t, st, node.WatchdogStatusID, func(r *node.WatchdogStatus, a *assert.Assertions) {
+		rtestutils.AssertResource(t.Context(), t, st, resources.WatchdogStatusID, func(r *resources.WatchdogStatus, a *assert.Assertions) {
 			a.Equal(want, r.TypedSpec().Error)
 		})
 	}

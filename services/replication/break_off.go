@@ -12,14 +12,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"antler/services/node/config"
+	"antler/api/constants"
+	"antler/api/resources"
 )
 
 // Where this node remembers, for as long as its kernel runs, that it has broken off
 // frozen I/O, and that it has lost the replica's disk.
 const (
-	BreakMarkPath = config.RunDir + "/broken-off"
-	LossMarkPath  = config.RunDir + "/disk-lost"
+	BreakMarkPath = constants.RunDir + "/broken-off"
+	LossMarkPath  = constants.RunDir + "/disk-lost"
 )
 
 // mark is a fact that outlives antlerd and is gone with the kernel that it is about.
@@ -72,7 +73,7 @@ func (m mark) clear() error {
 // comes back to a primary without a disk takes its own for the next generation.
 //
 // DRBD 9 has a command for all of this, and keeps the disk.
-func (a actions) breakOff(ctx context.Context, spec ReplicaSpecSpec, look func() kernel) error {
+func (a actions) breakOff(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel) error {
 	// A disk that an error took away was not let go of, and is not attached again.
 	if attached(look().disk) {
 		err := a.letGo(ctx, spec, look)
@@ -97,7 +98,7 @@ func (a actions) breakOff(ctx context.Context, spec ReplicaSpecSpec, look func()
 }
 
 // letGo of the peer and then of the disk, and remember that before.
-func (a actions) letGo(ctx context.Context, spec ReplicaSpecSpec, look func() kernel) error {
+func (a actions) letGo(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel) error {
 	err := a.mark.set()
 	if err != nil || a.drbd.nine() {
 		return err
@@ -117,7 +118,7 @@ func (a actions) letGo(ctx context.Context, spec ReplicaSpecSpec, look func() ke
 const detachPoll = 10 * time.Millisecond
 
 // recycle starts anew with the disk that breakOff let go of.
-func (a actions) recycle(ctx context.Context, spec ReplicaSpecSpec) error {
+func (a actions) recycle(ctx context.Context, spec resources.ReplicaSpecSpec) error {
 	err := a.awaitHelpers(ctx)
 	if err != nil {
 		return err
@@ -144,7 +145,7 @@ func (k *keeping) breaksOff() {
 // attached again, or never let go of. DRBD 9 keeps the disk, and is taken at its
 // command's word.
 func (k *keeping) beginsAnew() {
-	if !k.broken || k.drbd.nine() || k.current != stepNone || k.kernel.role != RoleSecondary || !attached(k.kernel.disk) {
+	if !k.broken || k.drbd.nine() || k.current != stepNone || k.kernel.role != resources.RoleSecondary || !attached(k.kernel.disk) {
 		return
 	}
 
@@ -181,7 +182,7 @@ func (k *keeping) notesLoss() {
 	switch {
 	case k.kernel.known && !k.kernel.exists, attached(k.kernel.disk):
 		k.lost = false
-	case !k.broken && (k.kernel.failures > 0 || k.kernel.role == RolePrimary && k.kernel.disk == diskDiskless):
+	case !k.broken && (k.kernel.failures > 0 || k.kernel.role == resources.RolePrimary && k.kernel.disk == diskDiskless):
 		k.lost = true
 	}
 
@@ -219,7 +220,7 @@ func (k *keeping) late() bool { return k.broken && k.untilLate() == 0 }
 // relieve this node with a reset where the kernel doesn't let go in twice the time that it has. A command that hangs
 // holds up what would end it, and nobody is served here.
 func (k *keeping) relieve() {
-	if !k.broken || k.spec == nil || !k.spec.Force || k.kernel.role != RolePrimary || k.kernel.suspended == "" {
+	if !k.broken || k.spec == nil || !k.spec.Force || k.kernel.role != resources.RolePrimary || k.kernel.suspended == "" {
 		return
 	}
 

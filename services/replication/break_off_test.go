@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/authority"
+	"antler/api/resources"
 )
 
 // parted is how the peer is let go of: before the disk.
@@ -19,35 +19,37 @@ const parted = "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force"
 func TestForce(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
 
-	b.want(func(s *ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted, s.Force = RolePrimary, 3, true, true })
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.want(func(s *resources.ReplicaSpecSpec) {
+		s.Role, s.Epoch, s.Formatted, s.Force = resources.RolePrimary, 3, true, true
+	})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal("Diskless", s.Disk)
 		a.Empty(s.Suspended)
 		a.False(s.ReadyFor(3))
 		a.Zero(s.IOErrors, "it was not the disk's fault")
 	})
 
-	b.want(func(s *ReplicaSpecSpec) { s.Epoch, s.Formatted = 4, true })
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
-		a.Equal(PhaseUp, s.Phase)
-		a.Equal(RoleSecondary, s.Role)
+	b.want(func(s *resources.ReplicaSpecSpec) { s.Epoch, s.Formatted = 4, true })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.ReplicaPhaseUp, s.Phase)
+		a.Equal(resources.RoleSecondary, s.Role)
 		a.Equal(uint64(4), s.Epoch)
 	})
 	assert.Equal(t, []string{parted, "detach 0 --force", "resume-io 0", "secondary 0", "down meta", "adjust meta"}, b.drbd.commands())
 }
 
 // holding is the record while this node holds epoch 3, with or without a lease.
-func holding(lease bool) authority.AuthorityStatusSpec {
-	return authority.AuthorityStatusSpec{Self: "n1", IsHolder: true, Epoch: 3, Formatted: true, ConsentID: "consent", OwnConsent: "consent", LeaseValid: lease}
+func holding(lease bool) resources.AuthorityStatusSpec {
+	return resources.AuthorityStatusSpec{Self: "n1", IsHolder: true, Epoch: 3, Formatted: true, ConsentID: "consent", OwnConsent: "consent", LeaseValid: lease}
 }
 
 // serves waits until the replica is the primary of epoch 3 (again).
 func (b *bench) serves() {
 	b.t.Helper()
 
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.False(s.BrokenOff)
-		a.Equal(RolePrimary, s.Role)
+		a.Equal(resources.RolePrimary, s.Role)
 		a.Equal(uint64(3), s.Epoch)
 	})
 	assert.False(b.t, b.handler.refusing.Load())
@@ -57,8 +59,8 @@ func (b *bench) serves() {
 // The lease comes back, for the same epoch, after the disk was let go of.
 func TestWhatIsBrokenOffServesAgainOnlyFromItsStart(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
-	b.decide(holding(false), DeviceUseSpec{Mounted: true})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.decide(holding(false), resources.DeviceUseSpec{Mounted: true})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.True(s.BrokenOff)
 		a.Empty(s.Suspended)
 	})
@@ -67,8 +69,8 @@ func TestWhatIsBrokenOffServesAgainOnlyFromItsStart(t *testing.T) {
 	assert.True(t, b.handler.refusing.Load(), "nobody has the peer outdated")
 	assert.True(t, b.mark.there())
 
-	update(b, authority.NewAuthorityStatus(), func(r *authority.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
-	update(b, NewDeviceUse(), func(r *DeviceUse) { r.TypedSpec().Mounted = false })
+	update(b, resources.NewAuthorityStatus(), func(r *resources.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
+	update(b, resources.NewDeviceUse(), func(r *resources.DeviceUse) { r.TypedSpec().Mounted = false })
 	b.serves()
 	assert.Equal(t, []string{parted, "detach 0 --force", "resume-io 0", "secondary 0", "down meta", "adjust meta", "primary 0"}, b.drbd.commands())
 }
@@ -77,13 +79,13 @@ func TestWhatIsBrokenOffServesAgainOnlyFromItsStart(t *testing.T) {
 func TestWhatIsBeingBrokenOffIsEnded(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
 	b.drbd.refuse["resume-io 0"] = slices.Repeat([]error{refusal("(-1) not yet")}, 100)
-	b.decide(holding(false), DeviceUseSpec{})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.BrokenOff) })
+	b.decide(holding(false), resources.DeviceUseSpec{})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.BrokenOff) })
 
-	update(b, authority.NewAuthorityStatus(), func(r *authority.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
-	rtestutils.AssertResource(b.ctx, t, b.state, ReplicaSpecID, func(r *ReplicaSpec, a *assert.Assertions) {
+	update(b, resources.NewAuthorityStatus(), func(r *resources.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
+	rtestutils.AssertResource(b.ctx, t, b.state, resources.ReplicaSpecID, func(r *resources.ReplicaSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Force)
-		a.Equal(RoleSecondary, r.TypedSpec().Role)
+		a.Equal(resources.RoleSecondary, r.TypedSpec().Role)
 	})
 	b.drbd.allow("resume-io 0")
 	b.serves()
@@ -97,8 +99,8 @@ func TestANodeWhoseFrozenIOCanNotBeEndedIsReset(t *testing.T) {
 	b := newBenchAfter(t, func(b *bench) {
 		b.deadline = 20 * time.Millisecond
 		b.drbd.refuse[parted] = slices.Repeat([]error{refusal("(-1) not yet")}, 1000)
-	}, Version84, frozenPrimary()...)
-	b.decide(holding(false), DeviceUseSpec{})
+	}, resources.DRBD84, frozenPrimary()...)
+	b.decide(holding(false), resources.DeviceUseSpec{})
 
 	select {
 	case why := <-b.fenced:
@@ -119,14 +121,14 @@ func disklessPrimary() []string {
 
 // antlerd was restarted after it had let go of the disk.
 func TestABrokenOffPrimaryIsRecognised(t *testing.T) {
-	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.mark.set()) }, Version84, disklessPrimary()...)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.mark.set()) }, resources.DRBD84, disklessPrimary()...)
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.True(s.BrokenOff)
 		a.Zero(s.IOErrors)
 	})
 	assert.True(t, b.handler.refusing.Load())
 
-	b.decide(holding(true), DeviceUseSpec{})
+	b.decide(holding(true), resources.DeviceUseSpec{})
 	b.serves()
 	assert.Equal(t, []string{"secondary 0", "down meta", "adjust meta", "primary 0"}, b.drbd.commands())
 }
@@ -134,8 +136,8 @@ func TestABrokenOffPrimaryIsRecognised(t *testing.T) {
 // antlerd was restarted when all was done but to take the mark away, or nothing was done
 // but to make it.
 func TestASecondaryWithItsDiskIsNotBrokenOff(t *testing.T) {
-	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.mark.set()) }, Version84, running(RoleSecondary)...)
-	b.decide(holding(true), DeviceUseSpec{})
+	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.mark.set()) }, resources.DRBD84, running(resources.RoleSecondary)...)
+	b.decide(holding(true), resources.DeviceUseSpec{})
 	b.serves()
 	assert.Equal(t, []string{"primary 0"}, b.drbd.commands(), "it is not taken down under a peer that serves")
 }
@@ -147,21 +149,21 @@ func TestADiskThatWasLostIsNotAttachedAgain(t *testing.T) {
 		"by the antlerd before this one": func(b *bench) { require.NoError(t, b.loss.set()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBenchAfter(t, before, Version84, disklessPrimary()...)
+			b := newBenchAfter(t, before, resources.DRBD84, disklessPrimary()...)
 
 			record := holding(true)
 			record.UpToDate = []string{"n1", "n2"}
-			b.decide(record, DeviceUseSpec{Mounted: true})
-			b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+			b.decide(record, resources.DeviceUseSpec{Mounted: true})
+			b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 				a.False(s.BrokenOff)
 				a.Equal(1, s.IOErrors)
 				a.Contains(s.Error, "replace it")
 			})
 			assert.True(t, b.handler.refusing.Load(), "nobody has the peer outdated")
 
-			update(b, NewDeviceUse(), func(r *DeviceUse) { r.TypedSpec().Mounted = false })
-			b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
-				a.Equal(RoleSecondary, s.Role)
+			update(b, resources.NewDeviceUse(), func(r *resources.DeviceUse) { r.TypedSpec().Mounted = false })
+			b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+				a.Equal(resources.RoleSecondary, s.Role)
 				a.Equal(1, s.IOErrors, "also after that")
 			})
 			assert.True(t, b.loss.there())
@@ -172,15 +174,15 @@ func TestADiskThatWasLostIsNotAttachedAgain(t *testing.T) {
 
 // It was lost, and then the I/O froze as well.
 func TestALostDiskIsNotLetGoOf(t *testing.T) {
-	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.loss.set()) }, Version84,
+	b := newBenchAfter(t, func(b *bench) { require.NoError(t, b.loss.set()) }, resources.DRBD84,
 		"exists resource name:meta role:Primary suspended:fencing",
 		"exists connection name:meta peer-node-id:0 conn-name:peer connection:Connecting role:Unknown",
 		"exists device name:meta volume:0 minor:0 disk:Diskless",
 		"exists peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Off peer-disk:DUnknown")
 
-	b.decide(holding(false), DeviceUseSpec{})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
-		a.Equal(RoleSecondary, s.Role)
+	b.decide(holding(false), resources.DeviceUseSpec{})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.RoleSecondary, s.Role)
 		a.False(s.BrokenOff)
 		a.Equal(1, s.IOErrors)
 	})
@@ -192,13 +194,13 @@ func TestALostDiskIsNotLetGoOf(t *testing.T) {
 func TestNothingIsTakenDownUnderItsHandler(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
 	b.drbd.helper.Store(true)
-	b.decide(holding(false), DeviceUseSpec{})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal(RoleSecondary, s.Role) })
+	b.decide(holding(false), resources.DeviceUseSpec{})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(resources.RoleSecondary, s.Role) })
 	require.Eventually(t, func() bool { return b.drbd.looked.Load() > 2 }, 10*time.Second, time.Millisecond)
 	assert.NotContains(t, b.drbd.commands(), "down meta")
 
 	b.drbd.helper.Store(false)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.False(s.BrokenOff) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.False(s.BrokenOff) })
 	assert.Contains(t, b.drbd.commands(), "down meta")
 }
 
@@ -206,11 +208,11 @@ func TestNothingIsTakenDownUnderItsHandler(t *testing.T) {
 func TestABrokenOffReplicaThatStaysSoIsTold(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
 	b.drbd.refuse["down meta"] = slices.Repeat([]error{refusal("(-12) Device is held open by someone")}, 100)
-	b.decide(holding(false), DeviceUseSpec{})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.BrokenOff) })
+	b.decide(holding(false), resources.DeviceUseSpec{})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.BrokenOff) })
 
-	update(b, authority.NewAuthorityStatus(), func(r *authority.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	update(b, resources.NewAuthorityStatus(), func(r *resources.AuthorityStatus) { r.TypedSpec().LeaseValid = true })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(uint64(3), s.FailedEpoch)
 		a.Contains(s.Error, "not attached again yet: attach the disk again: ")
 		a.Contains(s.Error, "held open")
@@ -223,8 +225,8 @@ func TestABrokenOffReplicaThatStaysSoIsTold(t *testing.T) {
 // Nothing fails and nothing changes: the time alone tells.
 func TestABrokenOffReplicaThatStaysMountedIsTold(t *testing.T) {
 	b := newBench(t, frozenPrimary()...)
-	b.decide(holding(false), DeviceUseSpec{Mounted: true})
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.decide(holding(false), resources.DeviceUseSpec{Mounted: true})
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(uint64(3), s.FailedEpoch)
 		a.Contains(s.Error, "not attached again yet")
 	})

@@ -7,7 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"antler/services/node/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // A disk that answers a flush before it has written, as many cards and USB bridges
@@ -28,7 +30,7 @@ import (
 
 // SoundMarkPath is where this node remembers, for as long as its kernel runs, that its
 // replica was compared with the other one, and was the same.
-const SoundMarkPath = config.RunDir + "/replica-sound"
+const SoundMarkPath = constants.RunDir + "/replica-sound"
 
 // comparison is what is known of whether the two replicas hold the same.
 type comparison struct {
@@ -94,19 +96,19 @@ func (c *comparison) wait(now time.Time) time.Duration {
 // overwritten reports whether somebody writes to this replica who may work from something
 // else: a peer with which it was not compared.
 func (c *comparison) overwritten(k kernel) bool {
-	return k.peerRole == RolePrimary && !c.vouched || k.replication == "SyncTarget" || k.replication == "PausedSyncT"
+	return k.peerRole == resources.RolePrimary && !c.vouched || k.replication == "SyncTarget" || k.replication == "PausedSyncT"
 }
 
 // compared is what the one that serves has found. An antlerd before this one may have found
 // the same; it is found again.
-func (k *keeping) compared() Comparison {
+func (k *keeping) compared() resources.Comparison {
 	switch {
 	case !k.kernel.bothThere() || k.drbd.nine():
 		return ""
 	case k.comparison.kib > 0:
-		return ComparisonDifferent
+		return resources.ComparisonDifferent
 	case k.comparison.at.IsZero():
-		return ComparisonOutstanding
+		return resources.ComparisonOutstanding
 	default:
 		return ""
 	}
@@ -124,7 +126,7 @@ func (c *comparison) differText() string {
 
 // comparable: this node serves, and may, and both replicas are there and up to date.
 func (s situation) comparable() bool {
-	return s.spec.Role == RolePrimary && s.spec.PeerTrusted && !s.spec.HandsOver && s.kernel.mirrored()
+	return s.spec.Role == resources.RolePrimary && s.spec.PeerTrusted && !s.spec.HandsOver && s.kernel.mirrored()
 }
 
 // mirrored: this side is primary, all that it writes is on both replicas, and DRBD reads
@@ -135,20 +137,22 @@ func (k kernel) mirrored() bool {
 
 // bothThere: this side is primary, and the other one as up to date.
 func (k kernel) bothThere() bool {
-	return k.role == RolePrimary && k.connection == connected && k.bothUpToDate()
+	return k.role == resources.RolePrimary && k.connection == connected && k.bothUpToDate()
 }
 
-func (k kernel) bothUpToDate() bool { return k.disk == diskUpToDate && k.peerDisk == diskUpToDate }
+func (k kernel) bothUpToDate() bool {
+	return k.disk == resources.DiskUpToDate && k.peerDisk == resources.DiskUpToDate
+}
 
 // judge reads what a comparison has found, and parts from a peer that is to get what is
 // here: see stepConnect for what follows.
-func (a actions) judge(ctx context.Context, spec ReplicaSpecSpec) (measured kernel, parted bool, err error) {
+func (a actions) judge(ctx context.Context, spec resources.ReplicaSpecSpec) (measured kernel, parted bool, err error) {
 	measured, err = a.measure(ctx)
 	if err != nil {
 		return measured, false, err
 	}
 
-	if measured.outOfSync == 0 || spec.Role != RolePrimary || !spec.PeerTrusted || spec.HandsOver || !measured.mirrored() || !a.sound.isSet() {
+	if measured.outOfSync == 0 || spec.Role != resources.RolePrimary || !spec.PeerTrusted || spec.HandsOver || !measured.mirrored() || !a.sound.isSet() {
 		return measured, false, nil
 	}
 
@@ -165,7 +169,7 @@ func (k *keeping) judged(measured kernel, parted bool) {
 		return
 	}
 
-	serves := k.kernel.role == RolePrimary
+	serves := k.kernel.role == resources.RolePrimary
 
 	if measured.outOfSync > 0 {
 		k.differ(measured.outOfSync, parted, serves, now)
@@ -177,7 +181,7 @@ func (k *keeping) judged(measured kernel, parted bool) {
 	k.keepSound(c.sound.set())
 
 	if serves {
-		k.Events.Emit("replication.compared", k.tellingEpoch(), fmt.Sprintf("both replicas hold the same, in all %d MiB", measured.size>>10))
+		k.Events.Emit(events.ReplicationCompared, k.tellingEpoch(), fmt.Sprintf("both replicas hold the same, in all %d MiB", measured.size>>10))
 	}
 }
 
@@ -200,7 +204,7 @@ func (k *keeping) differ(kib uint64, parted, serves bool, now time.Time) {
 		c.kib, c.due = kib, now.Add(c.every)
 	}
 
-	k.Events.Emit("replication.differed", k.tellingEpoch(), fmt.Sprintf("%d KiB are not the same on both replicas, though their disks said so: %s", kib, what))
+	k.Events.Emit(events.ReplicationDiffered, k.tellingEpoch(), fmt.Sprintf("%d KiB are not the same on both replicas, though their disks said so: %s", kib, what))
 }
 
 // keepSound logs that the mark couldn't be changed.

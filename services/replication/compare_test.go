@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 // comparing has them compared at once, with what is found.
@@ -23,15 +25,15 @@ func sound(differ ...int) func(*bench) {
 	}
 }
 
-func serves(s *ReplicaSpecSpec) {
-	s.Role, s.Epoch, s.Formatted, s.PeerTrusted = RolePrimary, 3, true, true
+func serves(s *resources.ReplicaSpecSpec) {
+	s.Role, s.Epoch, s.Formatted, s.PeerTrusted = resources.RolePrimary, 3, true, true
 }
 
-func standsBy(s *ReplicaSpecSpec) { s.Epoch, s.Formatted = 3, true }
+func standsBy(s *resources.ReplicaSpecSpec) { s.Epoch, s.Formatted = 3, true }
 
 // begun waits until it has seen what was there before it.
 func (b *bench) begun() {
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal(uint64(3), s.Epoch) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(uint64(3), s.Epoch) })
 }
 
 const (
@@ -47,10 +49,10 @@ const (
 )
 
 func TestReplicasThatAreTheSame(t *testing.T) {
-	b := newBenchAfter(t, comparing(0), Version84, running(RolePrimary)...)
+	b := newBenchAfter(t, comparing(0), resources.DRBD84, running(resources.RolePrimary)...)
 
 	b.want(serves)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.False(s.Compared.IsZero())
 		a.Empty(s.Comparison)
 		a.True(s.Sound)
@@ -62,12 +64,12 @@ func TestReplicasThatAreTheSame(t *testing.T) {
 }
 
 func TestReplicasThatDifferAreMadeEqual(t *testing.T) {
-	b := newBenchAfter(t, sound(128, 0), Version84, running(RolePrimary)...)
+	b := newBenchAfter(t, sound(128, 0), resources.DRBD84, running(resources.RolePrimary)...)
 
 	b.want(serves)
 
 	// They are parted and connected, which has DRBD copy what differs, and compared again.
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.False(s.Compared.IsZero())
 		a.Empty(s.Error, "all is well again")
 	})
@@ -80,12 +82,12 @@ func TestReplicasThatDifferAreMadeEqual(t *testing.T) {
 
 // The disk of this very node may be the one that forgot.
 func TestReplicasThatDifferAreLeftAloneWhereNobodyKnowsWhichIsRight(t *testing.T) {
-	b := newBenchAfter(t, comparing(128), Version84, running(RolePrimary)...)
+	b := newBenchAfter(t, comparing(128), resources.DRBD84, running(resources.RolePrimary)...)
 
 	b.want(serves)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Contains(s.Error, "128 KiB differ")
-		a.Equal(ComparisonDifferent, s.Comparison)
+		a.Equal(resources.ComparisonDifferent, s.Comparison)
 	})
 	assert.Equal(t, []string{readResult, slowly, compareAll, fully, readResult}, b.drbd.commands())
 	assert.Contains(t, b.events.all(), "replication.differed")
@@ -93,18 +95,18 @@ func TestReplicasThatDifferAreLeftAloneWhereNobodyKnowsWhichIsRight(t *testing.T
 
 func TestWhoMayNotServeComparesNothing(t *testing.T) {
 	for name, test := range map[string]struct {
-		role Role
-		spec func(*ReplicaSpecSpec)
+		role resources.ReplicaRole
+		spec func(*resources.ReplicaSpecSpec)
 	}{
-		"one that hands over": {RolePrimary, func(s *ReplicaSpecSpec) { serves(s); s.HandsOver = true }},
+		"one that hands over": {resources.RolePrimary, func(s *resources.ReplicaSpecSpec) { serves(s); s.HandsOver = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBenchAfter(t, sound(64), Version84, running(test.role)...)
+			b := newBenchAfter(t, sound(64), resources.DRBD84, running(test.role)...)
 
 			b.want(test.spec)
 			b.begun()
 			b.drbd.tell(beingCompared, wasCompared)
-			b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Contains(s.Error, "64 KiB differ") })
+			b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Contains(s.Error, "64 KiB differ") })
 			assert.NotContains(t, b.drbd.commands(), compareAll)
 			assert.NotContains(t, b.drbd.commands(), partFromPeer)
 		})
@@ -113,7 +115,7 @@ func TestWhoMayNotServeComparesNothing(t *testing.T) {
 
 // What it holds was written by somebody who may have worked from something else.
 func TestAStandbyThatDiffersIsNotSound(t *testing.T) {
-	served := running(RoleSecondary)
+	served := running(resources.RoleSecondary)
 	served[1] = strings.Replace(served[1], "role:Secondary", "role:Primary", 1)
 
 	for name, test := range map[string]struct {
@@ -121,23 +123,23 @@ func TestAStandbyThatDiffersIsNotSound(t *testing.T) {
 		then    []string
 		sound   bool
 	}{
-		"stands by":                            {running: running(RoleSecondary), sound: true},
-		"differs":                              {running: running(RoleSecondary), then: []string{beingCompared, wasCompared}},
+		"stands by":                            {running: running(resources.RoleSecondary), sound: true},
+		"differs":                              {running: running(resources.RoleSecondary), then: []string{beingCompared, wasCompared}},
 		"stands by an antlerd before this one": {running: served, sound: true},
 		"was never compared since they were connected": {running: served, then: []string{
 			"change connection name:meta peer-node-id:0 conn-name:peer connection:NetworkFailure role:Unknown",
 			"change connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Primary",
 		}},
-		"gets the other's":     {running: running(RoleSecondary), then: []string{strings.Replace(beingCompared, "VerifyT", "SyncTarget", 1)}},
-		"has another disk now": {running: running(RoleSecondary), then: []string{"destroy resource name:meta"}},
+		"gets the other's":     {running: running(resources.RoleSecondary), then: []string{strings.Replace(beingCompared, "VerifyT", "SyncTarget", 1)}},
+		"has another disk now": {running: running(resources.RoleSecondary), then: []string{"destroy resource name:meta"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBenchAfter(t, sound(64), Version84, test.running...)
+			b := newBenchAfter(t, sound(64), resources.DRBD84, test.running...)
 
 			b.want(standsBy)
 			b.begun()
 			b.drbd.tell(test.then...)
-			b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal(test.sound, s.Sound) })
+			b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(test.sound, s.Sound) })
 			assert.NotContains(t, b.drbd.commands(), partFromPeer)
 		})
 	}
@@ -147,22 +149,22 @@ func TestAStandbyThatDiffersIsNotSound(t *testing.T) {
 // started since, which doesn't know whether its predecessor had it done.
 func TestReplicasThatAreGoingToBeCompared(t *testing.T) {
 	for name, test := range map[string]struct {
-		role Role
-		spec func(*ReplicaSpecSpec)
-		want Comparison
+		role resources.ReplicaRole
+		spec func(*resources.ReplicaSpecSpec)
+		want resources.Comparison
 	}{
-		"serves":    {RolePrimary, serves, ComparisonOutstanding},
-		"stands by": {RoleSecondary, standsBy, ""},
+		"serves":    {resources.RolePrimary, serves, resources.ComparisonOutstanding},
+		"stands by": {resources.RoleSecondary, standsBy, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBenchAfter(t, func(b *bench) {
 				sound()(b)
 				b.compareAfter = time.Hour
-			}, Version84, running(test.role)...)
+			}, resources.DRBD84, running(test.role)...)
 
 			b.want(test.spec)
 			b.begun()
-			b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal(test.want, s.Comparison) })
+			b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(test.want, s.Comparison) })
 		})
 	}
 }
@@ -172,14 +174,14 @@ func TestAComparisonThatWasBrokenOff(t *testing.T) {
 	b := newBenchAfter(t, func(b *bench) {
 		sound(64)(b)
 		b.drbd.peerDisk = diskDiskless
-	}, Version84, running(RoleSecondary)...)
+	}, resources.DRBD84, running(resources.RoleSecondary)...)
 
 	b.want(standsBy)
 	b.begun()
 	b.drbd.tell(beingCompared, wasCompared)
 
 	require.Eventually(t, func() bool { return slices.Contains(b.drbd.commands(), readResult) }, 10*time.Second, time.Millisecond)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Zero(s.Compared)
 		a.True(s.Sound, "as it was")
 		a.Empty(s.Error)
@@ -188,8 +190,8 @@ func TestAComparisonThatWasBrokenOff(t *testing.T) {
 
 func TestWhenAComparisonIsNext(t *testing.T) {
 	k := kernel{
-		known: true, exists: true, role: RolePrimary, disk: diskUpToDate, connection: connected,
-		peerRole: RoleSecondary, peerDisk: diskUpToDate, replication: established,
+		known: true, exists: true, role: resources.RolePrimary, disk: resources.DiskUpToDate, connection: connected,
+		peerRole: resources.RoleSecondary, peerDisk: resources.DiskUpToDate, replication: established,
 	}
 	var s situation
 
@@ -217,17 +219,17 @@ func TestWhenAComparisonIsNext(t *testing.T) {
 
 // The other side asked, so this one only takes note.
 func TestAStandbyKnowsThatItIsTheSame(t *testing.T) {
-	b := newBenchAfter(t, comparing(0), Version84, running(RoleSecondary)...)
+	b := newBenchAfter(t, comparing(0), resources.DRBD84, running(resources.RoleSecondary)...)
 
 	b.want(standsBy)
 	b.begun()
 	assert.Empty(t, b.drbd.commands(), "it doesn't serve")
 
 	b.drbd.tell(beingCompared)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.Comparing) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.Comparing) })
 
 	b.drbd.tell(wasCompared)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.False(s.Comparing)
 		a.False(s.Compared.IsZero())
 		a.True(s.Sound)
@@ -237,23 +239,23 @@ func TestAStandbyKnowsThatItIsTheSame(t *testing.T) {
 
 // It can't be sound any more: what is attached next is another disk, or one that erred.
 func TestALostDiskIsNotSound(t *testing.T) {
-	b := newBenchAfter(t, sound(), Version84, running(RolePrimary)...)
+	b := newBenchAfter(t, sound(), resources.DRBD84, running(resources.RolePrimary)...)
 	b.compareAfter = time.Hour
 
 	b.want(serves)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.Sound) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.Sound) })
 
 	b.drbd.tell("change device name:meta volume:0 minor:0 disk:Failed", "change device name:meta volume:0 minor:0 disk:Diskless")
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.False(s.Sound) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.False(s.Sound) })
 }
 
 func TestDRBD9IsNotCompared(t *testing.T) {
-	b := newBenchAfter(t, comparing(64), Version9, running(RolePrimary)...)
+	b := newBenchAfter(t, comparing(64), resources.DRBD9, running(resources.RolePrimary)...)
 
 	b.want(serves)
 	b.begun()
 	b.drbd.tell(beingCompared, wasCompared)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.True(s.ReadyFor(3))
 		a.False(s.Comparing)
 		a.Empty(s.Comparison, "there is nothing to wait for")

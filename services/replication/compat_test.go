@@ -7,8 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/api/compat"
-	"antler/services/authority"
+	"antler/api/resources"
 	"antler/services/replication/handler"
+	"antler/services/timing"
 )
 
 func TestReleasedReplicaMarkerLoads(t *testing.T) {
@@ -25,12 +26,12 @@ func TestReleasedReplicaMarkerLoads(t *testing.T) {
 
 // A restarted antlerd reads the peer and the endpoints from the file that its predecessor wrote.
 func TestReleasedDRBDConfigurationParses(t *testing.T) {
-	spec := ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.5.0.1", PeerAddress: "10.5.0.2", Moves: 1}
+	spec := resources.ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.5.0.1", PeerAddress: "10.5.0.2", Moves: 1}
 
-	for name, render := range map[string]func(string, ReplicaSpecSpec, authority.Timing) (string, error){
+	for name, render := range map[string]func(string, resources.ReplicaSpecSpec, timing.Timing) (string, error){
 		"drbd8/meta.res": renderConfig, "drbd9/meta.res": renderConfigNine,
 	} {
-		current, err := render("n1", spec, authority.DefaultTiming())
+		current, err := render("n1", spec, timing.Default())
 		require.NoError(t, err)
 		compat.Equal(t, name, []byte(current))
 

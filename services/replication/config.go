@@ -10,8 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"antler/services/authority"
-	"antler/services/node/config"
+	"antler/api/constants"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // side is one of the two nodes in DRBD's configuration.
@@ -21,7 +22,7 @@ type side struct {
 
 // sides of the link. The peer's device is told only because the syntax asks for
 // one: each node knows its own.
-func sides(self string, spec ReplicaSpecSpec) []side {
+func sides(self string, spec resources.ReplicaSpecSpec) []side {
 	out := []side{{self, spec.SelfAddress, spec.Device}}
 	if spec.Peer != "" {
 		out = append(out, side{spec.Peer, spec.PeerAddress, spec.Device})
@@ -31,7 +32,7 @@ func sides(self string, spec ReplicaSpecSpec) []side {
 }
 
 // renderConfig writes drbd.conf(5) for the DRBD that the kernel has.
-func (d DRBD) renderConfig(spec ReplicaSpecSpec, timing authority.Timing) (string, error) {
+func (d DRBD) renderConfig(spec resources.ReplicaSpecSpec, timing timing.Timing) (string, error) {
 	if d.nine() {
 		return renderConfigNine(d.Node, spec, timing)
 	}
@@ -40,7 +41,7 @@ func (d DRBD) renderConfig(spec ReplicaSpecSpec, timing authority.Timing) (strin
 }
 
 // renderConfig writes drbd.conf(5) of DRBD 8.4.
-func renderConfig(self string, spec ReplicaSpecSpec, timing authority.Timing) (string, error) {
+func renderConfig(self string, spec resources.ReplicaSpecSpec, timing timing.Timing) (string, error) {
 	var out strings.Builder
 
 	fmt.Fprintf(&out, "# Written by antlerd; changes are lost.\nglobal { usage-count no; }\nresource %s {\n", resourceName)
@@ -82,7 +83,7 @@ func compareRate(size uint64) string {
 
 // fencing: with a peer no write goes on without it, or the quorum's word. A
 // cluster of one has nobody to outdate, and DRBD would ask for it all the same.
-func fencing(spec ReplicaSpecSpec) string {
+func fencing(spec resources.ReplicaSpecSpec) string {
 	if spec.Peer == "" {
 		return "dont-care"
 	}
@@ -93,7 +94,7 @@ func fencing(spec ReplicaSpecSpec) string {
 // netOptions of a link. drbd.conf(5): timeout "must be lower than connect-int and
 // ping-int", which are whole seconds; it is a tenth below where the table of
 // times says the same.
-func netOptions(timing authority.Timing) string {
+func netOptions(timing timing.Timing) string {
 	pingInt := max(1, int(timing.ReplicaPingInterval/time.Second))
 	tenths := min(int(timing.ReplicaTimeout/(100*time.Millisecond)), 10*pingInt-1)
 
@@ -147,7 +148,7 @@ func endpoint(address string, moves int) (string, error) {
 
 // port of the connection. DRBD takes whoever calls for its peer, and the kernel of a node whose
 // replica has moved may go on calling: nobody listens there any more.
-func port(moves int) int { return config.ReplicationPort + moves%config.ReplicationPorts }
+func port(moves int) int { return constants.ReplicationPort + moves%constants.ReplicationPorts }
 
 // endpointsIn are the two sides' addresses in such a configuration, this one's first, as
 // drbdsetup takes them.

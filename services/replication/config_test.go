@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/authority"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 func TestRenderConfig(t *testing.T) {
-	spec := ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.0.0.1", PeerAddress: "fd00::2"}
+	spec := resources.ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.0.0.1", PeerAddress: "fd00::2"}
 
-	text, err := renderConfig("n1", spec, authority.DefaultTiming())
+	text, err := renderConfig("n1", spec, timing.Default())
 	require.NoError(t, err)
 
 	for _, line := range []string{
@@ -29,20 +30,20 @@ func TestRenderConfig(t *testing.T) {
 }
 
 func TestAClusterOfOneFencesNobody(t *testing.T) {
-	text, err := renderConfig("n1", ReplicaSpecSpec{Device: "/dev/vdb", SelfAddress: "10.0.0.1"}, authority.DefaultTiming())
+	text, err := renderConfig("n1", resources.ReplicaSpecSpec{Device: "/dev/vdb", SelfAddress: "10.0.0.1"}, timing.Default())
 	require.NoError(t, err)
 	assert.Contains(t, text, "fencing dont-care;")
 	assert.NotContains(t, text, "n2")
 }
 
 func TestTimeoutIsAlwaysBelowPingInt(t *testing.T) {
-	timing := authority.DefaultTiming()
+	timing := timing.Default()
 	timing.ReplicaPingInterval, timing.ReplicaTimeout = 2*time.Second, 5*time.Second
 
 	assert.Contains(t, netOptions(timing), "timeout 19;")
 }
 
 func TestAnAddressThatIsNone(t *testing.T) {
-	_, err := renderConfig("n1", ReplicaSpecSpec{SelfAddress: "n1.local"}, authority.DefaultTiming())
+	_, err := renderConfig("n1", resources.ReplicaSpecSpec{SelfAddress: "n1.local"}, timing.Default())
 	require.ErrorContains(t, err, `"n1.local" is no address`)
 }

@@ -3,9 +3,10 @@ package replication
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
+
+	"antler/services/host/command"
 )
 
 // The one resource, and its minor.
@@ -19,35 +20,6 @@ const (
 // drbdadm -c /run/antler/drbd/meta.res status
 const ConfigPath = "/run/antler/drbd/meta.res"
 
-// Runner executes the system's programs.
-type Runner interface {
-	// Run returns what the program printed on its standard output. If it failed,
-	// the error is a *CommandError.
-	Run(ctx context.Context, command ...string) (string, error)
-	// Follow calls line with each line the program prints, until it ends or ctx
-	// does.
-	Follow(ctx context.Context, line func(string), command ...string) error
-}
-
-// CommandError is a program that ran and failed.
-type CommandError struct {
-	Command []string
-	// Code is the exit code, or -1 if it was killed or could not be started.
-	Code int
-	// Output is what it said on its standard error.
-	Output string
-}
-
-// Error implements error.
-func (e *CommandError) Error() string {
-	output := strings.Join(strings.Fields(e.Output), " ")
-	if output == "" {
-		output = "it said nothing"
-	}
-
-	return fmt.Sprintf("%s: code %d: %s", strings.Join(e.Command, " "), e.Code, output)
-}
-
 // What drbdsetup 8.4 says when the kernel refuses, from drbd_strings.c. Its exit
 // code is 11 for all of them, its own number is in brackets.
 const (
@@ -60,7 +32,7 @@ const (
 
 // refused reports whether err is the kernel's refusal for the reason.
 func refused(err error, reason string) bool {
-	var failed *CommandError
+	var failed *command.Error
 
 	return errors.As(err, &failed) && strings.Contains(failed.Output, "State change failed: "+reason)
 }
@@ -69,7 +41,7 @@ func refused(err error, reason string) bool {
 // through drbdsetup, without a detour: a takeover waits for them. Those that need
 // the configuration go through drbdadm.
 type DRBD struct {
-	Runner Runner
+	Runner command.Runner
 	// Config is the path of the configuration, Node the name under which this
 	// node is in it: it need not be the host's name.
 	Config, Node string
@@ -102,7 +74,7 @@ func (d DRBD) Adjust(ctx context.Context, alone bool) error {
 	err := d.waiting(ctx, func() error { return d.admin(ctx, "adjust", resourceName) })
 
 	// Without a peer drbdadm does all but the network, and complains about that.
-	var failed *CommandError
+	var failed *command.Error
 	if alone && errors.As(err, &failed) && strings.Contains(failed.Output, "without knowing my peer") {
 		return nil
 	}

@@ -1,6 +1,10 @@
 package replication
 
-import "context"
+import (
+	"context"
+
+	"antler/api/resources"
+)
 
 // PeerUpToDate asks the kernel afresh whether the replicas are connected and
 // both up to date.
@@ -16,5 +20,5 @@ func (d DRBD) PeerUpToDate(ctx context.Context) (bool, error) {
 
 	k := replay(lines)
 
-	return k.connection == connected && k.disk == diskUpToDate && k.peerDisk == diskUpToDate, nil
+	return k.connection == connected && k.disk == resources.DiskUpToDate && k.peerDisk == resources.DiskUpToDate, nil
 }

@@ -3,6 +3,8 @@ package replication
 import (
 	"strconv"
 	"strings"
+
+	"antler/api/resources"
 )
 
 // event is one line of `drbdsetup events2`, for example
@@ -46,11 +48,11 @@ type kernel struct {
 	known bool
 	// exists says that there is a resource at all.
 	exists     bool
-	role       Role
+	role       resources.ReplicaRole
 	suspended  string
 	disk       string
 	connection string
-	peerRole   Role
+	peerRole   resources.ReplicaRole
 	peerDisk   string
 	// replication is Off, Established, SyncSource, SyncTarget, ...
 	replication string
@@ -179,36 +181,24 @@ func (k kernel) applyPeerDevice(e event) kernel {
 	return k
 }
 
-// Connected is DRBD's word for a connection over which it replicates.
-const Connected = "Connected"
-
 // Words of DRBD that matter here.
 const (
-	connected        = Connected
+	connected        = resources.ConnectionConnected
 	established      = "Established"
 	verifying        = "Verify" // VerifyS where it was asked for, VerifyT on the other side
 	standAlone       = "StandAlone"
-	diskUpToDate     = "UpToDate"
 	diskConsistent   = "Consistent"
 	diskInconsistent = "Inconsistent"
 	diskOutdated     = "Outdated"
 	diskDiskless     = "Diskless"
 	diskFailed       = "Failed"
 	diskAttaching    = "Attaching"
-	suspendedFencing = "fencing"
-	suspendedQuorum  = "quorum"
 )
-
-// awaitsWord reports whether I/O that is suspended so goes on when our quorum has
-// recorded that the peer is outdated.
-func awaitsWord(suspended string) bool {
-	return suspended == suspendedFencing || suspended == suspendedQuorum
-}
 
 // frozen is why writes wait, "" if they don't. DRBD 9 says that it lacks its
 // quorum also where nobody writes.
 func (k kernel) frozen() string {
-	if k.suspended == suspendedQuorum && k.role != RolePrimary {
+	if k.suspended == resources.SuspendedQuorum && k.role != resources.RolePrimary {
 		return ""
 	}
 

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 // recorded returns a recording, and the state after each of its lines.
@@ -43,7 +45,7 @@ func kinds(states []kernel) []string {
 		}
 
 		for _, c := range changes(before, k) {
-			out = append(out, c.kind)
+			out = append(out, string(c.kind))
 		}
 
 		before = k
@@ -58,15 +60,15 @@ func TestEventsBeforeTheEndOfTheListingAreNotKnown(t *testing.T) {
 	assert.False(t, states[3].known)
 	assert.True(t, states[4].known)
 	assert.Equal(t, kernel{
-		known: true, exists: true, role: RoleSecondary, disk: diskInconsistent, connection: connected, connects: 1,
-		peerRole: RoleSecondary, peerDisk: diskInconsistent, replication: "Established",
+		known: true, exists: true, role: resources.RoleSecondary, disk: diskInconsistent, connection: connected, connects: 1,
+		peerRole: resources.RoleSecondary, peerDisk: diskInconsistent, replication: "Established",
 	}, states[4])
 }
 
 func TestEventsOfPromoteAndDown(t *testing.T) {
 	lines, states := recorded(t, "promote-and-down")
 
-	assert.Equal(t, RolePrimary, states[7].role, lines[7])
+	assert.Equal(t, resources.RolePrimary, states[7].role, lines[7])
 	assert.Equal(t, standAlone, states[len(states)-3].connection)
 	assert.Equal(t, kernel{known: true}, states[len(states)-1], "nothing is left of a resource that is gone")
 	assert.Equal(t, []string{
@@ -78,11 +80,11 @@ func TestEventsOfAForcedDown(t *testing.T) {
 	_, states := recorded(t, "peer-killed-handler-refused-forced")
 	frozen, last := states[14], states[len(states)-1]
 
-	assert.Equal(t, suspendedFencing, frozen.suspended)
+	assert.Equal(t, resources.SuspendedFencing, frozen.suspended)
 	assert.Equal(t, "Connecting", frozen.connection)
 	assert.Empty(t, last.suspended)
 	assert.Equal(t, diskDiskless, last.disk)
-	assert.Equal(t, RolePrimary, last.role)
+	assert.Equal(t, resources.RolePrimary, last.role)
 	assert.Equal(t, 1, last.failures)
 }
 
@@ -92,7 +94,7 @@ func TestEventsOfAResync(t *testing.T) {
 
 	assert.True(t, last.syncing())
 	assert.Equal(t, diskInconsistent, last.disk)
-	assert.Equal(t, diskUpToDate, last.peerDisk)
+	assert.Equal(t, resources.DiskUpToDate, last.peerDisk)
 	assert.Contains(t, kinds(states), "replication.resync-started")
 	assert.NotContains(t, kinds(states), "replication.split-brain", "before-resync-target is no split brain")
 }
@@ -133,7 +135,7 @@ destroy connection name:meta peer-node-id:0 conn-name:peer
 }
 
 func TestEventsOfOthersAreIgnored(t *testing.T) {
-	before := kernel{known: true, exists: true, role: RolePrimary}
+	before := kernel{known: true, exists: true, role: resources.RolePrimary}
 
 	e, ok := parseEvent("destroy resource name:other")
 	require.True(t, ok)

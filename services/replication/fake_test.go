@@ -10,6 +10,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/host/command"
 )
 
 // fakeDRBD is a Runner that plays two connected replicas, of which one is here.
@@ -57,16 +61,16 @@ func newFakeDRBD(t *testing.T, existing ...string) *fakeDRBD {
 }
 
 func refusal(text string) error {
-	return &CommandError{Command: []string{"drbdsetup"}, Code: 11, Output: "0: State change failed: " + text}
+	return &command.Error{Command: []string{"drbdsetup"}, Code: 11, Output: "0: State change failed: " + text}
 }
 
-func (f *fakeDRBD) Run(ctx context.Context, command ...string) (string, error) {
-	short := strings.TrimPrefix(strings.Join(command, " "), "drbdsetup ")
-	if command[0] == "env" {
-		short = strings.Join(command[5:], " ")
+func (f *fakeDRBD) Run(ctx context.Context, args ...string) (string, error) {
+	short := strings.TrimPrefix(strings.Join(args, " "), "drbdsetup ")
+	if args[0] == "env" {
+		short = strings.Join(args[5:], " ")
 	}
 
-	if command[0] == "wipefs" {
+	if args[0] == "wipefs" {
 		short = "wipefs"
 	}
 
@@ -86,7 +90,7 @@ func (f *fakeDRBD) Run(ctx context.Context, command ...string) (string, error) {
 	if hang {
 		<-ctx.Done()
 
-		return "", &CommandError{Command: command, Code: -1, Output: "killed"}
+		return "", &command.Error{Command: args, Code: -1, Output: "killed"}
 	}
 
 	return f.effect(short)
@@ -200,7 +204,7 @@ exists connection name:meta peer-node-id:0 conn-name:peer connection:Connected r
 exists device name:meta volume:0 minor:0 disk:UpToDate size:524288
 exists peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:%s out-of-sync:%d
 exists -
-`, cmp.Or(f.peerDisk, diskUpToDate), found)
+`, cmp.Or(f.peerDisk, resources.DiskUpToDate), found)
 }
 
 // effectNine is what DRBD 9 would tell.
@@ -352,11 +356,11 @@ type eventLog struct {
 	kinds []string
 }
 
-func (l *eventLog) Emit(kind string, _ uint64, _ string) {
+func (l *eventLog) Emit(kind events.Kind, _ uint64, _ string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	l.kinds = append(l.kinds, kind)
+	l.kinds = append(l.kinds, string(kind))
 }
 
 func (l *eventLog) all() []string {

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // finish takes in the outcome of a step.
@@ -36,8 +39,8 @@ func (k *keeping) finish(out outcome) {
 		k.found.consent = out.begun.ConsentID
 		k.inspectAt = time.Now().Add(stepInspect.pause(0))
 	case stepCreate:
-		k.found = finding{phase: PhaseDown, consent: out.begun.ConsentID}
-		k.Events.Emit("replication.created", out.begun.Epoch, "replica created on "+out.begun.Device)
+		k.found = finding{phase: resources.ReplicaPhaseDown, consent: out.begun.ConsentID}
+		k.Events.Emit(events.ReplicationCreated, out.begun.Epoch, "replica created on "+out.begun.Device)
 	case stepUp, stepRecycle:
 		k.broken = k.broken && !k.drbd.nine()
 		k.config = k.configOnDisk()

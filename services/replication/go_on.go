@@ -8,6 +8,9 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"antler/api/resources"
+	"antler/services/host/command"
 )
 
 // goOnPatience is how long goOn waits for the kernel to tell its state, which takes a tenth of that on emulated
@@ -133,7 +136,7 @@ func (d DRBD) isFrozen(ctx context.Context) (bool, error) {
 		return false, errPeerWasBack
 	case k.suspended == "", k.peerDisk == diskOutdated:
 		return false, nil
-	case k.suspended != suspendedFencing, k.disk != diskUpToDate:
+	case k.suspended != resources.SuspendedFencing, k.disk != resources.DiskUpToDate:
 		return false, fmt.Errorf("this node's replica is %s, and its I/O suspended for %s: it is the peer that shall serve", k.disk, k.suspended)
 	}
 
@@ -141,7 +144,7 @@ func (d DRBD) isFrozen(ctx context.Context) (bool, error) {
 }
 
 // part lets go of the peer. It is connected to again afterwards: see stepConnect.
-func (a actions) part(ctx context.Context, spec ReplicaSpecSpec) error {
+func (a actions) part(ctx context.Context, spec resources.ReplicaSpecSpec) error {
 	if a.drbd.nine() {
 		return a.drbd.Disconnect(ctx, resourceName, nodeID(spec.Peer, a.drbd.Node, spec.Peer))
 	}
@@ -169,7 +172,7 @@ func (d DRBD) part(ctx context.Context) error {
 
 	err = d.partBy(ctx, string(content))
 
-	var failed *CommandError
+	var failed *command.Error
 	if errors.As(err, &failed) && strings.Contains(failed.Output, "unknown connection") {
 		return nil
 	}

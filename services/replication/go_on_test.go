@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
 )
 
 // hanging is a Runner whose commands hang in the kernel until it is closed.
@@ -29,7 +31,7 @@ func TestTheKernelEndsAFreezeThatHoldsUpOurCommands(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				runner := make(hanging)
-				drbd := DRBD{Runner: runner, Module: moduleOf(Version84)}
+				drbd := DRBD{Runner: runner, Module: moduleOf(resources.DRBD84)}
 
 				go before(drbd)
 
@@ -71,7 +73,7 @@ func TestAFreezeIsOnlyEndedForWantOfThePeer(t *testing.T) {
 		problem string
 	}{
 		"the peer is lost":            {func([]string) {}, true, ""},
-		"the peer is back":            {func(lines []string) { copy(lines, running(RolePrimary)) }, false, errPeerWasBack.Error()},
+		"the peer is back":            {func(lines []string) { copy(lines, running(resources.RolePrimary)) }, false, errPeerWasBack.Error()},
 		"somebody else ended it":      {func(lines []string) { lines[0] = strings.Replace(lines[0], "fencing", "no", 1) }, false, ""},
 		"the kernel is at it":         {func(lines []string) { lines[3] = strings.Replace(lines[3], "DUnknown", "Outdated", 1) }, false, ""},
 		"the own disk is lost":        {func(lines []string) { lines[2] = strings.Replace(lines[2], "UpToDate", "Diskless", 1) }, false, "Diskless"},

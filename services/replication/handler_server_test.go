@@ -14,8 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/authority"
+	"antler/api/resources"
+	"antler/services/host/command"
 	"antler/services/replication/handler"
+	"antler/services/timing"
 )
 
 func getenv(name string) string {
@@ -71,9 +73,9 @@ func TestAFrozenPrimaryGoesOnBeforeTheHandlerAnswers(t *testing.T) {
 
 	drbd := newFakeDRBD(t)
 	drbd.frozen = frozenPrimary()
-	server.DRBD = DRBD{Runner: drbd, Config: filepath.Join(t.TempDir(), "meta.res"), Node: "n1", Module: moduleOf(Version84)}
+	server.DRBD = DRBD{Runner: drbd, Config: filepath.Join(t.TempDir(), "meta.res"), Node: "n1", Module: moduleOf(resources.DRBD84)}
 
-	content, err := server.DRBD.renderConfig(wanted(func(*ReplicaSpecSpec) {}), authority.DefaultTiming())
+	content, err := server.DRBD.renderConfig(wanted(func(*resources.ReplicaSpecSpec) {}), timing.Default())
 	require.NoError(t, err)
 	require.NoError(t, writeConfig(server.DRBD.Config, content))
 
@@ -89,7 +91,7 @@ func TestAFrozenPrimaryGoesOnBeforeTheHandlerAnswers(t *testing.T) {
 	f.answers <- nil
 
 	// The kernel asks again when it is parted from the peer.
-	drbd.refuse[strings.TrimPrefix(parted, "drbdsetup ")] = []error{&CommandError{Code: 10, Output: "additional info from kernel: unknown connection"}}
+	drbd.refuse[strings.TrimPrefix(parted, "drbdsetup ")] = []error{&command.Error{Code: 10, Output: "additional info from kernel: unknown connection"}}
 
 	assert.Equal(t, handler.Outdated, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
 	assert.Equal(t, []string{readResult, parted, readResult, parted, "resume-io 0"}, drbd.commands())

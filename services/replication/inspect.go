@@ -10,12 +10,15 @@ import (
 	"strings"
 	"syscall"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
+	"antler/services/host/blockdev"
+	"antler/services/host/command"
 )
 
 // finding is what a look at the backing device told. It never writes.
 type finding struct {
-	phase Phase
+	phase resources.ReplicaPhase
 	// problem says, for PhaseMissing and PhaseRefused, what is wrong and what to
 	// do about it.
 	problem string
@@ -23,7 +26,7 @@ type finding struct {
 	// consent under which it was judged: with another one it says nothing.
 	consent string
 	// last is the phase before the device is looked at again.
-	last Phase
+	last resources.ReplicaPhase
 }
 
 // Device is the backing device, as far as inspecting and zeroing it needs.
@@ -41,7 +44,7 @@ type Device interface {
 // inspector looks at a device nobody has attached yet.
 type inspector struct {
 	device Device
-	runner Runner
+	runner command.Runner
 	marker markerFile
 }
 
@@ -49,13 +52,13 @@ type inspector struct {
 // if it isn't known.
 func (i inspector) inspect(ctx context.Context, path, consent string) (finding, error) {
 	size, err := i.device.Size(path)
-	taken := new(TakenError)
+	taken := new(blockdev.TakenError)
 
 	switch {
 	case errors.As(err, &taken):
 		return refuse("replica device %s %s: name another device in node.replica.device", path, taken.By), nil
 	case errors.Is(err, fs.ErrNotExist):
-		return finding{phase: PhaseMissing, problem: fmt.Sprintf(
+		return finding{phase: resources.ReplicaPhaseMissing, problem: fmt.Sprintf(
 			"replica device %s is not there: connect the disk, or correct node.replica.device in the configuration", path)}, nil
 	case errors.Is(err, syscall.EBUSY):
 		return refuse("replica device %s is in use (mounted, or part of something else): unmount it, or name another device", path), nil
@@ -98,7 +101,7 @@ func (i inspector) judge(path, consent string, mark marker, signatures []signatu
 		return refuse("replica device %s holds a DRBD replica that this installation did not make (another cluster's, or this node was reinstalled): if nothing on it is needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
 			path, path, path), nil
 	case drbd:
-		return finding{phase: PhaseDown}, nil
+		return finding{phase: resources.ReplicaPhaseDown}, nil
 	case len(signatures) > 0:
 		return refuse("replica device %s holds %s: if it is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
 			path, describe(signatures), path, path), nil
@@ -106,7 +109,7 @@ func (i inspector) judge(path, consent string, mark marker, signatures []signatu
 
 	// A crash while DRBD's metadata was being written leaves half of it.
 	if mark.ConsentID != "" && !mark.Created && !former {
-		return finding{phase: PhaseBlank}, nil
+		return finding{phase: resources.ReplicaPhaseBlank}, nil
 	}
 
 	blank, err := i.device.Blank(path)
@@ -118,11 +121,11 @@ func (i inspector) judge(path, consent string, mark marker, signatures []signatu
 		return refuse("replica device %s holds data without a known signature: if it is not needed, run \"blkdiscard -z %s\"", path, path), nil
 	}
 
-	return finding{phase: PhaseBlank}, nil
+	return finding{phase: resources.ReplicaPhaseBlank}, nil
 }
 
 func refuse(format string, args ...any) finding {
-	return finding{phase: PhaseRefused, problem: fmt.Sprintf(format, args...)}
+	return finding{phase: resources.ReplicaPhaseRefused, problem: fmt.Sprintf(format, args...)}
 }
 
 // signature is what wipefs found on a device.

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,7 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
+	"antler/services/host/blockdev"
 )
 
 const (
@@ -33,27 +34,27 @@ func TestInspect(t *testing.T) {
 		wipefs  string
 		mark    marker
 		consent string
-		phase   Phase
+		phase   resources.ReplicaPhase
 		says    string
 	}{
-		{"missing", &fakeDevice{err: fs.ErrNotExist}, "", marker{}, "", PhaseMissing, "is not there"},
-		{"in use", &fakeDevice{err: syscall.EBUSY}, "", marker{}, "", PhaseRefused, "in use"},
-		{"somebody else's", &fakeDevice{err: &TakenError{"is Talos's system disk"}}, drbdAndExt4, ours, "consent", PhaseRefused, "replica device /dev/vdb is Talos's system disk: name another"},
-		{"too small", &fakeDevice{size: config.MinReplicaSize - 1}, "", marker{}, "", PhaseRefused, "128 MiB is the least"},
-		{"blank", &fakeDevice{}, noSignature, marker{}, "", PhaseBlank, ""},
-		{"a file system", &fakeDevice{}, ext4Signature, marker{}, "consent", PhaseRefused, `ext4 ("photos") at 0x438: if it is not needed, run "wipefs -a /dev/vdb"`},
-		{"data without a signature", &fakeDevice{dirty: true}, noSignature, marker{}, "consent", PhaseRefused, "blkdiscard -z /dev/vdb"},
-		{"ours", &fakeDevice{dirty: true}, drbdSignature, ours, "consent", PhaseDown, ""},
-		{"ours with a file system", &fakeDevice{dirty: true}, drbdAndExt4, ours, "consent", PhaseDown, ""},
-		{"ours, before the quorum is heard", &fakeDevice{dirty: true}, drbdAndExt4, ours, "", PhaseDown, ""},
-		{"DRBD's, but not made here", &fakeDevice{dirty: true}, drbdAndExt4, marker{}, "consent", PhaseRefused, "this installation did not make"},
-		{"made for another cluster", &fakeDevice{dirty: true}, drbdSignature, ours, "other", PhaseRefused, "another cluster"},
-		{"a crash while it was made", &fakeDevice{dirty: true}, noSignature, half, "consent", PhaseBlank, ""},
-		{"a crash just after it was made", &fakeDevice{dirty: true}, drbdSignature, half, "consent", PhaseDown, ""},
-		{"a blank disk in place of ours", &fakeDevice{}, noSignature, ours, "consent", PhaseBlank, ""},
-		{"a blank disk where another cluster's was", &fakeDevice{}, noSignature, ours, "other", PhaseBlank, ""},
-		{"half made for another cluster", &fakeDevice{dirty: true}, noSignature, half, "other", PhaseRefused, "data without a known signature"},
-		{"a used disk in place of ours", &fakeDevice{dirty: true}, ext4Signature, ours, "consent", PhaseRefused, "photos"},
+		{"missing", &fakeDevice{err: fs.ErrNotExist}, "", marker{}, "", resources.ReplicaPhaseMissing, "is not there"},
+		{"in use", &fakeDevice{err: syscall.EBUSY}, "", marker{}, "", resources.ReplicaPhaseRefused, "in use"},
+		{"somebody else's", &fakeDevice{err: &blockdev.TakenError{"is Talos's system disk"}}, drbdAndExt4, ours, "consent", resources.ReplicaPhaseRefused, "replica device /dev/vdb is Talos's system disk: name another"},
+		{"too small", &fakeDevice{size: config.MinReplicaSize - 1}, "", marker{}, "", resources.ReplicaPhaseRefused, "128 MiB is the least"},
+		{"blank", &fakeDevice{}, noSignature, marker{}, "", resources.ReplicaPhaseBlank, ""},
+		{"a file system", &fakeDevice{}, ext4Signature, marker{}, "consent", resources.ReplicaPhaseRefused, `ext4 ("photos") at 0x438: if it is not needed, run "wipefs -a /dev/vdb"`},
+		{"data without a signature", &fakeDevice{dirty: true}, noSignature, marker{}, "consent", resources.ReplicaPhaseRefused, "blkdiscard -z /dev/vdb"},
+		{"ours", &fakeDevice{dirty: true}, drbdSignature, ours, "consent", resources.ReplicaPhaseDown, ""},
+		{"ours with a file system", &fakeDevice{dirty: true}, drbdAndExt4, ours, "consent", resources.ReplicaPhaseDown, ""},
+		{"ours, before the quorum is heard", &fakeDevice{dirty: true}, drbdAndExt4, ours, "", resources.ReplicaPhaseDown, ""},
+		{"DRBD's, but not made here", &fakeDevice{dirty: true}, drbdAndExt4, marker{}, "consent", resources.ReplicaPhaseRefused, "this installation did not make"},
+		{"made for another cluster", &fakeDevice{dirty: true}, drbdSignature, ours, "other", resources.ReplicaPhaseRefused, "another cluster"},
+		{"a crash while it was made", &fakeDevice{dirty: true}, noSignature, half, "consent", resources.ReplicaPhaseBlank, ""},
+		{"a crash just after it was made", &fakeDevice{dirty: true}, drbdSignature, half, "consent", resources.ReplicaPhaseDown, ""},
+		{"a blank disk in place of ours", &fakeDevice{}, noSignature, ours, "consent", resources.ReplicaPhaseBlank, ""},
+		{"a blank disk where another cluster's was", &fakeDevice{}, noSignature, ours, "other", resources.ReplicaPhaseBlank, ""},
+		{"half made for another cluster", &fakeDevice{dirty: true}, noSignature, half, "other", resources.ReplicaPhaseRefused, "data without a known signature"},
+		{"a used disk in place of ours", &fakeDevice{dirty: true}, ext4Signature, ours, "consent", resources.ReplicaPhaseRefused, "photos"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.device.size == 0 {
@@ -78,13 +79,13 @@ func TestInspect(t *testing.T) {
 }
 
 func TestADeviceThatIsTakenIsNotOpened(t *testing.T) {
-	device := BlockDevice{Taken: func(path string) string {
+	device := blockdev.Host{Taken: func(path string) string {
 		return map[string]string{"/dev/vda": "is Talos's system disk"}[path]
 	}}
 
 	_, err := device.Size("/dev/vda")
 
-	var taken *TakenError
+	var taken *blockdev.TakenError
 
 	require.ErrorAs(t, err, &taken)
 	require.Equal(t, "is Talos's system disk", taken.By)
@@ -102,46 +103,4 @@ func TestADamagedMarkerStopsEverything(t *testing.T) {
 
 	_, err := inspector{&fakeDevice{size: 1 << 30}, newFakeDRBD(t), markerFile{path}}.inspect(t.Context(), "/dev/vdb", "c")
 	require.ErrorContains(t, err, "is damaged")
-}
-
-func TestBlankEnds(t *testing.T) {
-	device := make([]byte, 4<<20)
-
-	for _, c := range []struct {
-		name  string
-		at    int
-		blank bool
-	}{
-		{"the first byte", 0, false},
-		{"the last of the first mebibyte", 1<<20 - 1, false},
-		{"the middle is not looked at", 2 << 20, true},
-		{"the last byte", 4<<20 - 1, false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			device[c.at] = 1
-			defer func() { device[c.at] = 0 }()
-
-			blank, err := blankEnds(bytes.NewReader(device), int64(len(device)))
-			require.NoError(t, err)
-			assert.Equal(t, c.blank, blank)
-		})
-	}
-}
-
-func TestZeroWhereNeeded(t *testing.T) {
-	const size = 3*zeroStep + 512
-
-	device := make([]byte, size)
-	device[zeroStep+5] = 1
-	device[size-1] = 1
-
-	var zeroed [][2]int64
-
-	err := zeroWhereNeeded(t.Context(), bytes.NewReader(device), size, func(offset, length int64) error {
-		zeroed = append(zeroed, [2]int64{offset, length})
-
-		return nil
-	})
-	require.NoError(t, err)
-	assert.Equal(t, [][2]int64{{zeroStep, zeroStep}, {3 * zeroStep, 512}}, zeroed)
 }

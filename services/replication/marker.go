@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // MarkerPath is where this node remembers that it made a replica.
-const MarkerPath = config.StateDir + "/replica.json"
+const MarkerPath = constants.StateDir + "/replica.json"
 
 // marker is what this node remembers of the replica it made. Without it DRBD's
 // metadata on the device is somebody else's.

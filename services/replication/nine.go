@@ -14,7 +14,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"antler/services/authority"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // DRBD 9 has no use for the handler here. Its quorum option does the same
@@ -30,22 +31,13 @@ import (
 // 9.3, whose parser checks the configuration in a test; it has not run on a
 // DRBD 9.
 
-// Version is a line of DRBD's releases.
-type Version string
-
-// The lines that are known.
-const (
-	Version84 Version = "8.4"
-	Version9  Version = "9"
-)
-
 // ProcDRBD is where the kernel says which DRBD it has.
 const ProcDRBD = "/proc/drbd"
 
 // Module is the kernel's DRBD. All that drives it on a node share one.
 type Module struct {
 	path    string
-	version atomic.Pointer[Version]
+	version atomic.Pointer[resources.DRBDVersion]
 
 	// frozen is held by who ends a freeze of DRBD 8.4, waits by who runs a command there that waits for
 	// I/O that is under way. See goOn.
@@ -67,14 +59,14 @@ func NewModule(path string) *Module {
 
 // Version of the module. It is looked up until the module is loaded, and taken
 // for 8.4 until then.
-func (m *Module) Version() Version {
+func (m *Module) Version() resources.DRBDVersion {
 	if v := m.version.Load(); v != nil {
 		return *v
 	}
 
 	content, err := os.ReadFile(m.path)
 	if err != nil {
-		return Version84
+		return resources.DRBD84
 	}
 
 	v := parseVersion(content)
@@ -84,19 +76,19 @@ func (m *Module) Version() Version {
 }
 
 // parseVersion reads "version: 9.2.14 (api:2/proto:118-122)".
-func parseVersion(content []byte) Version {
+func parseVersion(content []byte) resources.DRBDVersion {
 	first, _, _ := bytes.Cut(content, []byte("\n"))
 
 	number, found := strings.CutPrefix(string(first), "version: ")
 	if found && strings.HasPrefix(number, "9.") {
-		return Version9
+		return resources.DRBD9
 	}
 
-	return Version84
+	return resources.DRBD84
 }
 
 // nine reports whether this is DRBD 9.
-func (d DRBD) nine() bool { return d.Module.Version() == Version9 }
+func (d DRBD) nine() bool { return d.Module.Version() == resources.DRBD9 }
 
 // target is what "primary" and "secondary" take.
 func (d DRBD) target() string {
@@ -120,7 +112,7 @@ func (d DRBD) setQuorum(ctx context.Context, quorum string) error {
 
 // NeedBoth has DRBD 9 need both replicas before this one is promoted. Whatever
 // was before, it then writes alone only with the quorum's word.
-func (d DRBD) NeedBoth(ctx context.Context, spec ReplicaSpecSpec) error {
+func (d DRBD) NeedBoth(ctx context.Context, spec resources.ReplicaSpecSpec) error {
 	if !d.nine() || spec.Peer == "" {
 		return nil
 	}
@@ -178,16 +170,16 @@ func (d DRBD) peerUpToDateNine(ctx context.Context) (bool, error) {
 
 	k, err := parseStatus(output)
 
-	return err == nil && k.connection == connected && k.disk == diskUpToDate && k.peerDisk == diskUpToDate && k.suspended == "", err
+	return err == nil && k.connection == connected && k.disk == resources.DiskUpToDate && k.peerDisk == resources.DiskUpToDate && k.suspended == "", err
 }
 
 // promoteAlone promotes DRBD 9 without the peer, with our quorum's word. DRBD
 // takes a replica whose primary went without a word for Consistent only, and has
 // to be forced; the quorum has granted the epoch to this one because it holds
 // every acknowledged write. One that DRBD knows to be behind is never forced.
-func (a actions) promoteAlone(ctx context.Context, spec ReplicaSpecSpec, look func() kernel, refusal error) error {
+func (a actions) promoteAlone(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel, refusal error) error {
 	before := look()
-	if before.connection == connected || before.disk != diskUpToDate && before.disk != diskConsistent {
+	if before.connection == connected || before.disk != resources.DiskUpToDate && before.disk != diskConsistent {
 		return refusal
 	}
 
@@ -236,19 +228,19 @@ func (a actions) fenceNine(ctx context.Context, outdate func(context.Context) er
 
 // jsonStatus is the part of `drbdsetup status --json` that matters here.
 type jsonStatus struct {
-	Name             string `json:"name"`
-	Role             Role   `json:"role"`
-	SuspendedUser    bool   `json:"suspended-user"`
-	SuspendedNoData  bool   `json:"suspended-no-data"`
-	SuspendedFencing bool   `json:"suspended-fencing"`
-	SuspendedQuorum  bool   `json:"suspended-quorum"`
+	Name             string                `json:"name"`
+	Role             resources.ReplicaRole `json:"role"`
+	SuspendedUser    bool                  `json:"suspended-user"`
+	SuspendedNoData  bool                  `json:"suspended-no-data"`
+	SuspendedFencing bool                  `json:"suspended-fencing"`
+	SuspendedQuorum  bool                  `json:"suspended-quorum"`
 	Devices          []struct {
 		DiskState string `json:"disk-state"`
 		Size      uint64 `json:"size"`
 	} `json:"devices"`
 	Connections []struct {
-		ConnectionState string `json:"connection-state"`
-		PeerRole        Role   `json:"peer-role"`
+		ConnectionState string                `json:"connection-state"`
+		PeerRole        resources.ReplicaRole `json:"peer-role"`
 		PeerDevices     []struct {
 			ReplicationState string `json:"replication-state"`
 			PeerDiskState    string `json:"peer-disk-state"`
@@ -307,7 +299,7 @@ func (r jsonStatus) suspended() string {
 		word string
 	}{
 		{r.SuspendedUser, "user"}, {r.SuspendedNoData, "no-data"},
-		{r.SuspendedFencing, suspendedFencing}, {r.SuspendedQuorum, suspendedQuorum},
+		{r.SuspendedFencing, resources.SuspendedFencing}, {r.SuspendedQuorum, resources.SuspendedQuorum},
 	} {
 		if reason.is {
 			words = append(words, reason.word)
@@ -319,7 +311,7 @@ func (r jsonStatus) suspended() string {
 
 // renderConfigNine writes drbd.conf(5) of DRBD 9. Nothing is promoted by being
 // opened, and no handler is called.
-func renderConfigNine(self string, spec ReplicaSpecSpec, timing authority.Timing) (string, error) {
+func renderConfigNine(self string, spec resources.ReplicaSpecSpec, timing timing.Timing) (string, error) {
 	var out strings.Builder
 
 	quorum := quorumBoth

@@ -11,36 +11,37 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"antler/services/authority"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 func TestVersion(t *testing.T) {
-	for content, want := range map[string]Version{
-		"version: 8.4.11 (api:1/proto:86-101)\nsrcversion: 1\n":          Version84,
-		"version: 9.2.14 (api:2/proto:118-122)\nGIT-hash: 1\n":           Version9,
-		"version: 9.3.3 (api:2/proto:118-124)\nTransports (api:21): tcp": Version9,
-		"": Version84,
+	for content, want := range map[string]resources.DRBDVersion{
+		"version: 8.4.11 (api:1/proto:86-101)\nsrcversion: 1\n":          resources.DRBD84,
+		"version: 9.2.14 (api:2/proto:118-122)\nGIT-hash: 1\n":           resources.DRBD9,
+		"version: 9.3.3 (api:2/proto:118-124)\nTransports (api:21): tcp": resources.DRBD9,
+		"": resources.DRBD84,
 	} {
 		assert.Equal(t, want, parseVersion([]byte(content)), content)
 	}
 
 	path := filepath.Join(t.TempDir(), "drbd")
 	module := NewModule(path)
-	assert.Equal(t, Version84, module.Version(), "it isn't loaded yet")
+	assert.Equal(t, resources.DRBD84, module.Version(), "it isn't loaded yet")
 	require.NoError(t, os.WriteFile(path, []byte("version: 9.2.14 (api:2)\n"), 0o600))
-	assert.Equal(t, Version9, module.Version())
+	assert.Equal(t, resources.DRBD9, module.Version())
 	require.NoError(t, os.Remove(path))
-	assert.Equal(t, Version9, module.Version(), "it is looked up once")
+	assert.Equal(t, resources.DRBD9, module.Version(), "it is looked up once")
 }
 
 // TestConfigOfNine compares with a file that drbdadm 9.22 reads: see `make
 // test-extension`.
 func TestConfigOfNine(t *testing.T) {
-	nine := func(node string) DRBD { return DRBD{Node: node, Module: moduleOf(Version9)} }
+	nine := func(node string) DRBD { return DRBD{Node: node, Module: moduleOf(resources.DRBD9)} }
 
-	text, err := nine("n1").renderConfig(ReplicaSpecSpec{
+	text, err := nine("n1").renderConfig(resources.ReplicaSpecSpec{
 		Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.0.0.1", PeerAddress: "fd00::2",
-	}, authority.DefaultTiming())
+	}, timing.Default())
 	require.NoError(t, err)
 
 	want, err := os.ReadFile("testdata/nine/n1.res")
@@ -48,18 +49,18 @@ func TestConfigOfNine(t *testing.T) {
 	assert.Equal(t, string(want), text)
 
 	// Each node is called by the same number on both.
-	text, err = nine("n2").renderConfig(ReplicaSpecSpec{
+	text, err = nine("n2").renderConfig(resources.ReplicaSpecSpec{
 		Device: "/dev/vdb", Peer: "n1", SelfAddress: "fd00::2", PeerAddress: "10.0.0.1",
-	}, authority.DefaultTiming())
+	}, timing.Default())
 	require.NoError(t, err)
 	assert.Contains(t, text, "on \"n2\" {\n    node-id 1;\n    address ipv6 [fd00::2]:7789;")
 	assert.Contains(t, text, "on \"n1\" {\n    node-id 0;\n    address ipv4 10.0.0.1:7789;")
 
-	text, err = nine("n1").renderConfig(ReplicaSpecSpec{Device: "/dev/vdb", SelfAddress: "10.0.0.1"}, authority.DefaultTiming())
+	text, err = nine("n1").renderConfig(resources.ReplicaSpecSpec{Device: "/dev/vdb", SelfAddress: "10.0.0.1"}, timing.Default())
 	require.NoError(t, err)
 	assert.Contains(t, text, "quorum off;", "a cluster of one has nobody to wait for")
 
-	_, err = nine("n1").renderConfig(ReplicaSpecSpec{SelfAddress: "n1.local"}, authority.DefaultTiming())
+	_, err = nine("n1").renderConfig(resources.ReplicaSpecSpec{SelfAddress: "n1.local"}, timing.Default())
 	require.ErrorContains(t, err, `"n1.local" is no address`)
 }
 
@@ -75,18 +76,18 @@ func statusOfNine(t *testing.T, name string) string {
 func TestParseStatus(t *testing.T) {
 	for name, want := range map[string]kernel{
 		"healthy": {
-			known: true, exists: true, role: RolePrimary, disk: diskUpToDate, size: 262112,
-			connection: connected, peerRole: RoleSecondary, peerDisk: diskUpToDate, replication: "Established",
+			known: true, exists: true, role: resources.RolePrimary, disk: resources.DiskUpToDate, size: 262112,
+			connection: connected, peerRole: resources.RoleSecondary, peerDisk: resources.DiskUpToDate, replication: "Established",
 		},
 		"peer-lost": {
-			known: true, exists: true, role: RolePrimary, disk: diskUpToDate, size: 262112, suspended: suspendedQuorum,
+			known: true, exists: true, role: resources.RolePrimary, disk: resources.DiskUpToDate, size: 262112, suspended: resources.SuspendedQuorum,
 			connection: "Connecting", peerRole: "Unknown", peerDisk: "DUnknown", replication: "Off",
 		},
 		"resync": {
-			known: true, exists: true, role: RolePrimary, disk: diskUpToDate, size: 262112,
-			connection: connected, peerRole: RoleSecondary, peerDisk: diskInconsistent, replication: "SyncSource", outOfSync: 131056,
+			known: true, exists: true, role: resources.RolePrimary, disk: resources.DiskUpToDate, size: 262112,
+			connection: connected, peerRole: resources.RoleSecondary, peerDisk: diskInconsistent, replication: "SyncSource", outOfSync: 131056,
 		},
-		"alone": {known: true, exists: true, role: RoleSecondary, disk: diskConsistent, size: 262112},
+		"alone": {known: true, exists: true, role: resources.RoleSecondary, disk: diskConsistent, size: 262112},
 		"none":  {known: true},
 	} {
 		got, err := parseStatus(statusOfNine(t, name))
@@ -118,7 +119,7 @@ func TestSuspendedHasTheWordsOfEvents(t *testing.T) {
 	got, err := parseStatus(`[{"name": "meta", "suspended-user": true, "suspended-quorum": true}]`)
 	require.NoError(t, err)
 	assert.Equal(t, "user,quorum", got.suspended)
-	assert.False(t, awaitsWord(got.suspended), "a person froze it as well")
+	assert.False(t, resources.WaitsForFencing(got.suspended), "a person froze it as well")
 }
 
 func TestEventsOfNine(t *testing.T) {
@@ -126,7 +127,7 @@ func TestEventsOfNine(t *testing.T) {
 	last := states[len(states)-1]
 
 	assert.Equal(t, kernel{
-		known: true, exists: true, role: RolePrimary, disk: diskUpToDate, connection: "Connecting",
+		known: true, exists: true, role: resources.RolePrimary, disk: resources.DiskUpToDate, connection: "Connecting",
 		peerRole: "Unknown", peerDisk: "DUnknown", replication: "Off", connects: 1,
 	}, last)
 	assert.Equal(t, []string{
@@ -136,13 +137,13 @@ func TestEventsOfNine(t *testing.T) {
 }
 
 func TestASecondaryWithoutItsPeerIsNotFrozen(t *testing.T) {
-	assert.Empty(t, kernel{role: RoleSecondary, suspended: suspendedQuorum}.frozen())
-	assert.Equal(t, "quorum", kernel{role: RolePrimary, suspended: suspendedQuorum}.frozen())
-	assert.Equal(t, "no-data", kernel{role: RoleSecondary, suspended: "no-data"}.frozen())
+	assert.Empty(t, kernel{role: resources.RoleSecondary, suspended: resources.SuspendedQuorum}.frozen())
+	assert.Equal(t, "quorum", kernel{role: resources.RolePrimary, suspended: resources.SuspendedQuorum}.frozen())
+	assert.Equal(t, "no-data", kernel{role: resources.RoleSecondary, suspended: "no-data"}.frozen())
 }
 
 // lonely is what events2 of DRBD 9 lists of a replica that lost its peer.
-func lonely(role Role, disk, suspended string) []string {
+func lonely(role resources.ReplicaRole, disk, suspended string) []string {
 	return []string{
 		"exists resource name:meta role:" + string(role) + " suspended:" + suspended + " force-io-failures:no may_promote:no promotion_score:10101",
 		"exists connection name:meta peer-node-id:1 conn-name:n2 connection:Connecting role:Unknown",
@@ -159,11 +160,11 @@ const (
 
 func (b *bench) promote(epoch uint64) {
 	b.t.Helper()
-	b.want(func(s *ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = RolePrimary, epoch, true })
+	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, epoch, true })
 }
 
 func TestNineIsPromotedAloneWithTheQuorumsWordOnly(t *testing.T) {
-	b := newBenchOf(t, Version9, lonely(RoleSecondary, diskUpToDate, "quorum")...)
+	b := newBenchOf(t, resources.DRBD9, lonely(resources.RoleSecondary, resources.DiskUpToDate, "quorum")...)
 	b.drbd.refuse["primary meta"] = []error{refusal(noQuorum)}
 
 	b.promote(2)
@@ -172,14 +173,14 @@ func TestNineIsPromotedAloneWithTheQuorumsWordOnly(t *testing.T) {
 
 	b.fencer.answers <- nil
 
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
 	assert.Equal(t, []string{
 		"resource-options meta --quorum=2", "primary meta", "resource-options meta --quorum=off", "primary meta",
 	}, b.drbd.commands())
 }
 
 func TestNineWithoutTheQuorumsWordIsNotPromoted(t *testing.T) {
-	b := newBenchOf(t, Version9, lonely(RoleSecondary, diskUpToDate, "quorum")...)
+	b := newBenchOf(t, resources.DRBD9, lonely(resources.RoleSecondary, resources.DiskUpToDate, "quorum")...)
 
 	for range 1000 {
 		b.drbd.refuse["primary meta"] = append(b.drbd.refuse["primary meta"], refusal(noQuorum))
@@ -188,7 +189,7 @@ func TestNineWithoutTheQuorumsWordIsNotPromoted(t *testing.T) {
 	b.fencer.answers <- errors.New("no leader")
 
 	b.promote(2)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(uint64(2), s.FailedEpoch)
 		a.NotEmpty(s.Error)
 	})
@@ -199,12 +200,12 @@ func TestNineWithoutTheQuorumsWordIsNotPromoted(t *testing.T) {
 // TestNineIsForcedWhereItsDiskIsConsistent: DRBD doubts it because its primary
 // went without a word.
 func TestNineIsForcedWhereItsDiskIsConsistent(t *testing.T) {
-	b := newBenchOf(t, Version9, lonely(RoleSecondary, diskConsistent, "quorum")...)
+	b := newBenchOf(t, resources.DRBD9, lonely(resources.RoleSecondary, diskConsistent, "quorum")...)
 	b.drbd.refuse["primary meta"] = []error{refusal(noData), refusal(noData)}
 	b.fencer.answers <- nil
 
 	b.promote(2)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
 	assert.Equal(t, []string{
 		"resource-options meta --quorum=2", "primary meta",
 		"resource-options meta --quorum=off", "primary meta", "primary meta --force",
@@ -214,11 +215,11 @@ func TestNineIsForcedWhereItsDiskIsConsistent(t *testing.T) {
 func TestNineIsNeverForcedWhereItIsBehind(t *testing.T) {
 	for _, disk := range []string{diskOutdated, diskInconsistent, diskDiskless} {
 		t.Run(disk, func(t *testing.T) {
-			drbd := newFakeDRBD(t, lonely(RoleSecondary, disk, "quorum")...)
+			drbd := newFakeDRBD(t, lonely(resources.RoleSecondary, disk, "quorum")...)
 			a := nineActions(drbd, fencer{make(chan error)})
 			refused := refusal(noData)
 
-			err := a.promoteAlone(t.Context(), wanted(func(*ReplicaSpecSpec) {}), func() kernel { return kernel{disk: disk} }, refused)
+			err := a.promoteAlone(t.Context(), wanted(func(*resources.ReplicaSpecSpec) {}), func() kernel { return kernel{disk: disk} }, refused)
 			require.ErrorIs(t, err, refused)
 			assert.Empty(t, drbd.commands())
 		})
@@ -227,14 +228,14 @@ func TestNineIsNeverForcedWhereItIsBehind(t *testing.T) {
 
 func nineActions(drbd *fakeDRBD, f Fencer) actions {
 	return actions{
-		drbd:   DRBD{Runner: drbd, Node: "n1", Module: moduleOf(Version9)},
-		fencer: f, timing: authority.DefaultTiming(),
+		drbd:   DRBD{Runner: drbd, Node: "n1", Module: moduleOf(resources.DRBD9)},
+		fencer: f, timing: timing.Default(),
 	}
 }
 
 // TestNineAsksAgainWhenThePeerWasBack: what was recorded may no longer be so.
 func TestNineAsksAgainWhenThePeerWasBack(t *testing.T) {
-	drbd := newFakeDRBD(t, lonely(RoleSecondary, diskUpToDate, "quorum")...)
+	drbd := newFakeDRBD(t, lonely(resources.RoleSecondary, resources.DiskUpToDate, "quorum")...)
 	answer := fencer{make(chan error, 1)}
 	answer.answers <- nil
 
@@ -242,11 +243,11 @@ func TestNineAsksAgainWhenThePeerWasBack(t *testing.T) {
 	look := func() kernel {
 		looks++
 
-		return kernel{disk: diskUpToDate, connection: "Connecting", connects: looks}
+		return kernel{disk: resources.DiskUpToDate, connection: "Connecting", connects: looks}
 	}
 
 	refused := refusal(noQuorum)
-	err := nineActions(drbd, answer).promoteAlone(t.Context(), wanted(func(*ReplicaSpecSpec) {}), look, refused)
+	err := nineActions(drbd, answer).promoteAlone(t.Context(), wanted(func(*resources.ReplicaSpecSpec) {}), look, refused)
 	require.ErrorIs(t, err, refused)
 	assert.Empty(t, drbd.commands())
 }
@@ -273,24 +274,24 @@ func TestNineGoesOnAloneOnlyWithAFreshWord(t *testing.T) {
 func TestNineAsksNobodyWhileThePeerIsThere(t *testing.T) {
 	drbd := newFakeDRBD(t)
 	refused := refusal(noQuorum)
-	look := func() kernel { return kernel{disk: diskUpToDate, connection: connected} }
+	look := func() kernel { return kernel{disk: resources.DiskUpToDate, connection: connected} }
 
-	err := nineActions(drbd, fencer{make(chan error)}).promoteAlone(t.Context(), wanted(func(*ReplicaSpecSpec) {}), look, refused)
+	err := nineActions(drbd, fencer{make(chan error)}).promoteAlone(t.Context(), wanted(func(*resources.ReplicaSpecSpec) {}), look, refused)
 	require.ErrorIs(t, err, refused)
 	assert.Empty(t, drbd.commands())
 }
 
 func TestNineGoesOnWithTheQuorumsWord(t *testing.T) {
-	b := newBenchOf(t, Version9, lonely(RolePrimary, diskUpToDate, "quorum")...)
+	b := newBenchOf(t, resources.DRBD9, lonely(resources.RolePrimary, resources.DiskUpToDate, "quorum")...)
 
 	b.promote(3)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.Equal("quorum", s.Suspended) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal("quorum", s.Suspended) })
 	assert.Empty(t, b.drbd.commands())
 
 	b.fencer.answers <- nil
 
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
-		a.Equal(RolePrimary, s.Role)
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.RolePrimary, s.Role)
 		a.Empty(s.Suspended)
 	})
 	assert.Equal(t, []string{"resource-options meta --quorum=off"}, b.drbd.commands())
@@ -303,34 +304,36 @@ func TestNineNeedsBothToBePromoted(t *testing.T) {
 	drbd.refuse["resource-options meta --quorum=2"] = []error{refusal("busy")}
 
 	a := nineActions(drbd, nil)
-	require.Error(t, a.promote(t.Context(), wanted(func(*ReplicaSpecSpec) {}), func() kernel { return kernel{} }))
+	require.Error(t, a.promote(t.Context(), wanted(func(*resources.ReplicaSpecSpec) {}), func() kernel { return kernel{} }))
 	assert.NotContains(t, drbd.commands(), "primary meta")
 
-	require.NoError(t, a.drbd.NeedBoth(t.Context(), wanted(func(s *ReplicaSpecSpec) { s.Peer = "" })))
+	require.NoError(t, a.drbd.NeedBoth(t.Context(), wanted(func(s *resources.ReplicaSpecSpec) { s.Peer = "" })))
 	assert.Len(t, drbd.commands(), 1, "a cluster of one needs nobody")
 }
 
 func TestForceOfNine(t *testing.T) {
-	b := newBenchOf(t, Version9, lonely(RolePrimary, diskUpToDate, "quorum")...)
+	b := newBenchOf(t, resources.DRBD9, lonely(resources.RolePrimary, resources.DiskUpToDate, "quorum")...)
 
-	b.want(func(s *ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted, s.Force = RolePrimary, 3, true, true })
+	b.want(func(s *resources.ReplicaSpecSpec) {
+		s.Role, s.Epoch, s.Formatted, s.Force = resources.RolePrimary, 3, true, true
+	})
 	require.Eventually(t, func() bool { return len(b.drbd.commands()) >= 3 }, 10*time.Second, time.Millisecond)
 
-	b.want(func(s *ReplicaSpecSpec) { s.Epoch, s.Formatted = 4, true })
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) {
-		a.Equal(PhaseUp, s.Phase)
-		a.Equal(RoleSecondary, s.Role)
+	b.want(func(s *resources.ReplicaSpecSpec) { s.Epoch, s.Formatted = 4, true })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.ReplicaPhaseUp, s.Phase)
+		a.Equal(resources.RoleSecondary, s.Role)
 		a.Equal(uint64(4), s.Epoch)
 	})
 	assert.Equal(t, []string{"secondary meta --force", "down meta", "adjust meta"}, b.drbd.commands())
 }
 
 func TestNinePartsFromAPeerThatHangs(t *testing.T) {
-	b := newBenchOf(t, Version9, running(RoleSecondary)...)
+	b := newBenchOf(t, resources.DRBD9, running(resources.RoleSecondary)...)
 	b.drbd.refuse["primary meta"] = []error{refusal("(-1) Multiple primaries not allowed by config"), refusal("(-1) Multiple primaries not allowed by config")}
 
 	b.promote(2)
-	b.await(func(s ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
+	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
 	assert.Contains(t, b.drbd.commands(), "disconnect meta 1 --force")
 }
 

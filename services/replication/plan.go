@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
+
+	"antler/api/resources"
 )
 
 // step is one thing to do with the replica.
@@ -32,7 +34,7 @@ const (
 // situation is all that the choice of the next step depends on.
 type situation struct {
 	// spec is nil while nothing is wanted of this node.
-	spec   *ReplicaSpecSpec
+	spec   *resources.ReplicaSpecSpec
 	kernel kernel
 	found  finding
 	// stale: the configuration of the running resource is not the wanted one.
@@ -58,26 +60,26 @@ func next(s situation) step {
 		return stepNone
 	case !s.kernel.exists:
 		return s.begin()
-	case s.spec.Force && s.kernel.role == RolePrimary && s.kernel.suspended != "":
+	case s.spec.Force && s.kernel.role == resources.RolePrimary && s.kernel.suspended != "":
 		return stepBreak
-	case s.spec.Role == RoleSecondary && s.kernel.role == RolePrimary:
+	case s.spec.Role == resources.RoleSecondary && s.kernel.role == resources.RolePrimary:
 		return stepDemote
-	case s.spec.Away && s.kernel.role == RoleSecondary:
+	case s.spec.Away && s.kernel.role == resources.RoleSecondary:
 		return stepRetire
-	case s.broken && s.kernel.role == RoleSecondary && s.counts():
+	case s.broken && s.kernel.role == resources.RoleSecondary && s.counts():
 		return stepRecycle
 	// The disk is not attached, and it was not the disk's fault.
 	case s.kernel.disk == diskDiskless && !s.broken && !s.lost && s.counts():
 		return stepUp
 	// drbdadm would attach a disk that is not.
-	case s.stale && s.counts() && (s.kernel.role != RolePrimary || s.kernel.suspended == "") && !s.broken && !s.lost:
+	case s.stale && s.counts() && (s.kernel.role != resources.RolePrimary || s.kernel.suspended == "") && !s.broken && !s.lost:
 		return stepUp
 	// It is out of the primary role by force (DRBD 9), and not to come back to it.
-	case s.spec.Force && s.kernel.role != RolePrimary:
+	case s.spec.Force && s.kernel.role != resources.RolePrimary:
 		return s.tend()
-	case s.spec.Role == RolePrimary && s.kernel.role != RolePrimary:
+	case s.spec.Role == resources.RolePrimary && s.kernel.role != resources.RolePrimary:
 		return s.ascend()
-	case s.spec.Role == RolePrimary && awaitsWord(s.kernel.suspended) && !s.fencing && s.goesOnAlone():
+	case s.spec.Role == resources.RolePrimary && resources.WaitsForFencing(s.kernel.suspended) && !s.fencing && s.goesOnAlone():
 		return stepFence
 	case unmirrored(s.spec, s.kernel):
 		return stepFence
@@ -93,14 +95,14 @@ func (s situation) counts() bool { return s.spec.ConsentID != "" }
 // goesOnAlone: the peer is lost, and this side has what to go on with. Without its disk
 // the peer is the one that does.
 func (s situation) goesOnAlone() bool {
-	return s.kernel.connection != connected && s.kernel.disk == diskUpToDate && !s.broken
+	return s.kernel.connection != connected && s.kernel.disk == resources.DiskUpToDate && !s.broken
 }
 
 // unmirrored: the peer is connected and doesn't write what is written here, and
 // the quorum, which may grant the next epoch to it, doesn't know that yet. DRBD
 // calls its handler only for a peer that is lost.
-func unmirrored(spec *ReplicaSpecSpec, k kernel) bool {
-	if spec.Role != RolePrimary || !spec.PeerTrusted || k.role != RolePrimary || k.connection != connected || k.disk != diskUpToDate {
+func unmirrored(spec *resources.ReplicaSpecSpec, k kernel) bool {
+	if spec.Role != resources.RolePrimary || !spec.PeerTrusted || k.role != resources.RolePrimary || k.connection != connected || k.disk != resources.DiskUpToDate {
 		return false
 	}
 
@@ -115,13 +117,13 @@ func unmirrored(spec *ReplicaSpecSpec, k kernel) bool {
 // begin is for a resource that the kernel doesn't have.
 func (s situation) begin() step {
 	switch {
-	case s.found.phase == PhaseUnknown, s.found.consent != s.spec.ConsentID:
+	case s.found.phase == resources.ReplicaPhaseUnknown, s.found.consent != s.spec.ConsentID:
 		return stepInspect
 	// Connected before that is known, one that was moved away while this node was off could
 	// be taken for its successor.
-	case s.found.phase == PhaseDown && s.counts():
+	case s.found.phase == resources.ReplicaPhaseDown && s.counts():
 		return stepUp
-	case s.found.phase == PhaseBlank && s.counts():
+	case s.found.phase == resources.ReplicaPhaseBlank && s.counts():
 		return stepCreate
 	}
 
@@ -141,7 +143,7 @@ func (s situation) ascend() step {
 		return stepFirst
 	// The peer, if it is blank as well, gets all blocks. Before one that has data
 	// it is left to DRBD, which connects them not.
-	case fresh && s.spec.Restored && k.peerDisk != diskUpToDate && s.failedEpoch != s.spec.Epoch:
+	case fresh && s.spec.Restored && k.peerDisk != resources.DiskUpToDate && s.failedEpoch != s.spec.Epoch:
 		return stepFirst
 	// Both were zeroed when they were created: that is why they are equal.
 	case fresh && k.connection == connected && k.peerDisk == diskInconsistent:
@@ -159,7 +161,7 @@ func (s situation) ascend() step {
 // joined reports whether the peer gets what is written here: now, or at the end
 // of the resync.
 func (s situation) joined() bool {
-	return s.kernel.connection == connected && (s.kernel.peerDisk == diskUpToDate || s.kernel.syncing())
+	return s.kernel.connection == connected && (s.kernel.peerDisk == resources.DiskUpToDate || s.kernel.syncing())
 }
 
 // tend looks after what is neither wanted nor dangerous.
@@ -167,7 +169,7 @@ func (s situation) tend() step {
 	apart := s.kernel.splitBrain && !s.spec.PeerDiscards
 
 	switch {
-	case s.spec.Discard && s.kernel.splitBrain && s.kernel.alone() && s.kernel.role == RoleSecondary && !s.broken:
+	case s.spec.Discard && s.kernel.splitBrain && s.kernel.alone() && s.kernel.role == resources.RoleSecondary && !s.broken:
 		return stepDiscard
 	// Without its disk it must not: see recycle. And a peer that was parted from must not be
 	// back before the quorum's word is in: DRBD would take it for the same, and copy nothing.
@@ -214,10 +216,10 @@ func (s step) level() zapcore.Level {
 
 // stillWanted reports whether a step that is under way is worth finishing.
 // Promoting ends at once when the lease is lost.
-func (s step) stillWanted(begun, now *ReplicaSpecSpec) bool {
+func (s step) stillWanted(begun, now *resources.ReplicaSpecSpec) bool {
 	switch s {
 	case stepPromote, stepFence, stepEqual, stepFirst:
-		return now != nil && now.Role == RolePrimary && now.Epoch == begun.Epoch
+		return now != nil && now.Role == resources.RolePrimary && now.Epoch == begun.Epoch
 	case stepJudge:
 		return now != nil && now.Role == begun.Role && now.Epoch == begun.Epoch
 	case stepDiscard:

@@ -4,14 +4,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"antler/api/resources"
 )
 
 func TestNext(t *testing.T) {
 	const epoch = 7
 
 	up := kernel{
-		known: true, exists: true, role: RoleSecondary, disk: diskUpToDate, connection: connected,
-		peerRole: RoleSecondary, peerDisk: diskUpToDate, replication: "Established",
+		known: true, exists: true, role: resources.RoleSecondary, disk: resources.DiskUpToDate, connection: connected,
+		peerRole: resources.RoleSecondary, peerDisk: resources.DiskUpToDate, replication: "Established",
 	}
 	fresh := up
 	fresh.disk, fresh.peerDisk = diskInconsistent, diskInconsistent
@@ -22,16 +24,16 @@ func TestNext(t *testing.T) {
 		return k
 	}
 
-	primary := with(up, func(k *kernel) { k.role = RolePrimary })
-	frozen := with(primary, func(k *kernel) { k.suspended, k.connection = suspendedFencing, "Connecting" })
+	primary := with(up, func(k *kernel) { k.role = resources.RolePrimary })
+	frozen := with(primary, func(k *kernel) { k.suspended, k.connection = resources.SuspendedFencing, "Connecting" })
 
 	unwritten := with(primary, func(k *kernel) { k.peerDisk = diskInconsistent })
 
-	serve := ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", ConsentID: "c", Formatted: true, Role: RolePrimary, Epoch: epoch}
+	serve := resources.ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", ConsentID: "c", Formatted: true, Role: resources.RolePrimary, Epoch: epoch}
 	trusting := serve
 	trusting.PeerTrusted = true
 	rest := serve
-	rest.Role = RoleSecondary
+	rest.Role = resources.RoleSecondary
 	first := serve
 	first.Formatted, first.First = false, true
 	alone := first
@@ -65,15 +67,15 @@ func TestNext(t *testing.T) {
 		{"nothing is wanted", situation{kernel: up}, stepNone},
 		{"the kernel has not told yet", situation{spec: &serve}, stepNone},
 		{"nobody has looked at the device", situation{spec: &rest, kernel: kernel{known: true}}, stepInspect},
-		{"blank without consent", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: PhaseBlank}}, stepNone},
-		{"blank with consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: PhaseBlank, consent: "c"}}, stepCreate},
-		{"refused, whatever the consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: PhaseRefused, consent: "c"}}, stepNone},
-		{"missing", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: PhaseMissing, consent: "c"}}, stepNone},
-		{"ours", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: PhaseDown, consent: "c"}}, stepUp},
-		{"ours, and whether it still counts is not known", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: PhaseDown}}, stepNone},
-		{"ours by an older consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: PhaseDown, consent: "b"}}, stepInspect},
+		{"blank without consent", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseBlank}}, stepNone},
+		{"blank with consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseBlank, consent: "c"}}, stepCreate},
+		{"refused, whatever the consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseRefused, consent: "c"}}, stepNone},
+		{"missing", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseMissing, consent: "c"}}, stepNone},
+		{"ours", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown, consent: "c"}}, stepUp},
+		{"ours, and whether it still counts is not known", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown}}, stepNone},
+		{"ours by an older consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown, consent: "b"}}, stepInspect},
 		{"moved away", situation{spec: &away, kernel: up}, stepRetire},
-		{"moved away and taken down", situation{spec: &away, kernel: kernel{known: true}, found: finding{phase: PhaseDown}}, stepNone},
+		{"moved away and taken down", situation{spec: &away, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown}}, stepNone},
 		{"adopted with another peer by the configuration", situation{spec: &noConsent, kernel: up, stale: true}, stepNone},
 		{"as it should be", situation{spec: &serve, kernel: primary}, stepNone},
 		{"adopted: what is primary stays so", situation{spec: &keep, kernel: primary}, stepNone},
@@ -81,10 +83,10 @@ func TestNext(t *testing.T) {
 
 		{"promote", situation{spec: &serve, kernel: up}, stepPromote},
 		{"out of it by force: not promoted again", situation{spec: &force, kernel: up}, stepNone},
-		{"DRBD 9 lacks its quorum", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.suspended = suspendedQuorum })}, stepFence},
+		{"DRBD 9 lacks its quorum", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.suspended = resources.SuspendedQuorum })}, stepFence},
 		{"frozen for another reason as well", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.suspended = "user,quorum" })}, stepNone},
 		{"DRBD 9, out by force: nobody is outdated", situation{spec: &force, kernel: with(frozen, func(k *kernel) {
-			k.role, k.suspended = RoleSecondary, suspendedQuorum
+			k.role, k.suspended = resources.RoleSecondary, resources.SuspendedQuorum
 		})}, stepNone},
 		{"promote with the peer gone", situation{spec: &serve, kernel: with(up, func(k *kernel) { k.connection, k.disk = "Connecting", diskConsistent })}, stepPromote},
 		{"given up in this epoch", situation{spec: &serve, kernel: up, failedEpoch: epoch}, stepNone},
@@ -93,7 +95,7 @@ func TestNext(t *testing.T) {
 
 		{"two fresh replicas are declared equal", situation{spec: &first, kernel: fresh}, stepEqual},
 		{"but not without the peer", situation{spec: &first, kernel: with(fresh, func(k *kernel) { k.connection = "Connecting" })}, stepNone},
-		{"nor with a peer that has data", situation{spec: &first, kernel: with(fresh, func(k *kernel) { k.peerDisk = diskUpToDate })}, stepNone},
+		{"nor with a peer that has data", situation{spec: &first, kernel: with(fresh, func(k *kernel) { k.peerDisk = resources.DiskUpToDate })}, stepNone},
 		{"nor once it was formatted", situation{spec: &serve, kernel: fresh}, stepPromote},
 		{"declared equal: the peer is connected to anew", situation{spec: &first, kernel: with(up, func(k *kernel) { k.connection, k.peerDisk = standAlone, "" })}, stepConnect},
 		{"which takes a moment", situation{spec: &first, kernel: with(up, func(k *kernel) { k.connection, k.peerDisk = "Connecting", "DUnknown" })}, stepNone},
@@ -104,7 +106,7 @@ func TestNext(t *testing.T) {
 		{"a peer whose disk is not known yet", situation{spec: &trusting, kernel: with(primary, func(k *kernel) { k.peerDisk = "DUnknown" })}, stepNone},
 		{"restored: not equal, but the first version", situation{spec: &restored, kernel: fresh}, stepFirst},
 		{"restored, without the peer", situation{spec: &restored, kernel: with(fresh, func(k *kernel) { k.connection = "Connecting" })}, stepFirst},
-		{"restored, but the peer has data", situation{spec: &restored, kernel: with(fresh, func(k *kernel) { k.peerDisk = diskUpToDate })}, stepNone},
+		{"restored, but the peer has data", situation{spec: &restored, kernel: with(fresh, func(k *kernel) { k.peerDisk = resources.DiskUpToDate })}, stepNone},
 		{"restored on a replica that has data", situation{spec: &restored, kernel: up}, stepPromote},
 		{"the only replica is the first version", situation{spec: &alone, kernel: with(fresh, func(k *kernel) { k.connection = "" })}, stepFirst},
 		{"the only replica, later", situation{spec: &alone, kernel: with(up, func(k *kernel) { k.connection = "" })}, stepPromote},
@@ -134,11 +136,11 @@ func TestNext(t *testing.T) {
 		{"standing alone", situation{spec: &serve, kernel: with(primary, func(k *kernel) { k.connection = standAlone })}, stepConnect},
 		{"split brain waits for a person", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.connection, k.splitBrain = standAlone, true })}, stepNone},
 		{"split brain: this side is given up", situation{spec: &discard, kernel: apart}, stepDiscard},
-		{"but not while it is primary", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.role = RolePrimary })}, stepDemote},
-		{"nor while it is asked to be", situation{spec: &discardAndServe, failedEpoch: epoch, kernel: with(apart, func(k *kernel) { k.role = RolePrimary })}, stepNone},
+		{"but not while it is primary", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepDemote},
+		{"nor while it is asked to be", situation{spec: &discardAndServe, failedEpoch: epoch, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepNone},
 		{"nor while the peer is looked for", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.connection = "Connecting" })}, stepNone},
 		{"given up, but there is no split brain (any more)", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.splitBrain = false })}, stepConnect},
-		{"split brain: the other side is given up", situation{spec: &winner, kernel: with(apart, func(k *kernel) { k.role = RolePrimary })}, stepConnect},
+		{"split brain: the other side is given up", situation{spec: &winner, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepConnect},
 		{"a cluster of one has nobody to connect to", situation{spec: &alone, kernel: with(primary, func(k *kernel) { k.connection = standAlone })}, stepNone},
 		{"resync", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.replication = "SyncTarget" })}, stepMeasure},
 	} {
@@ -149,14 +151,14 @@ func TestNext(t *testing.T) {
 }
 
 func TestAStepEndsWithItsReason(t *testing.T) {
-	begun := &ReplicaSpecSpec{Role: RolePrimary, Epoch: 3}
+	begun := &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 3}
 
-	assert.True(t, stepPromote.stillWanted(begun, &ReplicaSpecSpec{Role: RolePrimary, Epoch: 3}))
-	assert.False(t, stepPromote.stillWanted(begun, &ReplicaSpecSpec{Role: RoleSecondary, Epoch: 3}))
-	assert.False(t, stepPromote.stillWanted(begun, &ReplicaSpecSpec{Role: RolePrimary, Epoch: 4}))
+	assert.True(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 3}))
+	assert.False(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RoleSecondary, Epoch: 3}))
+	assert.False(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 4}))
 	assert.False(t, stepFence.stillWanted(begun, nil))
-	assert.True(t, stepDiscard.stillWanted(begun, &ReplicaSpecSpec{Discard: true, Epoch: 3}))
-	assert.False(t, stepDiscard.stillWanted(begun, &ReplicaSpecSpec{Discard: true, Epoch: 4}), "a person's word is good for its epoch")
-	assert.False(t, stepDiscard.stillWanted(begun, &ReplicaSpecSpec{Epoch: 3}))
+	assert.True(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Discard: true, Epoch: 3}))
+	assert.False(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Discard: true, Epoch: 4}), "a person's word is good for its epoch")
+	assert.False(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Epoch: 3}))
 	assert.True(t, stepDemote.stillWanted(begun, nil), "a demotion is finished")
 }

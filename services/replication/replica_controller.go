@@ -9,26 +9,23 @@ import (
 	"github.com/cosi-project/runtime/pkg/controller"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/host/command"
+	"antler/services/timing"
 )
-
-// Events is the log of what happened, for people.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
-}
 
 // ReplicaController makes the replica what ReplicaSpec says, and reports it.
 type ReplicaController struct {
 	// Node is this node's name.
 	Node   string
-	Runner Runner
+	Runner command.Runner
 	Device Device
 	Fencer Fencer
 	// Saver saves the metadata of a replica that is given up.
 	Saver  Saver
-	Events Events
-	Timing authority.Timing
+	Events events.Emitter
+	Timing timing.Timing
 	// Config, Marker, BreakMark, LossMark and SoundMark are ConfigPath, MarkerPath,
 	// BreakMarkPath, LossMarkPath and SoundMarkPath but in tests.
 	Config, Marker, BreakMark, LossMark, SoundMark string
@@ -58,12 +55,12 @@ func (*ReplicaController) Name() string { return "replication.ReplicaController"
 
 // Inputs implements controller.Controller.
 func (*ReplicaController) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(ReplicaSpecType, ReplicaSpecID)}
+	return []controller.Input{resources.Input(resources.ReplicaSpecType, resources.ReplicaSpecID)}
 }
 
 // Outputs implements controller.Controller.
 func (*ReplicaController) Outputs() []controller.Output {
-	return []controller.Output{{Type: ReplicaStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.ReplicaStatusType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -120,7 +117,7 @@ func (c *ReplicaController) Run(ctx context.Context, r controller.Runtime, logge
 		case <-timer:
 		}
 
-		spec, err := resources.Read[*ReplicaSpec](ctx, r, ReplicaSpecID)
+		spec, err := resources.Read[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 		if err != nil {
 			return err
 		}
@@ -151,7 +148,7 @@ type keeping struct {
 	watch   *watch
 	running sync.WaitGroup
 
-	spec   *ReplicaSpecSpec
+	spec   *resources.ReplicaSpecSpec
 	kernel kernel
 	found  finding
 	// inspectAt is when the device is looked at again.
@@ -166,7 +163,7 @@ type keeping struct {
 	lossMarked bool
 	// reached is the role that was reached in epoch; promoting was given up in
 	// failedEpoch.
-	reached            Role
+	reached            resources.ReplicaRole
 	epoch, failedEpoch uint64
 	// percent in sync, as last measured.
 	percent    float64
@@ -175,7 +172,7 @@ type keeping struct {
 	// current is the step under way and stop ends it; done tells its outcome.
 	current step
 	stop    context.CancelFunc
-	begun   ReplicaSpecSpec
+	begun   resources.ReplicaSpecSpec
 	done    chan outcome
 	// wait is until when nothing is to be done.
 	wait      time.Duration
@@ -199,7 +196,7 @@ func (k *keeping) reconcile(ctx context.Context) {
 	k.beginsAnew()
 	k.notesLoss()
 	k.refuseHandler()
-	k.Handler.Secondary(k.kernel.role == RoleSecondary)
+	k.Handler.Secondary(k.kernel.role == resources.RoleSecondary)
 	k.settle()
 
 	now := time.Now()
@@ -256,7 +253,7 @@ func (k *keeping) reconcile(ctx context.Context) {
 // unusable reports whether the device is one that somebody may yet connect, wipe
 // or fill.
 func (k *keeping) unusable() bool {
-	return k.spec != nil && k.kernel.known && !k.kernel.exists && k.found.phase != PhaseUnknown
+	return k.spec != nil && k.kernel.known && !k.kernel.exists && k.found.phase != resources.ReplicaPhaseUnknown
 }
 
 // lookAgain has such a device inspected from time to time.
@@ -289,7 +286,7 @@ func (k *keeping) settle() {
 		k.reached, k.epoch = k.spec.Role, k.spec.Epoch
 	}
 
-	if k.spec.Role == RoleSecondary {
+	if k.spec.Role == resources.RoleSecondary {
 		k.failedEpoch = 0
 	}
 

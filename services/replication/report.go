@@ -7,13 +7,16 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/controller"
 	"github.com/cosi-project/runtime/pkg/safe"
+
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // report writes the status.
 func (k *keeping) report(ctx context.Context, r controller.Runtime) error {
 	status := k.status()
 
-	err := safe.WriterModify(ctx, r, NewReplicaStatus(), func(res *ReplicaStatus) error {
+	err := safe.WriterModify(ctx, r, resources.NewReplicaStatus(), func(res *resources.ReplicaStatus) error {
 		*res.TypedSpec() = status
 
 		return nil
@@ -25,8 +28,8 @@ func (k *keeping) report(ctx context.Context, r controller.Runtime) error {
 	return nil
 }
 
-func (k *keeping) status() ReplicaStatusSpec {
-	status := ReplicaStatusSpec{
+func (k *keeping) status() resources.ReplicaStatusSpec {
+	status := resources.ReplicaStatusSpec{
 		Phase:       k.phase(),
 		Role:        k.kernel.role,
 		Disk:        k.kernel.disk,
@@ -79,32 +82,32 @@ func (k *keeping) status() ReplicaStatusSpec {
 	return status
 }
 
-func (k *keeping) phase() Phase {
+func (k *keeping) phase() resources.ReplicaPhase {
 	switch {
 	case !k.kernel.known:
-		return PhaseUnknown
+		return resources.ReplicaPhaseUnknown
 	case !k.kernel.exists:
 		return k.found.shown()
 	case k.kernel.disk == "" || k.kernel.disk == diskDiskless || k.kernel.disk == diskFailed || k.kernel.disk == diskAttaching:
-		return PhaseDown
+		return resources.ReplicaPhaseDown
 	}
 
-	return PhaseUp
+	return resources.ReplicaPhaseUp
 }
 
 // again asks for another look.
 func (f *finding) again() {
-	if f.phase != PhaseUnknown {
+	if f.phase != resources.ReplicaPhaseUnknown {
 		f.last = f.phase
 	}
 
-	f.phase = PhaseUnknown
+	f.phase = resources.ReplicaPhaseUnknown
 }
 
 // shown is the phase for the status. While a device is looked at again, it is
 // what it was.
-func (f finding) shown() Phase {
-	if f.phase == PhaseUnknown && f.last != PhaseUnknown {
+func (f finding) shown() resources.ReplicaPhase {
+	if f.phase == resources.ReplicaPhaseUnknown && f.last != resources.ReplicaPhaseUnknown {
 		return f.last
 	}
 
@@ -171,7 +174,7 @@ func (k *keeping) tell(before, after kernel) {
 
 	for _, change := range changes(before, after) {
 		if change.kind == ioError && k.broken {
-			change.kind, change.message = "replication.broken-off", "this node lets go of its disk: what is frozen fails, and the peer can serve"
+			change.kind, change.message = events.ReplicationBrokenOff, "this node lets go of its disk: what is frozen fails, and the peer can serve"
 		}
 
 		k.Events.Emit(change.kind, k.tellingEpoch(), change.message)
@@ -188,16 +191,19 @@ func (k *keeping) tellingEpoch() uint64 {
 }
 
 // ioError is the kind of event that has another meaning where the disk was let go of.
-const ioError = "replication.io-error"
+const ioError = events.ReplicationIOError
 
 // change is an event that is worth telling people.
-type change struct{ kind, message string }
+type change struct {
+	kind    events.Kind
+	message string
+}
 
 // changes are the differences between two states that people want to know.
 func changes(before, after kernel) []change {
 	var out []change
 
-	add := func(happened bool, kind, message string) {
+	add := func(happened bool, kind events.Kind, message string) {
 		if happened {
 			out = append(out, change{kind, message})
 		}
@@ -205,15 +211,15 @@ func changes(before, after kernel) []change {
 
 	was, is := before.connection == connected, after.connection == connected
 
-	add(!was && is, "replication.connected", "connected to the peer")
-	add(was && !is, "replication.disconnected", "lost the peer: "+after.connection)
-	add(before.role != RolePrimary && after.role == RolePrimary, "replication.promoted", "this replica is primary")
-	add(before.role == RolePrimary && after.role != RolePrimary, "replication.demoted", "this replica is no longer primary")
-	add(before.frozen() == "" && after.frozen() != "", "replication.suspended", "I/O is frozen: "+after.frozen())
-	add(before.frozen() != "" && after.frozen() == "", "replication.resumed", "I/O goes on")
-	add(!before.syncing() && after.syncing(), "replication.resync-started", "resync as "+after.replication)
-	add(before.syncing() && after.replication == established, "replication.resync-finished", "the replicas are equal")
-	add(!before.splitBrain && after.splitBrain, "replication.split-brain", "both replicas were written apart from each other")
+	add(!was && is, events.ReplicationConnected, "connected to the peer")
+	add(was && !is, events.ReplicationDisconnected, "lost the peer: "+after.connection)
+	add(before.role != resources.RolePrimary && after.role == resources.RolePrimary, events.ReplicationPromoted, "this replica is primary")
+	add(before.role == resources.RolePrimary && after.role != resources.RolePrimary, events.ReplicationDemoted, "this replica is no longer primary")
+	add(before.frozen() == "" && after.frozen() != "", events.ReplicationSuspended, "I/O is frozen: "+after.frozen())
+	add(before.frozen() != "" && after.frozen() == "", events.ReplicationResumed, "I/O goes on")
+	add(!before.syncing() && after.syncing(), events.ReplicationResyncStarted, "resync as "+after.replication)
+	add(before.syncing() && after.replication == established, events.ReplicationResyncFinished, "the replicas are equal")
+	add(!before.splitBrain && after.splitBrain, events.ReplicationSplitBrain, "both replicas were written apart from each other")
 	add(before.failures < after.failures, ioError, "the backing disk was lost")
 
 	return out

@@ -9,10 +9,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/authority"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // SpecController decides what the replica of this node should be.
@@ -24,16 +22,16 @@ func (*SpecController) Name() string { return "replication.SpecController" }
 // Inputs implements controller.Controller.
 func (*SpecController) Inputs() []controller.Input {
 	return []controller.Input{
-		resources.Input(authority.AuthorityStatusType, authority.AuthorityStatusID),
-		resources.Input(node.ConfigType, node.ConfigID),
-		resources.Input(ReplicaStatusType, ReplicaStatusID),
-		resources.Input(DeviceUseType, DeviceUseID),
+		resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
+		resources.Input(resources.ReplicaStatusType, resources.ReplicaStatusID),
+		resources.Input(resources.DeviceUseType, resources.DeviceUseID),
 	}
 }
 
 // Outputs implements controller.Controller.
 func (*SpecController) Outputs() []controller.Output {
-	return []controller.Output{{Type: ReplicaSpecType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.ReplicaSpecType, Kind: controller.OutputExclusive}}
 }
 
 // Run implements controller.Controller.
@@ -54,36 +52,36 @@ func (c *SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 }
 
 func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) error {
-	cfg, err := resources.Read[*node.NodeConfig](ctx, r, node.ConfigID)
+	cfg, err := resources.Read[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil || cfg == nil || !cfg.TypedSpec().Self().Has(config.RoleMetadata) {
 		return err
 	}
 
 	facts := facts{}
 
-	facts.use, err = resources.Spec[*DeviceUse](ctx, r, DeviceUseID)
+	facts.use, err = resources.Spec[*resources.DeviceUse](ctx, r, resources.DeviceUseID)
 	if err != nil {
 		return err
 	}
 
-	facts.record, err = resources.Spec[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+	facts.record, err = resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil {
 		return err
 	}
 
-	facts.replica, err = resources.Spec[*ReplicaStatus](ctx, r, ReplicaStatusID)
+	facts.replica, err = resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
 	if err != nil {
 		return err
 	}
 
-	facts.before, err = resources.Spec[*ReplicaSpec](ctx, r, ReplicaSpecID)
+	facts.before, err = resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 	if err != nil {
 		return err
 	}
 
 	wanted := decide(cfg.TypedSpec().Config, facts)
 
-	err = safe.WriterModify(ctx, r, NewReplicaSpec(), func(res *ReplicaSpec) error {
+	err = safe.WriterModify(ctx, r, resources.NewReplicaSpec(), func(res *resources.ReplicaSpec) error {
 		*res.TypedSpec() = wanted
 
 		return nil
@@ -97,15 +95,15 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 
 // facts are what the decision is made from; nil is what isn't known.
 type facts struct {
-	record  *authority.AuthorityStatusSpec
-	replica *ReplicaStatusSpec
-	before  *ReplicaSpecSpec
-	use     *DeviceUseSpec
+	record  *resources.AuthorityStatusSpec
+	replica *resources.ReplicaStatusSpec
+	before  *resources.ReplicaSpecSpec
+	use     *resources.DeviceUseSpec
 }
 
 // decide is the whole decision.
-func decide(cfg *config.Config, f facts) ReplicaSpecSpec {
-	out := ReplicaSpecSpec{
+func decide(cfg *config.Config, f facts) resources.ReplicaSpecSpec {
+	out := resources.ReplicaSpecSpec{
 		Device:      cfg.Node.Replica.Device,
 		SelfAddress: cfg.Self().Address.String(),
 	}
@@ -144,7 +142,7 @@ func decide(cfg *config.Config, f facts) ReplicaSpecSpec {
 
 	switch {
 	case mine && !f.record.HandsOver():
-		out.Role, out.Epoch, out.First = RolePrimary, f.record.Epoch, !f.record.Formatted
+		out.Role, out.Epoch, out.First = resources.RolePrimary, f.record.Epoch, !f.record.Formatted
 		out.Restored = out.First && f.record.MetaVersion > 0
 		out.PeerYields = f.yields(out.Peer)
 	case f.unknown():
@@ -152,9 +150,9 @@ func decide(cfg *config.Config, f facts) ReplicaSpecSpec {
 		out.Epoch = f.record.Epoch
 	case f.use.Mounted && f.primary():
 		// It can't be secondary before it is unmounted.
-		out.Role, out.Epoch = RolePrimary, f.lastEpoch()
+		out.Role, out.Epoch = resources.RolePrimary, f.lastEpoch()
 	default:
-		out.Role, out.Epoch = RoleSecondary, f.record.Epoch
+		out.Role, out.Epoch = resources.RoleSecondary, f.record.Epoch
 	}
 
 	// The lease is lost and the process that could tell a client so is dead: what
@@ -190,7 +188,7 @@ func (f facts) brokenOff() bool { return f.replica != nil && f.replica.BrokenOff
 
 func (f facts) diskLost() bool { return f.replica != nil && f.replica.IOErrors > 0 }
 
-func (f facts) primary() bool { return f.replica != nil && f.replica.Role == RolePrimary }
+func (f facts) primary() bool { return f.replica != nil && f.replica.Role == resources.RolePrimary }
 
 // unknown: the kernel has not told the role yet.
 func (f facts) unknown() bool { return f.replica == nil || f.replica.Role == "" }

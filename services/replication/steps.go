@@ -7,7 +7,8 @@ import (
 	"os"
 	"time"
 
-	"antler/services/authority"
+	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // Fencer has the quorum record that a replica is outdated.
@@ -37,14 +38,14 @@ type actions struct {
 	sound   mark
 	fencer  Fencer
 	saver   Saver
-	timing  authority.Timing
+	timing  timing.Timing
 	helpers func() (bool, error)
 }
 
 // outcome of a step.
 type outcome struct {
 	step  step
-	begun ReplicaSpecSpec
+	begun resources.ReplicaSpecSpec
 	err   error
 	// found is what stepInspect found, measured what stepMeasure or stepJudge read.
 	found    finding
@@ -54,7 +55,7 @@ type outcome struct {
 }
 
 // take carries out one step. look gives the latest that the kernel told.
-func (a actions) take(ctx context.Context, s step, spec ReplicaSpecSpec, look func() kernel) outcome {
+func (a actions) take(ctx context.Context, s step, spec resources.ReplicaSpecSpec, look func() kernel) outcome {
 	out := outcome{step: s, begun: spec}
 
 	limit := commandTimeout
@@ -113,14 +114,14 @@ func (a actions) take(ctx context.Context, s step, spec ReplicaSpecSpec, look fu
 
 // create makes a replica on a blank device. Each stage can be repeated, and none
 // is begun before what it needs to be recognised afterwards is on disk.
-func (a actions) create(ctx context.Context, spec ReplicaSpecSpec) error {
+func (a actions) create(ctx context.Context, spec resources.ReplicaSpecSpec) error {
 	// The last look may have been seconds ago.
 	found, err := a.inspector.inspect(ctx, spec.Device, spec.ConsentID)
 	if err != nil {
 		return err
 	}
 
-	if found.phase != PhaseBlank {
+	if found.phase != resources.ReplicaPhaseBlank {
 		return fmt.Errorf("%s is no longer blank: %s", spec.Device, found.problem)
 	}
 
@@ -156,7 +157,7 @@ func (a actions) create(ctx context.Context, spec ReplicaSpecSpec) error {
 }
 
 // configure writes the configuration that drbdadm reads.
-func (a actions) configure(path string, spec ReplicaSpecSpec) error {
+func (a actions) configure(path string, spec resources.ReplicaSpecSpec) error {
 	content, err := a.drbd.renderConfig(spec, a.timing)
 	if err != nil {
 		return err
@@ -167,7 +168,7 @@ func (a actions) configure(path string, spec ReplicaSpecSpec) error {
 
 // up makes what is in force what is wanted. The file of that name is what is in force, and
 // with whom DRBD is connected: it is replaced only when that is so.
-func (a actions) up(ctx context.Context, spec ReplicaSpecSpec) error {
+func (a actions) up(ctx context.Context, spec resources.ReplicaSpecSpec) error {
 	err := a.inspector.marker.finish()
 	if err != nil {
 		return err
@@ -248,7 +249,7 @@ const (
 // promote tries until ctx ends. The quorum has granted this node the epoch: a
 // peer that still seems to be primary is dead, hung, or on its way out. DRBD
 // notices the first by itself; from the others it is parted.
-func (a actions) promote(ctx context.Context, spec ReplicaSpecSpec, look func() kernel) error {
+func (a actions) promote(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel) error {
 	err := a.drbd.NeedBoth(ctx, spec)
 	if err != nil {
 		return err
@@ -304,11 +305,11 @@ func (a actions) promote(ctx context.Context, spec ReplicaSpecSpec, look func() 
 
 // awaitYield gives a peer that unmounts half of the time that there is: to be
 // parted from it would cost a resync. Others get none.
-func (a actions) awaitYield(ctx context.Context, spec ReplicaSpecSpec, look func() kernel) {
+func (a actions) awaitYield(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel) {
 	ctx, cancel := context.WithTimeout(ctx, a.timing.PromoteDeadline/2)
 	defer cancel()
 
-	for spec.PeerYields && look().connection == connected && look().peerRole == RolePrimary {
+	for spec.PeerYields && look().connection == connected && look().peerRole == resources.RolePrimary {
 		select {
 		case <-ctx.Done():
 			return
@@ -337,7 +338,7 @@ func explain(err error) error {
 
 // fence is for I/O that is frozen, be DRBD's handler on its way or not, and for a
 // peer that is connected and not written to: nobody asks the quorum then, but us.
-func (a actions) fence(ctx context.Context, spec ReplicaSpecSpec, look func() kernel) error {
+func (a actions) fence(ctx context.Context, spec resources.ReplicaSpecSpec, look func() kernel) error {
 	outdate := func(ctx context.Context) error {
 		err := a.fencer.Outdate(ctx, spec.Peer)
 		if err != nil {

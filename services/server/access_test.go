@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
+	"antler/api/config"
+	"antler/api/config/gen"
 )
 
 const zapErrorLevel = zapcore.FatalLevel

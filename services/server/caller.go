@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // Role is what a caller may do.

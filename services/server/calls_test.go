@@ -16,10 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/kubernetes"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 func TestVolumeCallsGoToTheServingNode(t *testing.T) {
@@ -85,11 +83,11 @@ func TestCallsAreNotPassedOnTwice(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
-	status1 := authority.NewAuthorityStatus()
+	status1 := resources.NewAuthorityStatus()
 	*status1.TypedSpec() = healthyAuthority("n1", "n2", 6)
 	c.put(c.node("n1"), status1)
 
-	report := authority.NewNodeReport("n2")
+	report := resources.NewNodeReport("n2")
 	report.TypedSpec().Alive = true
 	report.TypedSpec().Report = healthyReport("n2", "n2", 6)
 	c.put(c.node("n1"), report)
@@ -169,10 +167,10 @@ func TestResourcesByAliasAndWithoutSecrets(t *testing.T) {
 func TestServicesAndLogs(t *testing.T) {
 	c := newCluster(t)
 
-	running := containers.NewContainerStatus("chunkserver")
+	running := resources.NewContainerStatus("chunkserver")
 	running.TypedSpec().Running, running.TypedSpec().PID = true, 77
 	c.put(c.node("n1"), running)
-	c.put(c.node("n1"), containers.NewContainerSpec("metalogger"))
+	c.put(c.node("n1"), resources.NewContainerSpec("metalogger"))
 
 	nodes := antlerv1.NewNodeServiceClient(c.dial("n1", c.files.Reader))
 
@@ -253,8 +251,8 @@ func TestMetrics(t *testing.T) {
 	c.serve("n1", 5)
 	c.node("n1").events.Emit("node.started", 0, "")
 
-	provisioner := kubernetes.NewProvisionerStatus()
-	*provisioner.TypedSpec() = kubernetes.ProvisionerStatusSpec{Phase: kubernetes.ProvisionerWorking, Done: kubernetes.ProvisionerCounts{Provisioned: 3}}
+	provisioner := resources.NewProvisionerStatus()
+	*provisioner.TypedSpec() = resources.ProvisionerStatusSpec{Phase: resources.ProvisionerWorking, Done: resources.ProvisionerCounts{Provisioned: 3}}
 	require.NoError(t, c.node("n1").state.Create(t.Context(), provisioner))
 
 	recorder := httptest.NewRecorder()

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/eventlog"
 )
 
 // askWait is what another node gets to answer a part of the status.
@@ -152,7 +153,7 @@ func (s *Server) holder(ctx context.Context) (string, error) {
 
 // WatchEvents implements antlerv1.ClusterServiceServer.
 func (c *clusterService) WatchEvents(request *antlerv1.WatchEventsRequest, stream antlerv1.ClusterService_WatchEventsServer) error {
-	query := Query{Tail: int(request.GetTail()), Follow: request.GetFollow()}
+	query := eventlog.Query{Tail: int(request.GetTail()), Follow: request.GetFollow()}
 
 	if request.Since != nil {
 		if request.Since.CheckValid() != nil {
@@ -162,7 +163,7 @@ func (c *clusterService) WatchEvents(request *antlerv1.WatchEventsRequest, strea
 		query.Since = request.Since.AsTime()
 	}
 
-	send := func(event Event) error {
+	send := func(event eventlog.Event) error {
 		return stream.Send(&antlerv1.WatchEventsResponse{Event: eventToAPI(event)})
 	}
 

@@ -20,13 +20,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"antler/api/config"
+	"antler/api/config/gen"
+	"antler/api/resources"
 	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/metadata/files"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
-	"antler/services/replication"
+	"antler/services/eventlog"
+	"antler/services/mfs/files"
 	"antler/services/volume"
 )
 
@@ -49,7 +48,7 @@ type testCluster struct {
 
 type testNode struct {
 	state     state.State
-	events    *EventLog
+	events    *eventlog.Log
 	authority *fakeAuthority
 	volumes   *fakeVolumes
 	metadata  *fakeMetadata
@@ -109,7 +108,7 @@ func (c *testCluster) start(cfg *config.Config, listener net.Listener, dial func
 	name := cfg.Node.Name
 	n := &testNode{
 		state:   state.WrapCore(namespaced.NewState(inmem.Build)),
-		events:  NewEventLog(name, time.Now),
+		events:  eventlog.New(name, time.Now),
 		volumes: &fakeVolumes{},
 		tcp:     listener.Addr(),
 		socket:  filepath.Join(t.TempDir(), "antlerd.sock"),
@@ -120,8 +119,8 @@ func (c *testCluster) start(cfg *config.Config, listener net.Listener, dial func
 		Node: name, Data: filepath.Join(root, "mfs"), SavedIn: root, Metalogger: filepath.Join(root, "metalogger"),
 	}}
 
-	require.NoError(t, RegisterResources(t.Context(), n.state))
-	require.NoError(t, n.state.Create(t.Context(), node.NewNodeConfig(cfg)))
+	require.NoError(t, resources.Register(t.Context(), n.state))
+	require.NoError(t, n.state.Create(t.Context(), resources.NewNodeConfig(cfg)))
 
 	options := Options{
 		Config: cfg, State: n.state, Events: n.events, Logger: zaptest.NewLogger(t, zaptest.Level(zapErrorLevel)),
@@ -185,16 +184,16 @@ func (c *testCluster) dialWith(node string, conf *tls.Config) *grpc.ClientConn {
 func (c *testCluster) serve(holder string, epoch uint64) {
 	for name, n := range c.nodes {
 		for _, other := range []string{"n1", "n2", "n3"} {
-			report := authority.NewNodeReport(other)
+			report := resources.NewNodeReport(other)
 			report.TypedSpec().Alive = true
 			report.TypedSpec().Report = healthyReport(other, holder, epoch)
 			c.put(n, report)
 		}
 
-		master := metadata.NewMasterStatus()
+		master := resources.NewMasterStatus()
 		m := healthyReport(name, holder, epoch).Master
-		*master.TypedSpec() = metadata.MasterStatusSpec{
-			Phase: metadata.Phase(m.Phase), Epoch: m.Epoch, Answering: m.Answering, Chunkservers: m.Chunkservers,
+		*master.TypedSpec() = resources.MasterStatusSpec{
+			Phase: resources.MasterPhase(m.Phase), Epoch: m.Epoch, Answering: m.Answering, Chunkservers: m.Chunkservers,
 			TotalSpace: m.TotalSpace, FreeSpace: m.FreeSpace, Version: m.Version, Chunks: m.Chunks,
 		}
 		c.put(n, master)
@@ -203,18 +202,18 @@ func (c *testCluster) serve(holder string, epoch uint64) {
 			c.put(n, replicaOf(healthyReport(name, holder, epoch).Replica))
 		}
 
-		status := authority.NewAuthorityStatus()
+		status := resources.NewAuthorityStatus()
 		*status.TypedSpec() = healthyAuthority(name, holder, epoch)
 		c.put(n, status)
 	}
 }
 
 // replicaOf is what a node knows itself of what it reports.
-func replicaOf(r authority.ReplicaReport) *replication.ReplicaStatus {
-	replica := replication.NewReplicaStatus()
-	*replica.TypedSpec() = replication.ReplicaStatusSpec{
-		Phase: replication.Phase(r.Phase), Role: replication.Role(r.Role), Disk: r.Disk, Connection: r.Connection, PeerDisk: r.PeerDisk,
-		SyncPercent: r.SyncPercent, Comparison: replication.Comparison(r.Comparison),
+func replicaOf(r resources.ReplicaReport) *resources.ReplicaStatus {
+	replica := resources.NewReplicaStatus()
+	*replica.TypedSpec() = resources.ReplicaStatusSpec{
+		Phase: resources.ReplicaPhase(r.Phase), Role: resources.ReplicaRole(r.Role), Disk: r.Disk, Connection: r.Connection, PeerDisk: r.PeerDisk,
+		SyncPercent: r.SyncPercent, Comparison: resources.Comparison(r.Comparison),
 	}
 
 	return replica
@@ -236,25 +235,25 @@ func (c *testCluster) put(n *testNode, r resource.Resource) {
 	require.NoError(c.t, n.state.Update(ctx, r))
 }
 
-func healthyAuthority(self, holder string, epoch uint64) authority.AuthorityStatusSpec {
-	return authority.AuthorityStatusSpec{
-		Phase: authority.PhaseFormed, Formatted: true, Epoch: epoch, Holder: holder, Self: self, IsHolder: self == holder,
+func healthyAuthority(self, holder string, epoch uint64) resources.AuthorityStatusSpec {
+	return resources.AuthorityStatusSpec{
+		Phase: resources.AuthorityPhaseFormed, Formatted: true, Epoch: epoch, Holder: holder, Self: self, IsHolder: self == holder,
 		LeaseValid: self == holder, Leader: "n3", HaveQuorum: true, Voting: true,
 		Replicas: []string{"n1", "n2"}, UpToDate: []string{"n1", "n2"},
 	}
 }
 
-func healthyReport(name, holder string, epoch uint64) authority.Report {
-	report := authority.Report{Version: "v1", Services: map[string]string{"chunkserver": "running"}}
+func healthyReport(name, holder string, epoch uint64) resources.Report {
+	report := resources.Report{Version: "v1", Services: map[string]string{"chunkserver": "running"}}
 
 	if name != "n3" {
-		report.Replica = authority.ReplicaReport{Phase: "up", Role: "Secondary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100}
-		report.Master = authority.MasterReport{Phase: "stopped"}
+		report.Replica = resources.ReplicaReport{Phase: "up", Role: "Secondary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100}
+		report.Master = resources.MasterReport{Phase: "stopped"}
 	}
 
 	if name == holder {
 		report.Replica.Role = "Primary"
-		report.Master = authority.MasterReport{
+		report.Master = resources.MasterReport{
 			Phase: "serving", Epoch: epoch, Answering: true, Version: "4.57.5", Chunkservers: 3,
 			TotalSpace: 3 << 40, FreeSpace: 2 << 40, Chunks: 1234,
 		}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/replication"
+	"antler/api/resources"
 )
 
 // A disk that forgot in a power cut what it had said was written looks up to date to DRBD
@@ -26,8 +26,8 @@ const (
 )
 
 // comparison is what the one that serves says of the two replicas.
-func (s snapshot) comparison() replication.Comparison {
-	return replication.Comparison(s.reports[s.authority.Holder].Report.Replica.Comparison)
+func (s snapshot) comparison() resources.Comparison {
+	return resources.Comparison(s.reports[s.authority.Holder].Report.Replica.Comparison)
 }
 
 // waitsFor says what a move to the target that could have begun before has to wait for
@@ -48,9 +48,9 @@ func (s snapshot) waitsFor(target string) string {
 		return target + " takes over"
 	case !slices.Contains(s.authority.UpToDate, target):
 		return fmt.Sprintf("the replica of %s lacks acknowledged writes", target)
-	case replica.Role != string(replication.RolePrimary) || replica.Connection != connectedReplica || replica.PeerDisk != upToDateReplica:
+	case replica.Role != string(resources.RolePrimary) || replica.Connection != connectedReplica || replica.PeerDisk != upToDateReplica:
 		return fmt.Sprintf("%s has yet to hear of the replica of %s", holder, target)
-	case s.comparison() == replication.ComparisonOutstanding:
+	case s.comparison() == resources.ComparisonOutstanding:
 		return fmt.Sprintf("%s has yet to compare its replica with that of %s since they were connected", holder, target)
 	default:
 		return ""
@@ -107,7 +107,7 @@ func (m *move) awaitCompared(ctx context.Context) (snapshot, error) {
 // mayBegin refuses what the wait has shown to be impossible, or unsafe.
 func (m *move) mayBegin(known snapshot) error {
 	_, err := known.switchoverTarget(m.target)
-	if err != nil || known.serves(m.target) || known.comparison() != replication.ComparisonDifferent {
+	if err != nil || known.serves(m.target) || known.comparison() != resources.ComparisonDifferent {
 		return err
 	}
 
@@ -132,7 +132,7 @@ func (m *move) stillWaiting(ctx context.Context, known snapshot, waiting string)
 	}
 
 	text := fmt.Sprintf("switch over to %s: not begun: %s", m.target, waiting)
-	if known.comparison() != replication.ComparisonOutstanding {
+	if known.comparison() != resources.ComparisonOutstanding {
 		return problem(codes.DeadlineExceeded, "NOT_BEGUN", text, "`antlerctl status` shows what is wrong; --timeout gives it longer")
 	}
 

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/moosefs"
-	"antler/services/node/config"
-	"antler/services/node/upgrade"
+	"antler/api/config"
+	"antler/api/events"
+	"antler/services/health"
 )
 
 // Configuration is what is asked of the node about its own.
@@ -59,7 +59,7 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 		return nil, err
 	}
 
-	reply.Missing = upgrade.Missing(status.GetCluster(), reply.GetNode())
+	reply.Missing = health.NodeProblem(status.GetCluster(), reply.GetNode())
 
 	if reply.GetInForce() || request.GetCheck() {
 		return reply, nil
@@ -78,7 +78,7 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 		return nil, explained(err, "configure "+reply.GetNode())
 	}
 
-	s.options.Events.Emit("node.configured", 0, CallerFrom(ctx).Name+" gave this node another configuration")
+	s.options.Events.Emit(events.NodeConfigured, 0, CallerFrom(ctx).Name+" gave this node another configuration")
 
 	// It ends when the answer is on its way.
 	context.AfterFunc(ctx, func() { n.restartWith(reply.GetRestartsMachine()) })
@@ -118,8 +118,8 @@ func (n *nodeService) mayTake(ctx context.Context, next *config.Config, patient 
 // one with another would be without it, and the cluster could do without none of the others.
 func keepsFloatingAddress(running, next config.Cluster) error {
 	// Both were validated.
-	from, _ := moosefs.FloatingIPv4(running)
-	to, _ := moosefs.FloatingIPv4(next)
+	from, _ := config.FloatingIPv4(running)
+	to, _ := config.FloatingIPv4(next)
 
 	if from == to {
 		return nil

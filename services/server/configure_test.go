@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/services/authority"
-	"antler/services/node/config"
 )
 
 // fakeConfiguration takes what next is for any file but "bad".

@@ -9,13 +9,15 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/events"
+	"antler/services/eventlog"
 )
 
 // gatherWait is what a node gets to send the events it has kept.
 const gatherWait = 2 * time.Second
 
 // source is where a node's events come from.
-type source func(ctx context.Context, q Query, each func(Event) error) error
+type source func(ctx context.Context, q eventlog.Query, each func(eventlog.Event) error) error
 
 // sources are the event logs of all nodes.
 func (s *Server) sources() map[string]source {
@@ -33,7 +35,7 @@ func (s *Server) sources() map[string]source {
 }
 
 func (s *Server) remoteEvents(node string) source {
-	return func(ctx context.Context, q Query, each func(Event) error) error {
+	return func(ctx context.Context, q eventlog.Query, each func(eventlog.Event) error) error {
 		conn, err := s.peers.to(node)
 		if err != nil {
 			return err
@@ -69,9 +71,9 @@ func (s *Server) remoteEvents(node string) source {
 // watchAll gives the events of all nodes to each: first what happened, in the
 // order of the nodes' clocks, then what happens. Nodes that don't answer are
 // left out until they do.
-func (s *Server) watchAll(ctx context.Context, q Query, each func(Event) error) error {
+func (s *Server) watchAll(ctx context.Context, q eventlog.Query, each func(eventlog.Event) error) error {
 	sources := s.sources()
-	past := gather(ctx, sources, Query{Since: q.Since})
+	past := gather(ctx, sources, eventlog.Query{Since: q.Since})
 
 	// The next one wanted of each node.
 	next := map[string]time.Time{}
@@ -101,20 +103,20 @@ func (s *Server) watchAll(ctx context.Context, q Query, each func(Event) error) 
 	return s.follow(ctx, sources, next, each)
 }
 
-func gather(ctx context.Context, sources map[string]source, q Query) []Event {
+func gather(ctx context.Context, sources map[string]source, q eventlog.Query) []eventlog.Event {
 	ctx, cancel := context.WithTimeout(ctx, gatherWait)
 	defer cancel()
 
 	var (
 		mu   sync.Mutex
-		all  []Event
+		all  []eventlog.Event
 		wait sync.WaitGroup
 	)
 
 	for _, read := range sources {
 		wait.Go(func() {
 			// What a node could say before it failed is better than nothing.
-			_ = read(ctx, q, func(event Event) error {
+			_ = read(ctx, q, func(event eventlog.Event) error {
 				mu.Lock()
 				defer mu.Unlock()
 
@@ -126,16 +128,16 @@ func gather(ctx context.Context, sources map[string]source, q Query) []Event {
 	}
 
 	wait.Wait()
-	slices.SortStableFunc(all, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(all, func(a, b eventlog.Event) int { return a.Time.Compare(b.Time) })
 
 	return all
 }
 
-func (s *Server) follow(ctx context.Context, sources map[string]source, next map[string]time.Time, each func(Event) error) error {
+func (s *Server) follow(ctx context.Context, sources map[string]source, next map[string]time.Time, each func(eventlog.Event) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	events := make(chan Event)
+	events := make(chan eventlog.Event)
 
 	for node, read := range sources {
 		go s.followOne(ctx, read, next[node], events)
@@ -155,9 +157,9 @@ func (s *Server) follow(ctx context.Context, sources map[string]source, next map
 }
 
 // followOne goes on after a node was away, with what it has emitted since.
-func (s *Server) followOne(ctx context.Context, read source, next time.Time, events chan<- Event) {
+func (s *Server) followOne(ctx context.Context, read source, next time.Time, events chan<- eventlog.Event) {
 	for {
-		_ = read(ctx, Query{Since: next, Follow: true}, func(event Event) error {
+		_ = read(ctx, eventlog.Query{Since: next, Follow: true}, func(event eventlog.Event) error {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
@@ -176,14 +178,14 @@ func (s *Server) followOne(ctx context.Context, read source, next time.Time, eve
 	}
 }
 
-func eventToAPI(e Event) *antlerv1.Event {
+func eventToAPI(e eventlog.Event) *antlerv1.Event {
 	return &antlerv1.Event{
-		Time: timestamppb.New(e.Time), Node: e.Node, Sequence: e.Sequence, Kind: e.Kind, Epoch: e.Epoch, Message: e.Message,
+		Time: timestamppb.New(e.Time), Node: e.Node, Sequence: e.Sequence, Kind: string(e.Kind), Epoch: e.Epoch, Message: e.Message,
 	}
 }
 
-func eventFromAPI(e *antlerv1.Event) Event {
-	return Event{
-		Time: e.GetTime().AsTime(), Node: e.GetNode(), Sequence: e.GetSequence(), Kind: e.GetKind(), Epoch: e.GetEpoch(), Message: e.GetMessage(),
+func eventFromAPI(e *antlerv1.Event) eventlog.Event {
+	return eventlog.Event{
+		Time: e.GetTime().AsTime(), Node: e.GetNode(), Sequence: e.GetSequence(), Kind: events.Kind(e.GetKind()), Epoch: e.GetEpoch(), Message: e.GetMessage(),
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // unary and stream are what every call goes through: who is it, may it, and

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // interruptWait is what a node gets to end connections: clients wait for it.

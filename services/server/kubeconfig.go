@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/events"
 )
 
 // Kubeconfigs is what is asked of the node about the files that say where Kubernetes is. Errors say
@@ -44,7 +45,7 @@ func (n *nodeService) SetKubeconfig(ctx context.Context, request *antlerv1.SetKu
 	}
 
 	if !kept {
-		n.server.options.Events.Emit("node.kubeconfig", 0, CallerFrom(ctx).Name+" gave this node another kubeconfig")
+		n.server.options.Events.Emit(events.NodeKubeconfig, 0, CallerFrom(ctx).Name+" gave this node another kubeconfig")
 	}
 
 	return &antlerv1.SetKubeconfigResponse{Node: n.server.options.Config.Node.Name, Path: path, Kept: kept}, nil

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // Metadata is what this node keeps of the metadata.

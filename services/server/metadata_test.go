@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/metadata/files"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // fakeMetadata is the real places, and a master that saves nothing.
@@ -211,7 +211,7 @@ func TestSourcesOfWhatWasGivenUpAreLast(t *testing.T) {
 	}
 
 	spec := healthyAuthority("n3", "n1", 5)
-	spec.Audit = []authority.Audit{{Kind: authority.KindRestore, Epoch: 5, Who: "ann", At: before.Add(time.Minute).Unix()}}
+	spec.Audit = []resources.Audit{{Kind: resources.CommandRestore, Epoch: 5, Who: "ann", At: before.Add(time.Minute).Unix()}}
 	c.authorityIs("n3", spec)
 
 	reply, err := antlerv1.NewMetadataServiceClient(c.dial("n3", c.files.Reader)).ListSources(t.Context(), &antlerv1.ListSourcesRequest{})
@@ -233,7 +233,7 @@ func TestRestoreOntoANewCluster(t *testing.T) {
 
 	for _, name := range []string{"n1", "n2", "n3"} {
 		spec := healthyAuthority(name, "", 0)
-		spec.Phase, spec.Formatted = authority.PhaseForming, false
+		spec.Phase, spec.Formatted = resources.AuthorityPhaseForming, false
 		c.authorityIs(name, spec)
 	}
 
@@ -263,7 +263,7 @@ func TestRestoreIsRefused(t *testing.T) {
 		{"while somebody serves", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) { c.serve("n1", 5) }, "SERVING"},
 		{"while another one is under way", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
 			spec := healthyAuthority("n3", "n1", 6)
-			spec.Phase, spec.Formatted, spec.MetaVersion = authority.PhaseForming, false, 80
+			spec.Phase, spec.Formatted, spec.MetaVersion = resources.AuthorityPhaseForming, false, 80
 			c.authorityIs("n3", spec)
 		}, "RESTORING"},
 		{"from another file system", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
@@ -321,7 +321,7 @@ func TestRestoreFromAReplicaThatCouldNotServe(t *testing.T) {
 // A blank disk in the place of a replica is nothing to wait for.
 func TestAReplacedReplicaIsNotTheOneThatCounts(t *testing.T) {
 	known := healthySnapshot(t)
-	known.change("n2", func(r *authority.NodeReportSpec) { r.Report.Replica.Disk = "Inconsistent" })
+	known.change("n2", func(r *resources.NodeReportSpec) { r.Report.Replica.Disk = "Inconsistent" })
 
 	reply := &antlerv1.ListSourcesResponse{}
 	known.addClosedReplicas(reply)
@@ -332,7 +332,7 @@ func TestAReplacedReplicaIsNotTheOneThatCounts(t *testing.T) {
 	require.Contains(t, reply.Sources[1].Problem, "its disk is a blank one")
 	require.False(t, reply.Sources[1].Current)
 
-	known.change("n2", func(r *authority.NodeReportSpec) { r.Alive = false })
+	known.change("n2", func(r *resources.NodeReportSpec) { r.Alive = false })
 	require.Contains(t, known.closedReplica("n2").Problem, "bring it back")
 
 	known.authority.UpToDate = []string{"n1"}

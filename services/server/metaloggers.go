@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
 )
 
 // metaloggerLate is for how long a metalogger may have written nothing down. The master makes a
@@ -30,5 +31,5 @@ func (s snapshot) metaloggerProblem(list *problemList, member config.Member) {
 	}
 
 	list.warn(member.Name, fmt.Sprintf("the metalogger on %s has %s: should both replicas be lost, what came then is lost as well", member.Name, has),
-		fmt.Sprintf("`antlerctl logs mfsmetalogger -n %s` says why; look whether there is room below %s", member.Name, config.StateDir)).Reason = "METALOGGER_BEHIND"
+		fmt.Sprintf("`antlerctl logs mfsmetalogger -n %s` says why; look whether there is room below %s", member.Name, constants.StateDir)).Reason = "METALOGGER_BEHIND"
 }

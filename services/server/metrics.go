@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"antler/services/kubernetes"
+	"antler/api/resources"
 )
 
 // ServeMetrics serves /metrics until ctx ends: on a loopback address to everybody, on any
@@ -144,7 +144,7 @@ func collectProvisioner(out chan<- prometheus.Metric, known snapshot) {
 	done := prometheus.NewDesc("antler_provisioner_operations_total", "What was done for claims since antlerd's start; each that failed is tried again.", []string{"operation"}, nil)
 
 	p := known.provisioner
-	out <- prometheus.MustNewConstMetric(working, prometheus.GaugeValue, truth(p.Phase == kubernetes.ProvisionerWorking && p.Error == ""))
+	out <- prometheus.MustNewConstMetric(working, prometheus.GaugeValue, truth(p.Phase == resources.ProvisionerWorking && p.Error == ""))
 
 	for operation, count := range map[string]uint64{
 		"provision": p.Done.Provisioned, "delete": p.Done.Deleted, "expand": p.Done.Expanded, "modify": p.Done.Modified, "failed": p.Done.Failed,

@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"antler/services/kubernetes"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // serveMetrics has n1 serve its metrics at an address, and returns the port.
@@ -104,7 +104,7 @@ func TestMetricsWaitForNoAddress(t *testing.T) {
 // What alerts are made of must be there.
 func TestAlertsAreOfMetricsThatThereAre(t *testing.T) {
 	c := newCluster(t)
-	require.NoError(t, c.node("n1").state.Create(t.Context(), kubernetes.NewProvisionerStatus()))
+	require.NoError(t, c.node("n1").state.Create(t.Context(), resources.NewProvisionerStatus()))
 
 	_, body, err := scrape(t, "http://127.0.0.1:"+c.serveMetrics("127.0.0.1:0"), nil)
 	require.NoError(t, err)

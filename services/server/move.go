@@ -14,9 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/resources"
+	"antler/api/resources"
+	"antler/services/eventlog"
 )
 
 // switchoverTarget is the node asked for, or the other metadata node.
@@ -96,7 +95,7 @@ func (s snapshot) checkFailover(target, reason string, force bool) error {
 type move struct {
 	server *Server
 	target string
-	before authority.AuthorityStatusSpec
+	before resources.AuthorityStatusSpec
 	began  time.Time
 	send   func(*antlerv1.Progress) error
 	// wished: the wish was seen on record.
@@ -116,10 +115,10 @@ func (m *move) run(ctx context.Context, doing string, ask func(context.Context) 
 		return explained(err, doing)
 	}
 
-	events := make(chan Event, EventsKept)
+	events := make(chan eventlog.Event, eventlog.Capacity)
 
 	go func() {
-		_ = m.server.watchAll(ctx, Query{Since: m.began, Follow: true}, func(event Event) error {
+		_ = m.server.watchAll(ctx, eventlog.Query{Since: m.began, Follow: true}, func(event eventlog.Event) error {
 			select {
 			case events <- event:
 			case <-ctx.Done():
@@ -136,11 +135,11 @@ func (m *move) run(ctx context.Context, doing string, ask func(context.Context) 
 	return m.follow(ctx, doing, changes, events, asked)
 }
 
-func (m *move) follow(ctx context.Context, doing string, changes <-chan state.Event, events <-chan Event, asked <-chan error) error {
+func (m *move) follow(ctx context.Context, doing string, changes <-chan state.Event, events <-chan eventlog.Event, asked <-chan error) error {
 	accepted := false
 
 	// What is told before could be taken for progress of what has not begun.
-	var told <-chan Event
+	var told <-chan eventlog.Event
 
 	for {
 		select {
@@ -278,7 +277,7 @@ func (m *move) tooLate(ctx context.Context, doing string) error {
 func (s *Server) changes(ctx context.Context) (<-chan state.Event, error) {
 	out := make(chan state.Event, 16)
 
-	for _, t := range []resource.Type{authority.AuthorityStatusType, authority.NodeReportType, metadata.MasterStatusType} {
+	for _, t := range []resource.Type{resources.AuthorityStatusType, resources.NodeReportType, resources.MasterStatusType} {
 		kind := resource.NewMetadata(resources.Namespace, t, "", resource.VersionUndefined)
 
 		err := s.options.State.WatchKind(ctx, kind, out)

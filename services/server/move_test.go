@@ -11,8 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/resources"
 	"antler/services/authority"
-	"antler/services/replication"
+	"antler/services/eventlog"
 )
 
 func TestSwitchoverEndsWhenTheTargetServes(t *testing.T) {
@@ -39,16 +40,16 @@ func TestSwitchoverToWhoServesIsDone(t *testing.T) {
 }
 
 // comparisonIs what n1, which serves, says of the replicas on every node.
-func (c *testCluster) comparisonIs(comparison replication.Comparison) {
+func (c *testCluster) comparisonIs(comparison resources.Comparison) {
 	for _, n := range c.nodes {
-		told := authority.NewNodeReport("n1")
+		told := resources.NewNodeReport("n1")
 		told.TypedSpec().Alive = true
 		told.TypedSpec().Report = healthyReport("n1", "n1", 5)
 		told.TypedSpec().Report.Replica.Comparison = string(comparison)
 		c.put(n, told)
 	}
 
-	c.put(c.node("n1"), replicaOf(authority.ReplicaReport{
+	c.put(c.node("n1"), replicaOf(resources.ReplicaReport{
 		Phase: "up", Role: "Primary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100, Comparison: string(comparison),
 	}))
 }
@@ -56,7 +57,7 @@ func (c *testCluster) comparisonIs(comparison replication.Comparison) {
 func TestSwitchoverWaitsUntilTheReplicasAreCompared(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.comparisonIs(replication.ComparisonOutstanding)
+	c.comparisonIs(resources.ComparisonOutstanding)
 
 	stream, err := antlerv1.NewClusterServiceClient(c.dial("n3", c.files.Admin)).Switchover(t.Context(), &antlerv1.SwitchoverRequest{})
 	require.NoError(t, err)
@@ -81,11 +82,11 @@ func TestSwitchoverWaitsUntilTheReplicasAreCompared(t *testing.T) {
 // What is found to differ is copied, for which they are parted; and whoever serves may fail
 // meanwhile.
 func TestWhatASwitchoverWaitsFor(t *testing.T) {
-	known := func(edit func(*snapshot, *authority.ReplicaReport)) snapshot {
-		s := snapshot{authority: healthyAuthority("n3", "n1", 5), reports: map[string]authority.NodeReportSpec{}}
+	known := func(edit func(*snapshot, *resources.ReplicaReport)) snapshot {
+		s := snapshot{authority: healthyAuthority("n3", "n1", 5), reports: map[string]resources.NodeReportSpec{}}
 
 		for _, name := range []string{"n1", "n2"} {
-			s.reports[name] = authority.NodeReportSpec{Alive: true, Report: healthyReport(name, "n1", 5)}
+			s.reports[name] = resources.NodeReportSpec{Alive: true, Report: healthyReport(name, "n1", 5)}
 		}
 
 		serving := s.reports["n1"]
@@ -95,33 +96,33 @@ func TestWhatASwitchoverWaitsFor(t *testing.T) {
 		return s
 	}
 
-	for want, edit := range map[string]func(*snapshot, *authority.ReplicaReport){
-		"": func(*snapshot, *authority.ReplicaReport) {},
-		"has yet to compare": func(_ *snapshot, r *authority.ReplicaReport) {
-			r.Comparison = string(replication.ComparisonOutstanding)
+	for want, edit := range map[string]func(*snapshot, *resources.ReplicaReport){
+		"": func(*snapshot, *resources.ReplicaReport) {},
+		"has yet to compare": func(_ *snapshot, r *resources.ReplicaReport) {
+			r.Comparison = string(resources.ComparisonOutstanding)
 		},
-		"lacks acknowledged writes": func(s *snapshot, _ *authority.ReplicaReport) { s.authority.UpToDate = []string{"n1"} },
-		"has yet to hear":           func(_ *snapshot, r *authority.ReplicaReport) { r.Connection = "Connecting" },
-		"to hear of the replica":    func(_ *snapshot, r *authority.ReplicaReport) { r.Role = "Secondary" },
-		"no quorum":                 func(s *snapshot, _ *authority.ReplicaReport) { s.authority.HaveQuorum = false },
-		"nobody serves":             func(s *snapshot, _ *authority.ReplicaReport) { s.authority.Holder = "" },
-		"n2 takes over":             func(s *snapshot, _ *authority.ReplicaReport) { s.authority.Holder = "n2" },
+		"lacks acknowledged writes": func(s *snapshot, _ *resources.ReplicaReport) { s.authority.UpToDate = []string{"n1"} },
+		"has yet to hear":           func(_ *snapshot, r *resources.ReplicaReport) { r.Connection = "Connecting" },
+		"to hear of the replica":    func(_ *snapshot, r *resources.ReplicaReport) { r.Role = "Secondary" },
+		"no quorum":                 func(s *snapshot, _ *resources.ReplicaReport) { s.authority.HaveQuorum = false },
+		"nobody serves":             func(s *snapshot, _ *resources.ReplicaReport) { s.authority.Holder = "" },
+		"n2 takes over":             func(s *snapshot, _ *resources.ReplicaReport) { s.authority.Holder = "n2" },
 	} {
 		got := known(edit).waitsFor("n2")
 		require.Equal(t, want == "", got == "", got)
 		require.Contains(t, got, want)
 	}
 
-	require.Empty(t, known(func(s *snapshot, r *authority.ReplicaReport) {
-		r.Comparison = string(replication.ComparisonOutstanding)
-		s.reports["n2"] = authority.NodeReportSpec{}
+	require.Empty(t, known(func(s *snapshot, r *resources.ReplicaReport) {
+		r.Comparison = string(resources.ComparisonOutstanding)
+		s.reports["n2"] = resources.NodeReportSpec{}
 	}).waitsFor("n2"), "it is down: that is refused")
 }
 
 func TestSwitchoverThatIsTiredOfWaitingHasNotBegun(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.comparisonIs(replication.ComparisonOutstanding)
+	c.comparisonIs(resources.ComparisonOutstanding)
 
 	ctx, cancel := context.WithTimeout(t.Context(), answerTime+100*time.Millisecond)
 	defer cancel()
@@ -148,9 +149,9 @@ func TestSwitchoverIsRefused(t *testing.T) {
 			c.authorityIs("n1", spec)
 		}, codes.FailedPrecondition, "TARGET_NOT_UP_TO_DATE"},
 		{"to a node that is down", "n2", func(c *testCluster) {
-			c.put(c.node("n1"), authority.NewNodeReport("n2"))
+			c.put(c.node("n1"), resources.NewNodeReport("n2"))
 		}, codes.FailedPrecondition, "TARGET_DOWN"},
-		{"to a replica that differs", "n2", func(c *testCluster) { c.comparisonIs(replication.ComparisonDifferent) }, codes.FailedPrecondition, "REPLICAS_DIFFER"},
+		{"to a replica that differs", "n2", func(c *testCluster) { c.comparisonIs(resources.ComparisonDifferent) }, codes.FailedPrecondition, "REPLICAS_DIFFER"},
 		{"to the witness", "n3", func(*testCluster) {}, codes.InvalidArgument, ""},
 		{"to nobody", "n9", func(*testCluster) {}, codes.InvalidArgument, ""},
 		{"from nobody", "n2", func(c *testCluster) { c.serve("", 5) }, codes.FailedPrecondition, "NOBODY_SERVES"},
@@ -176,8 +177,8 @@ func TestSwitchoverIsRefused(t *testing.T) {
 	}
 }
 
-func (c *testCluster) authorityIs(node string, spec authority.AuthorityStatusSpec) {
-	status := authority.NewAuthorityStatus()
+func (c *testCluster) authorityIs(node string, spec resources.AuthorityStatusSpec) {
+	status := resources.NewAuthorityStatus()
 	*status.TypedSpec() = spec
 	c.put(c.node(node), status)
 }
@@ -193,13 +194,13 @@ func TestDroppedWish(t *testing.T) {
 
 	for _, tc := range []struct {
 		name    string
-		seen    []authority.AuthorityStatusSpec
+		seen    []resources.AuthorityStatusSpec
 		dropped bool
 	}{
-		{"not heard of yet", []authority.AuthorityStatusSpec{holds, holds}, false},
-		{"on record", []authority.AuthorityStatusSpec{holds, wish}, false},
-		{"released", []authority.AuthorityStatusSpec{wish, released}, false},
-		{"dropped", []authority.AuthorityStatusSpec{wish, holds}, true},
+		{"not heard of yet", []resources.AuthorityStatusSpec{holds, holds}, false},
+		{"on record", []resources.AuthorityStatusSpec{holds, wish}, false},
+		{"released", []resources.AuthorityStatusSpec{wish, released}, false},
+		{"dropped", []resources.AuthorityStatusSpec{wish, holds}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m := &move{server: c.node("n1").server, target: "n2", before: holds}
@@ -227,8 +228,8 @@ func TestNothingIsToldBeforeTheMoveIsAccepted(t *testing.T) {
 	c := newCluster(t)
 
 	for range 50 { // whichever of the two is looked at first
-		events, asked := make(chan Event, 1), make(chan error, 1)
-		events <- Event{Kind: "authority.leader", Message: "no leader"}
+		events, asked := make(chan eventlog.Event, 1), make(chan error, 1)
+		events <- eventlog.Event{Kind: "authority.leader", Message: "no leader"}
 
 		asked <- &authority.Rejection{Code: authority.ErrNotUpToDate, Detail: "n2 lacks writes"}
 
@@ -246,7 +247,7 @@ type failing struct{ c *testCluster }
 
 func (f failing) SetTarget(context.Context, string) error {
 	failed := healthyAuthority("n1", "", 6)
-	failed.GiveUps = map[string]authority.GiveUp{"n2": {Epoch: 6, Failed: true, Reason: "file system is damaged"}}
+	failed.GiveUps = map[string]resources.GiveUp{"n2": {Epoch: 6, Failed: true, Reason: "file system is damaged"}}
 	f.c.authorityIs("n1", failed)
 
 	return nil
@@ -319,7 +320,7 @@ func (c *testCluster) refused() {
 	for name := range c.nodes {
 		spec := healthyAuthority(name, "", 6)
 		spec.MetaVersion, spec.MetadataID, spec.UpToDate = 100, 7, []string{"n2"}
-		spec.GiveUps = map[string]authority.GiveUp{"n2": {Epoch: 6, Failed: true, Reason: tooOldReason, Streak: 1}}
+		spec.GiveUps = map[string]resources.GiveUp{"n2": {Epoch: 6, Failed: true, Reason: tooOldReason, Streak: 1}}
 		c.authorityIs(name, spec)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/containers"
+	"antler/api/resources"
 )
 
 type nodeService struct {
@@ -31,12 +31,12 @@ func (n *nodeService) ListServices(ctx context.Context, _ *antlerv1.ListServices
 
 func (n *nodeService) services(ctx context.Context) ([]*antlerv1.Service, error) {
 	// What is wanted and was never started has no status yet.
-	specs, err := safe.StateListAll[*containers.ContainerSpec](ctx, n.server.options.State)
+	specs, err := safe.StateListAll[*resources.ContainerSpec](ctx, n.server.options.State)
 	if err != nil {
 		return nil, err
 	}
 
-	statuses, err := safe.StateListAll[*containers.ContainerStatus](ctx, n.server.options.State)
+	statuses, err := safe.StateListAll[*resources.ContainerStatus](ctx, n.server.options.State)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
 )
 
 // peers are the connections to the other nodes, made when first needed and
@@ -82,7 +83,7 @@ func (p *peers) to(node string) (*grpc.ClientConn, error) {
 		}),
 	}, p.options...)
 
-	address := netip.AddrPortFrom(member.Address, config.APIPort).String()
+	address := netip.AddrPortFrom(member.Address, constants.APIPort).String()
 
 	conn, err := grpc.NewClient("passthrough:///"+address, options...)
 	if err != nil {

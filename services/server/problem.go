@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 
 	"antler/services/authority"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 	"antler/services/volume"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/metadata"
-	"antler/services/node/config"
-	"antler/services/replication"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/resources"
 )
 
 // certificateSoon is how long before its end a certificate is a problem.
@@ -79,7 +79,7 @@ func (s snapshot) quorumProblems(list *problemList) {
 
 	list.wrong(s.self, fmt.Sprintf("%s hears from no leader of the quorum, so what it shows may be old", s.self),
 		fmt.Sprintf("start %s, or repair the network to them (TCP port %d); service goes on by itself when a majority of the voters is there",
-			strings.Join(voters, " and "), config.RaftPort)).Reason = "NO_QUORUM"
+			strings.Join(voters, " and "), constants.RaftPort)).Reason = "NO_QUORUM"
 }
 
 func (s snapshot) servingProblems(list *problemList) {
@@ -110,7 +110,7 @@ func (s snapshot) servingProblems(list *problemList) {
 	}
 
 	master := s.reports[holder].Report.Master
-	if master.Phase == string(metadata.PhaseFailed) || master.Error != "" {
+	if master.Phase == string(resources.MasterPhaseFailed) || master.Error != "" {
 		list.wrong(holder, fmt.Sprintf("%s holds epoch %d and cannot serve", holder, s.authority.Epoch), master.Error).Reason = "NOT_SERVING"
 
 		return
@@ -169,7 +169,7 @@ func (s snapshot) nodeProblems(list *problemList, member config.Member) {
 
 	// This node knows it of itself, also where its quorum is lost for the same reason.
 	if problem := report.Report.StateError; problem != "" && (report.Alive || member.Name == s.self) {
-		list.wrong(member.Name, fmt.Sprintf("the disk with the state of %s (%s): %s", member.Name, config.StateDir, problem),
+		list.wrong(member.Name, fmt.Sprintf("the disk with the state of %s (%s): %s", member.Name, constants.StateDir, problem),
 			"the node goes on with what it has in memory, and may not come back from a restart: make room, or replace the card (`antlerctl node replace "+member.Name+"` says how)").Reason = "STATE_FAILED"
 	}
 
@@ -205,7 +205,7 @@ func (s snapshot) nodeProblems(list *problemList, member config.Member) {
 
 	if s.cluster.Kubernetes.DeadNode.Release && member.Has(config.RoleClient) && s.authority.Guards[member.Name].TTLMS == 0 {
 		list.warn(member.Name, fmt.Sprintf("%s has not promised to reset itself: should it die, it keeps its volumes", member.Name),
-			"it does so within seconds of antlerd's start; if not, look whether it has a watchdog ("+config.WatchdogDevice+") that is quick enough, which antlerd's log there says, and whether antlerd is of the same version on all voters").Reason = "NODE_UNGUARDED"
+			"it does so within seconds of antlerd's start; if not, look whether it has a watchdog ("+constants.WatchdogDevice+") that is quick enough, which antlerd's log there says, and whether antlerd is of the same version on all voters").Reason = "NODE_UNGUARDED"
 	}
 
 	for _, service := range servicesDown(report.Report) {
@@ -221,18 +221,18 @@ func (s snapshot) replicaProblems(list *problemList, node string) {
 	switch {
 	case replica.Error != "":
 		list.wrong(node, fmt.Sprintf("the replica on %s: %s", node, replica.Error), "").Reason = "REPLICA_FAILED"
-	case replica.Phase == string(replication.PhaseMissing):
+	case replica.Phase == string(resources.ReplicaPhaseMissing):
 		list.wrong(node, fmt.Sprintf("the replica's device on %s is missing", node), "plug the disk in").Reason = "REPLICA_MISSING"
 	case replica.Suspended != "":
 		list.wrong(node, fmt.Sprintf("I/O of the replica on %s is frozen (%s)", node, replica.Suspended),
 			"it goes on by itself as soon as a majority of the voters is there").Reason = "REPLICA_FROZEN"
 	case !s.authority.Formatted:
-	case replica.Phase == string(replication.PhaseUp) && replica.SyncPercent < 100 && replica.Disk != upToDateReplica:
+	case replica.Phase == string(resources.ReplicaPhaseUp) && replica.SyncPercent < 100 && replica.Disk != upToDateReplica:
 		list.warn(node, fmt.Sprintf("the replica on %s is being made equal, %.0f %% are done", node, replica.SyncPercent),
 			"wait: until then only one replica holds everything").Reason = "REPLICA_SYNCING"
 	case !slices.Contains(s.authority.UpToDate, node):
 		list.warn(node, fmt.Sprintf("the replica on %s lacks acknowledged writes (disk %s, connection %s)", node, orNone(replica.Disk), orNone(replica.Connection)),
-			fmt.Sprintf("it catches up by itself when it reaches its peer (TCP port %d)", config.ReplicationPort)).Reason = "REPLICA_OUTDATED"
+			fmt.Sprintf("it catches up by itself when it reaches its peer (TCP port %d)", constants.ReplicationPort)).Reason = "REPLICA_OUTDATED"
 	}
 }
 

@@ -7,11 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/kubernetes"
-	"antler/services/moosefs"
-	"antler/services/node"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // healthySnapshot is n1's view of a cluster that it serves in epoch 5.
@@ -22,19 +19,19 @@ func healthySnapshot(t *testing.T) snapshot {
 	out := snapshot{
 		cluster: cfg.Cluster, self: "n1", now: testTime(), since: testTime().Add(-time.Hour),
 		authority: healthyAuthority("n1", "n1", 5),
-		reports:   map[string]authority.NodeReportSpec{},
+		reports:   map[string]resources.NodeReportSpec{},
 	}
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		out.reports[name] = authority.NodeReportSpec{Alive: true, LastSeen: testTime(), Report: healthyReport(name, "n1", 5)}
+		out.reports[name] = resources.NodeReportSpec{Alive: true, LastSeen: testTime(), Report: healthyReport(name, "n1", 5)}
 	}
 
-	out.change("n1", func(r *authority.NodeReportSpec) { r.Report.Addresses = []string{"10.5.0.250/24"} })
+	out.change("n1", func(r *resources.NodeReportSpec) { r.Report.Addresses = []string{"10.5.0.250/24"} })
 
 	return out
 }
 
-func (s snapshot) change(node string, change func(*authority.NodeReportSpec)) {
+func (s snapshot) change(node string, change func(*resources.NodeReportSpec)) {
 	report := s.reports[node]
 	change(&report)
 	s.reports[node] = report
@@ -52,40 +49,40 @@ func TestProblems(t *testing.T) {
 	}{
 		{"none", func(*snapshot) {}, antlerv1.Health_HEALTH_OK, nil},
 		{"a node is down", func(s *snapshot) {
-			s.change("n3", func(r *authority.NodeReportSpec) { r.Alive = false })
+			s.change("n3", func(r *resources.NodeReportSpec) { r.Alive = false })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"n3 was not heard of since 2026-03-01T12:00:00Z", "look at its power, its console and its network; it comes back by itself"},
 		}},
 		{"a standby without the floating address's network", func(s *snapshot) {
-			s.change("n2", func(r *authority.NodeReportSpec) { r.Report.AddressError = "10.5.0.250 is outside every local network" })
+			s.change("n2", func(r *resources.NodeReportSpec) { r.Report.AddressError = "10.5.0.250 is outside every local network" })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the floating address on n2: 10.5.0.250 is outside every local network", ""},
 		}},
 		{"clocks that may differ", func(s *snapshot) {
-			s.change("n2", func(r *authority.NodeReportSpec) { r.Report.ClockAhead = 5 * time.Minute })
-			s.change("n3", func(r *authority.NodeReportSpec) { r.Report.ClockAhead = -2 * time.Second })
+			s.change("n2", func(r *resources.NodeReportSpec) { r.Report.ClockAhead = 5 * time.Minute })
+			s.change("n3", func(r *resources.NodeReportSpec) { r.Report.ClockAhead = -2 * time.Second })
 		}, antlerv1.Health_HEALTH_OK, nil},
 		{"clocks that differ", func(s *snapshot) {
-			s.change("n2", func(r *authority.NodeReportSpec) { r.Report.ClockAhead = -time.Hour })
+			s.change("n2", func(r *resources.NodeReportSpec) { r.Report.ClockAhead = -time.Hour })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the clocks of n2 and n1, which serves, differ by 1h0m0s", "give both the time by NTP: a node that nothing tells the time follows the one that serves, but is never put back; " +
 				"after a failover to a node whose clock is behind, what was written since can't be written to for as long"},
 		}},
 		{"a card is worn out", func(s *snapshot) {
-			s.change("n3", func(r *authority.NodeReportSpec) { r.Report.StateError = "it takes no more writes after an error" })
+			s.change("n3", func(r *resources.NodeReportSpec) { r.Report.StateError = "it takes no more writes after an error" })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the disk with the state of n3 (/var/lib/antler): it takes no more writes after an error",
 				"the node goes on with what it has in memory, and may not come back from a restart: make room, or replace the card (`antlerctl node replace n3` says how)"},
 		}},
 		{"the replica fills", func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.ReplicaFree = 40 << 20 })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.ReplicaFree = 40 << 20 })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the replica's file system has 40 MiB left beside the next dump of the metadata", "see below /var/lib/antler/meta/replica what doesn't belong there; with less than 8 MiB the master is stopped"},
 		}},
 		{"a node is dead", func(s *snapshot) {
 			s.cluster.Kubernetes.DeadNode.Release = true
-			s.authority.Guards = map[string]authority.Guard{"n1": {TTLMS: 1}, "n2": {}, "n3": {TTLMS: 1, Dead: true}}
-			s.change("n3", func(r *authority.NodeReportSpec) { r.Alive = false })
+			s.authority.Guards = map[string]resources.Guard{"n1": {TTLMS: 1}, "n2": {}, "n3": {TTLMS: 1, Dead: true}}
+			s.change("n3", func(r *resources.NodeReportSpec) { r.Alive = false })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"n3 was not heard of since 2026-03-01T12:00:00Z, and surely is without power or was reset: its volumes are free for other nodes",
 				"look at its power, its console and its network; it comes back by itself"},
@@ -93,13 +90,13 @@ func TestProblems(t *testing.T) {
 				"it does so within seconds of antlerd's start; if not, look whether it has a watchdog (/dev/watchdog) that is quick enough, which antlerd's log there says, and whether antlerd is of the same version on all voters"},
 		}},
 		{"no answer from Kubernetes", func(s *snapshot) {
-			s.provisioner = &kubernetes.ProvisionerStatusSpec{Phase: kubernetes.ProvisionerConnecting, Error: "kubeconfig /k: is not there"}
+			s.provisioner = &resources.ProvisionerStatusSpec{Phase: resources.ProvisionerConnecting, Error: "kubeconfig /k: is not there"}
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"Kubernetes's claims are not provisioned: kubeconfig /k: is not there",
 				"it is tried again by itself; `antlerctl get provisioner -n n1` shows how far it is"},
 		}},
 		{"no right to see VolumeSnapshots", func(s *snapshot) {
-			s.provisioner = &kubernetes.ProvisionerStatusSpec{Phase: kubernetes.ProvisionerWorking, SnapshotsError: "it is forbidden"}
+			s.provisioner = &resources.ProvisionerStatusSpec{Phase: resources.ProvisionerWorking, SnapshotsError: "it is forbidden"}
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"Kubernetes's VolumeSnapshots are not taken: it is forbidden",
 				"it is tried again by itself; `antlerctl get provisioner -n n1` shows how far it is"},
@@ -108,11 +105,11 @@ func TestProblems(t *testing.T) {
 			{"n1 is not sure to be reset in time should it hang: open watchdog: no such file", "load a driver for its watchdog, or end what else uses it; it is taken as soon as it can be"},
 		}},
 		{"no k3s in the image", func(s *snapshot) {
-			s.k3s = &node.K3sStatusSpec{Role: config.K3sServer, Error: "this image was built without k3s"}
+			s.k3s = &resources.K3sStatusSpec{Role: config.K3sServer, Error: "this image was built without k3s"}
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"k3s does not run on n1: this image was built without k3s", "upgrade the node to an image that was built with k3s, or remove k3s from its configuration"},
 		}},
-		{"k3s", func(s *snapshot) { s.k3s = &node.K3sStatusSpec{Role: config.K3sServer} }, antlerv1.Health_HEALTH_OK, nil},
+		{"k3s", func(s *snapshot) { s.k3s = &resources.K3sStatusSpec{Role: config.K3sServer} }, antlerv1.Health_HEALTH_OK, nil},
 		{"the first backup failed", func(s *snapshot) { s.backup.Error = "the disk is full" }, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"no backup of the metadata is being made on n1: the disk is full", "there is none on this node yet; it is tried again by itself within minutes"},
 		}},
@@ -127,38 +124,38 @@ func TestProblems(t *testing.T) {
 		}},
 		{"resynchronising", func(s *snapshot) {
 			s.authority.UpToDate = []string{"n1"}
-			s.change("n2", func(r *authority.NodeReportSpec) {
+			s.change("n2", func(r *resources.NodeReportSpec) {
 				r.Report.Replica.Disk, r.Report.Replica.Connection, r.Report.Replica.SyncPercent = "Inconsistent", "Connected", 45
 			})
 			// The side that it comes from counts as well, and lacks nothing.
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Replica.SyncPercent = 45 })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Replica.SyncPercent = 45 })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the replica on n2 is being made equal, 45 % are done", "wait: until then only one replica holds everything"},
 		}},
 		{"outdated", func(s *snapshot) {
 			s.authority.UpToDate = []string{"n1"}
-			s.change("n2", func(r *authority.NodeReportSpec) {
+			s.change("n2", func(r *resources.NodeReportSpec) {
 				r.Report.Replica.Disk, r.Report.Replica.Connection = "Outdated", "Connecting"
 			})
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the replica on n2 lacks acknowledged writes (disk Outdated, connection Connecting)", "it catches up by itself when it reaches its peer (TCP port 7789)"},
 		}},
 		{"a used disk", func(s *snapshot) {
-			s.change("n2", func(r *authority.NodeReportSpec) {
-				r.Report.Replica = authority.ReplicaReport{Phase: "refused", Error: "/dev/vdb holds ext4: use a blank disk, or wipe it with wipefs -a"}
+			s.change("n2", func(r *resources.NodeReportSpec) {
+				r.Report.Replica = resources.ReplicaReport{Phase: "refused", Error: "/dev/vdb holds ext4: use a blank disk, or wipe it with wipefs -a"}
 			})
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the replica on n2: /dev/vdb holds ext4: use a blank disk, or wipe it with wipefs -a", ""},
 		}},
 		{"a service is down", func(s *snapshot) {
-			s.change("n3", func(r *authority.NodeReportSpec) { r.Report.Services["chunkserver"] = "ended with exit code 1" })
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
+			s.change("n3", func(r *resources.NodeReportSpec) { r.Report.Services["chunkserver"] = "ended with exit code 1" })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"chunkserver does not run on n3: ended with exit code 1", "it is started again by itself; `antlerctl logs chunkserver -n n3` says why it ended"},
 			{"2 of 3 chunkservers are connected", "see which node is down, or `antlerctl logs mfschunkserver -n NODE`"},
 		}},
 		{"space is low", func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.FreeSpace = r.Report.Master.TotalSpace / 20 })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.FreeSpace = r.Report.Master.TotalSpace / 20 })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"5 % of the space are free", "delete what is not needed, or add a chunkserver"},
 		}},
@@ -168,14 +165,14 @@ func TestProblems(t *testing.T) {
 			{"nobody serves", "n2 has every acknowledged write and is down: start it"},
 		}},
 		{"who holds is dead, and the other may not", func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Alive = false })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Alive = false })
 			s.authority.Reason = "nobody can serve: n2 lacks acknowledged writes"
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
 			{"nobody serves: n1 holds epoch 5 and is not heard of", "nobody can serve: n2 lacks acknowledged writes"},
 			{"n1 was not heard of since 2026-03-01T12:00:00Z", "look at its power, its console and its network; it comes back by itself"},
 		}},
 		{"taking over", func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Phase = "mounting" })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Phase = "mounting" })
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
 			{"nobody serves yet: n1 takes over, in epoch 5 (mounting)", "wait; `antlerctl events -f` shows the takeover"},
 		}},
@@ -189,7 +186,7 @@ func TestProblems(t *testing.T) {
 		}},
 		{"handing over to one that died", func(s *snapshot) {
 			s.authority.Target, s.authority.Holder = "n2", ""
-			s.change("n2", func(r *authority.NodeReportSpec) { r.Alive = false })
+			s.change("n2", func(r *resources.NodeReportSpec) { r.Alive = false })
 			s.authority.Reason = "nobody can serve: n2 is not reachable"
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
 			{"nobody serves", "nobody can serve: n2 is not reachable"},
@@ -197,20 +194,20 @@ func TestProblems(t *testing.T) {
 		}},
 		{"handing over to one that lacks writes", func(s *snapshot) {
 			s.authority.Target, s.authority.Reason = "n2", "nobody can serve: n2 lacks acknowledged writes"
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Phase = "stopping" })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Phase = "stopping" })
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
 			{"nobody serves yet: n1 takes over, in epoch 5 (stopping)", "nobody can serve: n2 lacks acknowledged writes"},
 		}},
 		{"who was to hand over died", func(s *snapshot) {
 			s.authority.Target = "n2"
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Alive = false })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Alive = false })
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
 			{"nobody serves: n1 holds epoch 5 and is not heard of", "wait; `antlerctl events -f` shows the takeover"},
 			{"n1 was not heard of since 2026-03-01T12:00:00Z", "look at its power, its console and its network; it comes back by itself"},
 		}},
 		{"a moment after a takeover", func(s *snapshot) {
 			s.since = s.now.Add(-3 * time.Second)
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Chunkservers, r.Report.Addresses = 1, nil })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Chunkservers, r.Report.Addresses = 1, nil })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"n1 took over 3 s ago, and 1 of 3 chunkservers are back so far", "wait: they come back by themselves within seconds"},
 			{"n1 takes over, and the floating address is not there yet", "wait: it comes within seconds"},
@@ -221,7 +218,7 @@ func TestProblems(t *testing.T) {
 			{"nobody serves yet: n1 takes over, in epoch 6 (waiting for the replica)", "wait; `antlerctl events -f` shows the takeover"},
 		}},
 		{"cannot serve", func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) {
+			s.change("n1", func(r *resources.NodeReportSpec) {
 				r.Report.Master.Phase, r.Report.Master.Error = "failed", "fsck found errors: look at the log"
 			})
 		}, antlerv1.Health_HEALTH_DOWN, [][2]string{
@@ -235,7 +232,7 @@ func TestProblems(t *testing.T) {
 		}},
 		{"data is lost or nearly so", func(s *snapshot) {
 			s.storage.Missing, s.storage.Endangered = 3, 7
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"2 of 3 chunkservers are connected", "see which node is down, or `antlerctl logs mfschunkserver -n NODE`"},
 			{"3 chunks have no copy: the files they belong to can't be read whole", "bring back the chunkservers that are down, before anything else"},
@@ -247,8 +244,8 @@ func TestProblems(t *testing.T) {
 			{"1 chunks have no copy, though all chunkservers are there", "if mfsmaster was killed within the last hour, these are chunks that it was changing then, which can be read again a minute or two after its start, or had promised and nobody had written to, which go within the hour; if it was not, or they stay, a disk has lost them: bring it back"},
 		}},
 		{"what only the node knows", func(s *snapshot) {
-			s.stores = map[string]moosefs.ChunkStoreStatusSpec{"0": {Configured: "/dev/vdc", Error: "it holds ntfs: use a blank disk"}}
-			s.modules = map[string]node.ModuleStatusSpec{"fuse": {Loaded: true}, "drbd": {Error: "not found"}}
+			s.stores = map[string]resources.ChunkStoreStatusSpec{"0": {Configured: "/dev/vdc", Error: "it holds ntfs: use a blank disk"}}
+			s.modules = map[string]resources.ModuleStatusSpec{"fuse": {Loaded: true}, "drbd": {Error: "not found"}}
 		}, antlerv1.Health_HEALTH_DEGRADED, [][2]string{
 			{"the chunk store /dev/vdc on n1: it holds ntfs: use a blank disk", ""},
 			{"the kernel module drbd is missing on n1: not found", "install the kernel's modules there"},
@@ -265,7 +262,7 @@ func TestProblems(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := base
-			s.reports = map[string]authority.NodeReportSpec{}
+			s.reports = map[string]resources.NodeReportSpec{}
 
 			for name, report := range base.reports {
 				s.reports[name] = report.DeepCopy()
@@ -343,7 +340,7 @@ func TestStatusHasEveryNodesOwnProblems(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
-	broken := node.NewModuleStatus("fuse")
+	broken := resources.NewModuleStatus("fuse")
 	broken.TypedSpec().Error = "not found"
 	c.put(c.node("n3"), broken)
 
@@ -358,7 +355,7 @@ func TestStatusHasEveryNodesOwnProblems(t *testing.T) {
 func TestWhoServesTellsWhatConcernsAll(t *testing.T) {
 	serving := healthySnapshot(t)
 	serving.since = serving.now.Add(-2 * time.Second)
-	serving.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
+	serving.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Chunkservers = 2 })
 
 	asked := serving
 	asked.self, asked.since = "n3", time.Time{}
@@ -394,14 +391,14 @@ func TestAProblemStaysTheSameWhileItsNumbersChange(t *testing.T) {
 	back := func(ago time.Duration, count int) func(*snapshot) {
 		return func(s *snapshot) {
 			s.since = s.now.Add(-ago)
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.Chunkservers = count })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.Chunkservers = count })
 		}
 	}
 	same(back(2*time.Second, 1), back(3*time.Second, 2))
 
 	synced := func(percent float64) func(*snapshot) {
 		return func(s *snapshot) {
-			s.change("n2", func(r *authority.NodeReportSpec) {
+			s.change("n2", func(r *resources.NodeReportSpec) {
 				r.Report.Replica.Disk, r.Report.Replica.SyncPercent = "Inconsistent", percent
 			})
 		}
@@ -410,7 +407,7 @@ func TestAProblemStaysTheSameWhileItsNumbersChange(t *testing.T) {
 
 	free := func(part uint64) func(*snapshot) {
 		return func(s *snapshot) {
-			s.change("n1", func(r *authority.NodeReportSpec) { r.Report.Master.FreeSpace = r.Report.Master.TotalSpace / part })
+			s.change("n1", func(r *resources.NodeReportSpec) { r.Report.Master.FreeSpace = r.Report.Master.TotalSpace / part })
 		}
 	}
 	same(free(20), free(50))
@@ -419,7 +416,7 @@ func TestAProblemStaysTheSameWhileItsNumbersChange(t *testing.T) {
 // One more of them is another problem.
 func TestProblemsOfOneReasonAreToldApart(t *testing.T) {
 	s := healthySnapshot(t)
-	s.modules = map[string]node.ModuleStatusSpec{"fuse": {Error: "not found"}, "drbd": {Error: "not found"}}
+	s.modules = map[string]resources.ModuleStatusSpec{"fuse": {Error: "not found"}, "drbd": {Error: "not found"}}
 
 	problems := s.problems()
 	require.Len(t, problems, 2)

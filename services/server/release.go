@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/events"
 	"antler/services/volume"
 )
 
@@ -60,7 +61,7 @@ func (v *volumeService) Release(ctx context.Context, r *antlerv1.VolumeServiceRe
 		return nil, explained(err, "")
 	}
 
-	v.server.options.Events.Emit("volume.released", known.authority.Epoch,
+	v.server.options.Events.Emit(events.VolumeReleased, known.authority.Epoch,
 		fmt.Sprintf("volume %s is free for other nodes: %s says that %s, which used it, is without power or was reset", found.Name, CallerFrom(ctx).Name, node))
 
 	reply.Done = true
@@ -77,7 +78,7 @@ func (v *volumeService) endSessions(ctx context.Context, name, node string, epoc
 	}
 
 	if ended > 0 {
-		v.server.options.Events.Emit("sessions.ended", epoch,
+		v.server.options.Events.Emit(events.SessionsEnded, epoch,
 			fmt.Sprintf("ended %d sessions of %s, of which %s says that it is without power or was reset: its file locks are free", ended, node, CallerFrom(ctx).Name))
 	}
 

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
+	"antler/api/resources"
 	"antler/services/volume"
 )
 
@@ -27,7 +27,7 @@ func inUse(t *testing.T) (*testCluster, antlerv1.VolumeServiceClient) {
 
 // away has the serving node know that n2 was last heard of at a time.
 func (c *testCluster) away(at time.Time) {
-	report := authority.NewNodeReport("n2")
+	report := resources.NewNodeReport("n2")
 	report.TypedSpec().LastSeen = at
 	c.put(c.node("n1"), report)
 }

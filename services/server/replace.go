@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/events"
 )
 
 // ReplaceNode implements antlerv1.ClusterServiceServer.
@@ -50,7 +51,7 @@ func (c *clusterService) ReplaceNode(ctx context.Context, request *antlerv1.Repl
 		return nil, explained(err, "")
 	}
 
-	s.options.Events.Emit("authority.store-replaced", known.authority.Epoch,
+	s.options.Events.Emit(events.AuthorityStoreReplaced, known.authority.Epoch,
 		fmt.Sprintf("%s votes with store %s; %s was given up by %s: %s", node, found.New, request.GetForget(), who, request.GetReason()))
 
 	reply.Done = true

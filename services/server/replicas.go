@@ -9,9 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // holdsReplica: the quorum knows who does; before there is a record, the configuration
@@ -114,7 +113,7 @@ func (s snapshot) moveRefused(move *antlerv1.MoveReplicaResponse) string {
 		return fmt.Sprintf("%s serves from its replica: have the other one serve first (`antlerctl switchover`)", serving)
 	case !to.Alive:
 		return move.GetTo() + " was not heard of lately: start it with its new configuration"
-	case to.Report.Replica.Phase != string(replication.PhaseBlank):
+	case to.Report.Replica.Phase != string(resources.ReplicaPhaseBlank):
 		return fmt.Sprintf("%s has no blank device for it (%s): start it with its new configuration and a blank disk",
 			move.GetTo(), orNone(strings.TrimSpace(to.Report.Replica.Phase+" "+to.Report.Replica.Error)))
 	case s.anotherVersion() != "":
@@ -140,12 +139,12 @@ func (s snapshot) anotherVersion() string {
 
 // unfitFor says why this node's replica can't fill one on a device of the size in bytes, or "".
 func (s *Server) unfitFor(ctx context.Context, size int64) (string, error) {
-	own, err := resources.Spec[*replication.ReplicaStatus](ctx, s.options.State, replication.ReplicaStatusID)
+	own, err := resources.Spec[*resources.ReplicaStatus](ctx, s.options.State, resources.ReplicaStatusID)
 	if err != nil || own == nil || own.Backing == "" {
 		return "", err
 	}
 
-	if own.Version == replication.Version9 {
+	if own.Version == resources.DRBD9 {
 		return "DRBD 9 remembers its peers by numbers, and moving a replica was never tried with it", nil
 	}
 

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/node/version"
+	"antler/api/constants"
+	"antler/api/resources"
 )
 
 // toMove has n1 serve, and the quorum count on replicas of n1 and n3, while n1 and n2 are
@@ -35,13 +35,13 @@ func toMove(t *testing.T, holder string) *testCluster {
 func (c *testCluster) sameVersion(holder, device string) {
 	for _, n := range c.nodes {
 		for _, other := range []string{"n1", "n2", "n3"} {
-			report := authority.NewNodeReport(other)
+			report := resources.NewNodeReport(other)
 			report.TypedSpec().Alive = true
 			report.TypedSpec().Report = healthyReport(other, holder, 5)
-			report.TypedSpec().Report.Version = version.Version
+			report.TypedSpec().Report.Version = constants.Version
 
 			if other == "n2" {
-				report.TypedSpec().Report.Replica = authority.ReplicaReport{Phase: device}
+				report.TypedSpec().Report.Replica = resources.ReplicaReport{Phase: device}
 			}
 
 			c.put(n, report)
@@ -87,7 +87,7 @@ func TestMoveReplicaIsRefused(t *testing.T) {
 		{"while it serves", "n3", nil, "n3 serves from its replica: have the other one serve first"},
 		{"to a node without a blank disk", "n1", func(c *testCluster) { c.sameVersion("n1", "refused") }, "n2 has no blank device for it (refused)"},
 		{"while a voter may not know of it", "n1", func(c *testCluster) {
-			report := authority.NewNodeReport("n3")
+			report := resources.NewNodeReport("n3")
 			report.TypedSpec().Alive = true
 			report.TypedSpec().Report = healthyReport("n3", "n1", 5)
 			c.put(c.node("n1"), report)

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/metadata/files"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // ResolveSplitBrain implements antlerv1.ClusterServiceServer. The node whose
@@ -147,7 +147,7 @@ func (s snapshot) story(node string) []string {
 	var lines []string
 
 	for _, a := range s.authority.Audit {
-		if a.Node == node && slices.Contains([]authority.Kind{authority.KindForceGrant, authority.KindRestore}, a.Kind) {
+		if a.Node == node && slices.Contains([]resources.CommandKind{resources.CommandForceGrant, resources.CommandRestore}, a.Kind) {
 			lines = append(lines, fmt.Sprintf("epoch %d was given to it by the word of %s at %s: %s", a.Epoch, a.Who, time.Unix(a.At, 0).UTC().Format(time.RFC3339), a.Why))
 		}
 	}

@@ -10,9 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/metadata/files"
-	"antler/services/replication"
+	"antler/api/resources"
+	"antler/services/mfs/files"
 )
 
 // splitBrain has n1 serve after a person's word, and n2 back with what only it has.
@@ -25,8 +24,8 @@ func splitBrain(t *testing.T) *testCluster {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		spec := healthyAuthority(name, "n1", 5)
 		spec.UpToDate = []string{"n1"}
-		spec.Audit = []authority.Audit{{Kind: authority.KindForceGrant, Node: "n1", Epoch: 5, Who: "ann", Why: "n2 burnt", At: testTime().Unix()}}
-		spec.GiveUps = map[string]authority.GiveUp{"n2": {Epoch: 3, Reason: "its lease ended"}}
+		spec.Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Node: "n1", Epoch: 5, Who: "ann", Why: "n2 burnt", At: testTime().Unix()}}
+		spec.GiveUps = map[string]resources.GiveUp{"n2": {Epoch: 3, Reason: "its lease ended"}}
 		c.authorityIs(name, spec)
 	}
 
@@ -41,7 +40,7 @@ func splitBrain(t *testing.T) *testCluster {
 func (c *testCluster) apart(holder string, apart bool) {
 	for name, n := range c.nodes {
 		for _, other := range []string{"n1", "n2"} {
-			report := authority.NewNodeReport(other)
+			report := resources.NewNodeReport(other)
 			report.TypedSpec().Alive = true
 			report.TypedSpec().Report = healthyReport(other, holder, 5)
 			report.TypedSpec().Report.Replica.SplitBrain = apart
@@ -52,7 +51,7 @@ func (c *testCluster) apart(holder string, apart bool) {
 			continue
 		}
 
-		replica := replication.NewReplicaStatus()
+		replica := resources.NewReplicaStatus()
 		replica.TypedSpec().SplitBrain = apart
 		c.put(n, replica)
 	}

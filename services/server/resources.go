@@ -11,45 +11,12 @@ import (
 	"github.com/cosi-project/runtime/pkg/resource/meta"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
-	"github.com/cosi-project/runtime/pkg/state/registry"
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/address"
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/kubernetes"
-	"antler/services/metadata"
-	"antler/services/moosefs"
-	"antler/services/node"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/resources"
 )
-
-// RegisterResources makes all resource types known in the state, by their names
-// and aliases, so that GetResources finds them. Call it once.
-func RegisterResources(ctx context.Context, st state.State) error {
-	types := registry.NewResourceRegistry(st)
-
-	for _, r := range []meta.ResourceWithRD{
-		&authority.AuthorityStatus{}, &authority.NodeReport{},
-		&replication.ReplicaSpec{}, &replication.ReplicaStatus{}, &replication.DeviceUse{},
-		&metadata.MasterSpec{}, &metadata.MasterStatus{}, &metadata.BackupStatus{},
-		&address.AddressSpec{}, &address.AddressStatus{},
-		&containers.ContainerSpec{}, &containers.ContainerStatus{}, &containers.Inventory{},
-		&moosefs.Status{}, &moosefs.ChunkStoreStatus{}, &moosefs.MountStatus{}, &moosefs.VolumeMountSpec{}, &moosefs.MetaloggerStatus{},
-		&node.NodeConfig{}, &node.ModuleStatus{}, &node.K3sStatus{}, &node.StateDiskStatus{}, &node.WatchdogStatus{},
-		&kubernetes.ProvisionerStatus{},
-	} {
-		err := types.Register(ctx, r)
-		if err != nil {
-			return fmt.Errorf("register resource type %s: %w", r.ResourceDefinition().Type, err)
-		}
-	}
-
-	return nil
-}
 
 // GetResources implements antlerv1.NodeServiceServer.
 func (n *nodeService) GetResources(ctx context.Context, request *antlerv1.GetResourcesRequest) (*antlerv1.GetResourcesResponse, error) {
@@ -66,7 +33,7 @@ func (n *nodeService) GetResources(ctx context.Context, request *antlerv1.GetRes
 
 		for i, r := range out.Resources {
 			spec := definitions[i].TypedSpec()
-			r.Name, r.Meaning = shortName(spec), meanings()[spec.Type]
+			r.Name, r.Meaning = shortName(spec), resources.Describe(spec.Type)
 		}
 
 		return out, explained(err, "list resource types")

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 // Restore implements antlerv1.MetadataServiceServer. It is carried out by the

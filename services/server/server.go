@@ -17,8 +17,9 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/services/authority"
-	"antler/services/node/config"
+	"antler/services/eventlog"
 )
 
 // Authority is what people may ask of the quorum. All return when the quorum
@@ -61,7 +62,7 @@ type Journal func(ctx context.Context, lines int, follow bool, each func(line st
 type Options struct {
 	Config *config.Config
 	State  state.State
-	Events *EventLog
+	Events *eventlog.Log
 	Logger *zap.Logger
 	// Authority, Voters, Metadata, Volumes (with EndSessions), Logs, Systems, Kubeconfigs and
 	// Interrupt: calls that need one that is nil are UNIMPLEMENTED.

@@ -7,16 +7,11 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/safe"
 
-	"antler/services/address"
-	"antler/services/authority"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/services/authority/report"
-	"antler/services/kubernetes"
-	"antler/services/metadata"
-	"antler/services/moosefs"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/node/version"
-	"antler/services/resources"
 )
 
 // snapshot is what this node knows at one moment.
@@ -24,24 +19,24 @@ type snapshot struct {
 	cluster   config.Cluster
 	self      string
 	now       time.Time
-	authority authority.AuthorityStatusSpec
+	authority resources.AuthorityStatusSpec
 	// reports of all nodes. This node's own is put together from its resources,
 	// which are newer than what it last told the leader.
-	reports map[string]authority.NodeReportSpec
-	address address.AddressStatusSpec
+	reports map[string]resources.NodeReportSpec
+	address resources.AddressStatusSpec
 	// storage is what this node's master says; zero where none serves.
-	storage moosefs.StatusSpec
+	storage resources.MooseFSStatusSpec
 	// stores and modules are this node's own.
-	stores  map[string]moosefs.ChunkStoreStatusSpec
-	modules map[string]node.ModuleStatusSpec
+	stores  map[string]resources.ChunkStoreStatusSpec
+	modules map[string]resources.ModuleStatusSpec
 	// provisioner is this node's own; nil where none is configured.
-	provisioner *kubernetes.ProvisionerStatusSpec
+	provisioner *resources.ProvisionerStatusSpec
 	// k3s is this node's own; nil where none is configured.
-	k3s *node.K3sStatusSpec
+	k3s *resources.K3sStatusSpec
 	// watchdog is this node's own.
-	watchdog node.WatchdogStatusSpec
+	watchdog resources.WatchdogStatusSpec
 	// backup is what has come of this node's backups.
-	backup metadata.BackupStatusSpec
+	backup resources.BackupStatusSpec
 	// since when this node's master answers in the current epoch; zero when it
 	// doesn't or isn't known.
 	since time.Time
@@ -54,13 +49,13 @@ func (s *Server) snapshot(ctx context.Context) (snapshot, error) {
 		cluster:         s.options.Config.Cluster,
 		self:            s.options.Config.Node.Name,
 		now:             s.options.Now(),
-		reports:         map[string]authority.NodeReportSpec{},
-		stores:          map[string]moosefs.ChunkStoreStatusSpec{},
-		modules:         map[string]node.ModuleStatusSpec{},
+		reports:         map[string]resources.NodeReportSpec{},
+		stores:          map[string]resources.ChunkStoreStatusSpec{},
+		modules:         map[string]resources.ModuleStatusSpec{},
 		certificateEnds: s.certificateEnds,
 	}
 
-	status, err := resources.Spec[*authority.AuthorityStatus](ctx, s.options.State, authority.AuthorityStatusID)
+	status, err := resources.Spec[*resources.AuthorityStatus](ctx, s.options.State, resources.AuthorityStatusID)
 	if err != nil {
 		return out, err
 	}
@@ -69,7 +64,7 @@ func (s *Server) snapshot(ctx context.Context) (snapshot, error) {
 		out.authority = *status
 	}
 
-	reports, err := safe.StateListAll[*authority.NodeReport](ctx, s.options.State)
+	reports, err := safe.StateListAll[*resources.NodeReport](ctx, s.options.State)
 	if err != nil {
 		return out, fmt.Errorf("list the nodes' reports: %w", err)
 	}
@@ -93,7 +88,7 @@ func (s *Server) snapshot(ctx context.Context) (snapshot, error) {
 		return out, err
 	}
 
-	if event, found := s.options.Events.Last("metadata.master-answering", out.authority.Epoch); found {
+	if event, found := s.options.Events.Last(events.MetadataMasterAnswering, out.authority.Epoch); found {
 		out.since = event.Time
 	}
 
@@ -102,7 +97,7 @@ func (s *Server) snapshot(ctx context.Context) (snapshot, error) {
 
 // ownParts reads what nodes don't tell each other: only they know it.
 func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
-	held, err := resources.Spec[*address.AddressStatus](ctx, s.options.State, address.AddressStatusID)
+	held, err := resources.Spec[*resources.AddressStatus](ctx, s.options.State, resources.AddressStatusID)
 	if err != nil {
 		return err
 	}
@@ -111,7 +106,7 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 		out.address = *held
 	}
 
-	storage, err := resources.Spec[*moosefs.Status](ctx, s.options.State, moosefs.StatusID)
+	storage, err := resources.Spec[*resources.MooseFSStatus](ctx, s.options.State, resources.MooseFSStatusID)
 	if err != nil {
 		return err
 	}
@@ -120,17 +115,17 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 		out.storage = *storage
 	}
 
-	out.provisioner, err = resources.Spec[*kubernetes.ProvisionerStatus](ctx, s.options.State, kubernetes.ProvisionerStatusID)
+	out.provisioner, err = resources.Spec[*resources.ProvisionerStatus](ctx, s.options.State, resources.ProvisionerStatusID)
 	if err != nil {
 		return err
 	}
 
-	out.k3s, err = resources.Spec[*node.K3sStatus](ctx, s.options.State, node.K3sStatusID)
+	out.k3s, err = resources.Spec[*resources.K3sStatus](ctx, s.options.State, resources.K3sStatusID)
 	if err != nil {
 		return err
 	}
 
-	watchdog, err := resources.Spec[*node.WatchdogStatus](ctx, s.options.State, node.WatchdogStatusID)
+	watchdog, err := resources.Spec[*resources.WatchdogStatus](ctx, s.options.State, resources.WatchdogStatusID)
 	if err != nil {
 		return err
 	}
@@ -139,7 +134,7 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 		out.watchdog = *watchdog
 	}
 
-	backup, err := resources.Spec[*metadata.BackupStatus](ctx, s.options.State, metadata.BackupStatusID)
+	backup, err := resources.Spec[*resources.BackupStatus](ctx, s.options.State, resources.BackupStatusID)
 	if err != nil {
 		return err
 	}
@@ -148,7 +143,7 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 		out.backup = *backup
 	}
 
-	stores, err := safe.StateListAll[*moosefs.ChunkStoreStatus](ctx, s.options.State)
+	stores, err := safe.StateListAll[*resources.ChunkStoreStatus](ctx, s.options.State)
 	if err != nil {
 		return fmt.Errorf("list the chunk stores: %w", err)
 	}
@@ -157,7 +152,7 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 		out.stores[store.Metadata().ID()] = *store.TypedSpec()
 	}
 
-	modules, err := safe.StateListAll[*node.ModuleStatus](ctx, s.options.State)
+	modules, err := safe.StateListAll[*resources.ModuleStatus](ctx, s.options.State)
 	if err != nil {
 		return fmt.Errorf("list the kernel modules: %w", err)
 	}
@@ -169,13 +164,13 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 	return nil
 }
 
-func (s *Server) ownReport(ctx context.Context) (authority.NodeReportSpec, error) {
-	own, err := report.Build(ctx, s.options.State, version.Version)
+func (s *Server) ownReport(ctx context.Context) (resources.NodeReportSpec, error) {
+	own, err := report.Build(ctx, s.options.State, constants.Version)
 	if err != nil {
-		return authority.NodeReportSpec{}, fmt.Errorf("read the node's state: %w", err)
+		return resources.NodeReportSpec{}, fmt.Errorf("read the node's state: %w", err)
 	}
 
-	return authority.NodeReportSpec{Alive: true, LastSeen: s.options.Now(), Report: own}, nil
+	return resources.NodeReportSpec{Alive: true, LastSeen: s.options.Now(), Report: own}, nil
 }
 
 // serves says whether the node is the holder and its master serves in the epoch.
@@ -183,7 +178,7 @@ func (s snapshot) serves(node string) bool {
 	report := s.reports[node]
 
 	return node != "" && s.authority.Holder == node && report.Alive &&
-		report.Report.Master.Phase == string(metadata.PhaseServing) && report.Report.Master.Epoch == s.authority.Epoch
+		report.Report.Master.Phase == string(resources.MasterPhaseServing) && report.Report.Master.Epoch == s.authority.Epoch
 }
 
 // serving is the node that serves, or "".

@@ -7,9 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/resources"
 )
 
 // status puts what a node knows into one screen.
@@ -146,11 +145,11 @@ func (s snapshot) space() *antlerv1.Space {
 	}
 }
 
-func servicesDown(report authority.Report) []string {
+func servicesDown(report resources.Report) []string {
 	var down []string
 
 	for name, state := range report.Services {
-		if state != containers.StateRunning && state != containers.StateStandby {
+		if state != resources.ContainerRunning && state != resources.ContainerStandby {
 			down = append(down, name)
 		}
 	}

@@ -3,8 +3,7 @@ package server
 import (
 	"fmt"
 
-	"antler/services/metadata"
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 // spaceLow is the part of free space below which MooseFS soon has nowhere to
@@ -35,9 +34,9 @@ func (s snapshot) storageProblems(list *problemList) {
 			"delete what is not needed, or add a chunkserver").Reason = "SPACE_LOW"
 	}
 
-	if free := s.reports[s.serving()].Report.Master.ReplicaFree; free > 0 && free < metadata.LowFree {
+	if free := s.reports[s.serving()].Report.Master.ReplicaFree; free > 0 && free < constants.LowReplicaFree {
 		list.warn(s.serving(), fmt.Sprintf("the replica's file system has %d MiB left beside the next dump of the metadata", free>>20),
-			fmt.Sprintf("see below %s what doesn't belong there; with less than %d MiB the master is stopped", config.MetadataPath, metadata.LeastFree>>20)).Reason = "REPLICA_FILLING"
+			fmt.Sprintf("see below %s what doesn't belong there; with less than %d MiB the master is stopped", constants.MetadataPath, constants.MinReplicaFree>>20)).Reason = "REPLICA_FILLING"
 	}
 
 	if s.serving() != s.self {

@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
 )
 
 // transport is the handshake of all listeners: the kernel's word on a unix
@@ -110,7 +111,7 @@ func ListenMetrics(ctx context.Context, address netip.Addr) (net.Listener, error
 		return conn.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) })
 	}}
 
-	listener, err := listen.Listen(ctx, "tcp", netip.AddrPortFrom(address, config.MetricsPort).String())
+	listener, err := listen.Listen(ctx, "tcp", netip.AddrPortFrom(address, constants.MetricsPort).String())
 	if err != nil {
 		return nil, fmt.Errorf("listen for Prometheus: %w", err)
 	}

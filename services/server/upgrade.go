@@ -9,11 +9,12 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
 	"antler/image/slots"
-	"antler/services/node"
-	"antler/services/node/upgrade"
-	"antler/services/node/version"
-	"antler/services/resources"
+	"antler/services/health"
+	"antler/services/platform/appliance/upgrade"
 )
 
 // Systems is what is asked of the node's own system.
@@ -39,7 +40,7 @@ func (n *nodeService) GetSystem(ctx context.Context, request *antlerv1.GetSystem
 	}
 
 	return &antlerv1.GetSystemResponse{
-		Node: n.server.options.Config.Node.Name, Version: version.Version, BootId: info.BootID,
+		Node: n.server.options.Config.Node.Name, Version: constants.Version, BootId: info.BootID,
 		Slot: info.Started.Slot, DefaultSlot: info.State.Slot, Trial: info.Started.Trial && info.State.Slot != info.Started.Slot,
 		Missing: info.Missing, LastUpgrade: info.Last, NotUpgradable: info.NotUpgradable, Root: info.Root,
 	}, nil
@@ -85,7 +86,7 @@ func (n *nodeService) Upgrade(stream antlerv1.NodeService_UpgradeServer) error {
 		return explained(err, "upgrade "+n.server.options.Config.Node.Name)
 	}
 
-	n.server.options.Events.Emit("node.upgrade", 0, fmt.Sprintf("slot %s holds a new system; this machine restarts to try it", slot))
+	n.server.options.Events.Emit(events.NodeUpgrade, 0, fmt.Sprintf("slot %s holds a new system; this machine restarts to try it", slot))
 
 	err = stream.Send(&antlerv1.UpgradeResponse{Done: true, Slot: slot})
 	if err != nil {
@@ -104,7 +105,7 @@ func (n *nodeService) mayRestart(ctx context.Context, done string) error {
 		return err
 	}
 
-	why := upgrade.MayRestart(status.GetCluster(), n.server.options.Config.Node.Name)
+	why := health.RestartBlocker(status.GetCluster(), n.server.options.Config.Node.Name)
 
 	if why == "" {
 		why, err = n.leaving(ctx)
@@ -115,7 +116,7 @@ func (n *nodeService) mayRestart(ctx context.Context, done string) error {
 		return explained(err, "see whether this node may restart")
 	case why == "":
 		return nil
-	case why == upgrade.Different:
+	case why == health.ReplicasDiffer:
 		return problem(codes.FailedPrecondition, "REPLICAS_DIFFER", done+"this node may not restart now: "+why, "docs/recovery.md says how to find out")
 	}
 
@@ -143,7 +144,7 @@ func (n *nodeService) leaving(ctx context.Context) (string, error) {
 // keepsK3s refuses a system without k3s in the place of one that runs it: every pod of
 // the node would be gone, and the new system be found healthy.
 func (n *nodeService) keepsK3s(ctx context.Context, arguments string) error {
-	k3s, err := resources.Spec[*node.K3sStatus](ctx, n.server.options.State, node.K3sStatusID)
+	k3s, err := resources.Spec[*resources.K3sStatus](ctx, n.server.options.State, resources.K3sStatusID)
 	if err != nil {
 		return explained(err, "look at the node's k3s")
 	}

@@ -15,12 +15,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
+	"antler/api/resources"
 	"antler/image/slots"
-	"antler/services/authority"
-	"antler/services/node"
-	"antler/services/node/config"
-	"antler/services/node/upgrade"
-	"antler/services/replication"
+	"antler/services/platform/appliance"
+	"antler/services/platform/appliance/upgrade"
 )
 
 // fakeSystems keeps what it was given.
@@ -147,7 +146,7 @@ func TestUpgradeIsRefused(t *testing.T) {
 
 	// Waiting doesn't help, so antlerctl doesn't.
 	c.serve("n1", 5)
-	c.comparisonIs(replication.ComparisonDifferent)
+	c.comparisonIs(resources.ComparisonDifferent)
 
 	_, _, err = send(t.Context(), c.dial("n2", c.files.Admin))
 	require.Equal(t, "REPLICAS_DIFFER", reasonOf(t, err))
@@ -164,9 +163,9 @@ func TestUpgradeIsRefused(t *testing.T) {
 // Two nodes may be upgraded at once, or one may fail: what was true before minutes of
 // writing is looked at again.
 func TestUpgradeLooksAgainBeforeTheRestart(t *testing.T) {
-	for why, change := range map[string]func(*authority.NodeReportSpec){
-		"n2 is not heard of":       func(r *authority.NodeReportSpec) { r.Alive = false },
-		"n2 goes down or restarts": func(r *authority.NodeReportSpec) { r.Report.Leaving = true },
+	for why, change := range map[string]func(*resources.NodeReportSpec){
+		"n2 is not heard of":       func(r *resources.NodeReportSpec) { r.Alive = false },
+		"n2 goes down or restarts": func(r *resources.NodeReportSpec) { r.Report.Leaving = true },
 	} {
 		t.Run(why, func(t *testing.T) {
 			var c *testCluster
@@ -175,7 +174,7 @@ func TestUpgradeLooksAgainBeforeTheRestart(t *testing.T) {
 
 			c = newClusterWith(t, func(o *Options) {
 				o.Systems = fakeSystems{node: o.Config.Node.Name, got: got, restarted: &restarted, written: func() {
-					report := authority.NewNodeReport("n2")
+					report := resources.NewNodeReport("n2")
 					report.TypedSpec().Alive = true
 					report.TypedSpec().Report = healthyReport("n2", "n1", 5)
 					change(report.TypedSpec())
@@ -198,7 +197,7 @@ func TestUpgradeKeepsK3s(t *testing.T) {
 	c, got, restarted := newUpgradable(t, nil)
 	c.serve("n1", 5)
 
-	k3s := node.NewK3sStatus(&config.Config{}, t.TempDir())
+	k3s := appliance.InspectK3s(&config.Config{}, t.TempDir())
 	k3s.TypedSpec().Role, k3s.TypedSpec().Version = config.K3sServer, "v1.33.1+k3s1"
 	c.put(c.node("n2"), k3s)
 
@@ -213,7 +212,7 @@ func TestUpgradeKeepsK3s(t *testing.T) {
 	require.Equal(t, sum, got["n2"])
 
 	// One that asked for k3s and never had it loses nothing.
-	without := node.NewK3sStatus(&config.Config{}, t.TempDir())
+	without := appliance.InspectK3s(&config.Config{}, t.TempDir())
 	without.TypedSpec().Role, without.TypedSpec().Error = config.K3sServer, "this image was built without k3s"
 	c.put(c.node("n3"), without)
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/events"
 	"antler/services/authority"
 )
 
@@ -48,7 +49,7 @@ func (c *clusterService) ChangeVoters(ctx context.Context, request *antlerv1.Cha
 	}
 
 	if len(change.Join)+len(change.Leave) > 0 {
-		s.options.Events.Emit("authority.voters-changed", 0,
+		s.options.Events.Emit(events.AuthorityVotersChanged, 0,
 			fmt.Sprintf("%s vote now; joined: %s; left: %s; by %s: %s", listed(change.Voters), listed(change.Join), listed(change.Leave), who, request.GetReason()))
 	}
 

@@ -9,8 +9,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/controller"
 	"go.uber.org/zap"
 
-	"antler/services/metadata"
-	"antler/services/resources"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // Purger is the part of Store that PurgeController uses.
@@ -44,7 +44,7 @@ func (*PurgeController) Name() string { return "volume.PurgeController" }
 
 // Inputs implements controller.Controller.
 func (*PurgeController) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(metadata.MasterStatusType, metadata.MasterStatusID)}
+	return []controller.Input{resources.Input(resources.MasterStatusType, resources.MasterStatusID)}
 }
 
 // Outputs implements controller.Controller.
@@ -67,7 +67,7 @@ func (c *PurgeController) Run(ctx context.Context, r controller.Runtime, logger 
 		case <-r.EventCh():
 		}
 
-		master, err := metadata.Serving(ctx, r)
+		master, err := resources.ServingMaster(ctx, r)
 		if err != nil {
 			return err
 		}

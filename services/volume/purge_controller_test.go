@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/metadata"
+	"antler/api/events"
+	"antler/api/resources"
 )
 
 // fakeStore logs each call with its time.
@@ -61,7 +62,7 @@ func (s *fakeStore) Purge(_ context.Context, resume bool) (PurgeResult, error) {
 	return s.purged, s.purgeErr
 }
 
-func (s *fakeStore) Emit(kind string, epoch uint64, message string) {
+func (s *fakeStore) Emit(kind events.Kind, epoch uint64, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -106,13 +107,13 @@ func TestPurgeControllerRunsOnlyOnActiveNode(t *testing.T) {
 			assert.NoError(t, <-done)
 		}()
 
-		master := metadata.NewMasterStatus()
-		master.TypedSpec().Phase, master.TypedSpec().Epoch = metadata.PhaseStarting, 5
+		master := resources.NewMasterStatus()
+		master.TypedSpec().Phase, master.TypedSpec().Epoch = resources.MasterPhaseStarting, 5
 		require.NoError(t, st.Create(ctx, master))
 
-		set := func(change func(*metadata.MasterStatusSpec)) {
+		set := func(change func(*resources.MasterStatusSpec)) {
 			_, err := st.UpdateWithConflicts(ctx, master.Metadata(), func(r resource.Resource) error {
-				change(r.(*metadata.MasterStatus).TypedSpec())
+				change(r.(*resources.MasterStatus).TypedSpec())
 
 				return nil
 			})
@@ -127,7 +128,7 @@ func TestPurgeControllerRunsOnlyOnActiveNode(t *testing.T) {
 		sleep(time.Second)
 		require.Empty(t, store.take(), "this node is not active")
 
-		set(func(s *metadata.MasterStatusSpec) { s.Phase, s.Answering = metadata.PhaseServing, true })
+		set(func(s *resources.MasterStatusSpec) { s.Phase, s.Answering = resources.MasterPhaseServing, true })
 		require.Equal(t, []string{"1s prepare"}, store.take())
 
 		store.setResults(false, PurgeResult{Volumes: []string{"web@20251120T120000Z~20251120T120000Z"}, More: true}, nil)
@@ -148,7 +149,7 @@ func TestPurgeControllerRunsOnlyOnActiveNode(t *testing.T) {
 		sleep(PurgeInterval)
 		require.Equal(t, []string{"10m5s prepare", "10m5s purge"}, store.take())
 
-		set(func(s *metadata.MasterStatusSpec) { s.Phase = metadata.PhaseStopping })
+		set(func(s *resources.MasterStatusSpec) { s.Phase = resources.MasterPhaseStopping })
 		sleep(2 * PurgeInterval)
 		require.Empty(t, store.take(), "this node is no longer active")
 	})

@@ -26,7 +26,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 const clusterFile = `

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 const configureHelp = `Give nodes the configuration that "antlerctl gen config" made anew for them, one after

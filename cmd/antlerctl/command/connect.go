@@ -22,7 +22,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"antler/services/node/config"
+	"antler/api/config"
+	"antler/api/constants"
 )
 
 const (
@@ -115,7 +116,7 @@ func tooLate(ctx context.Context, cluster string, failures []string) error {
 // connectLocal asks the node that this runs on, which passes a question for
 // another node on.
 func (a *app) connectLocal(ctx context.Context) (context.Context, *session, error) {
-	_, err := os.Stat(config.APISocket)
+	_, err := os.Stat(constants.APISocket)
 	if err != nil {
 		return ctx, nil, reasonError{
 			errors.New("no client configuration: give one with --config or $ANTLERCONFIG, or put it at ~/.antler/config.yaml (`antlerctl gen config` makes admin.yaml)"),
@@ -123,9 +124,9 @@ func (a *app) connectLocal(ctx context.Context) (context.Context, *session, erro
 		}
 	}
 
-	conn, err := probe(ctx, config.Endpoint{Address: unixScheme + config.APISocket}, insecure.NewCredentials())
+	conn, err := probe(ctx, config.Endpoint{Address: unixScheme + constants.APISocket}, insecure.NewCredentials())
 	if err != nil {
-		return ctx, nil, fmt.Errorf("ask this node over %s: %w: is antlerd running, and are you root?", config.APISocket, err)
+		return ctx, nil, fmt.Errorf("ask this node over %s: %w: is antlerd running, and are you root?", constants.APISocket, err)
 	}
 
 	return passedOn(ctx, a.node), &session{conn}, nil

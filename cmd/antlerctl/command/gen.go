@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"antler/services/node/config"
-	"antler/services/node/config/gen"
+	"antler/api/config"
+	"antler/api/config/gen"
 )
 
 func (a *app) genCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 func (a *app) kubeconfigCommand() *cobra.Command {

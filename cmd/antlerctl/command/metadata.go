@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/metadata/files"
+	"antler/services/mfs/files"
 )
 
 func (a *app) metadataCommand() *cobra.Command {

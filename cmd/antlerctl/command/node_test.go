@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/node/config"
+	"antler/api/config"
 )
 
 // ListServices passes the question on, as a node does.

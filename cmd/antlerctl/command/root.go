@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"antler/services/node/version"
+	"antler/api/constants"
 )
 
 // Environment is what a command sees of the world.
@@ -204,13 +204,13 @@ func (a *app) versionCommand() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			switch a.output {
 			case formatJSON:
-				return json.NewEncoder(a.Out).Encode(map[string]string{"version": version.Version})
+				return json.NewEncoder(a.Out).Encode(map[string]string{"version": constants.Version})
 			case formatYAML:
-				_, err := fmt.Fprintf(a.Out, "---\nversion: %q\n", version.Version)
+				_, err := fmt.Fprintf(a.Out, "---\nversion: %q\n", constants.Version)
 
 				return err
 			default:
-				_, err := fmt.Fprintln(a.Out, version.Version)
+				_, err := fmt.Fprintln(a.Out, constants.Version)
 
 				return err
 			}

@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 func main() {
 	fmt.Printf("stand-in: started as %s\n", strings.Join(os.Args[1:], " "))
 
-	settings, err := os.ReadFile(filepath.Join("/", config.K3sDropIn))
+	settings, err := os.ReadFile(filepath.Join("/", constants.K3sDropIn))
 	if err != nil {
 		fmt.Println("stand-in:", err)
 		os.Exit(1)
@@ -32,7 +32,7 @@ func main() {
 	// Pods would write to the node's own disk below a mount that is not there.
 	var mount unix.Statfs_t
 
-	err = unix.Statfs(config.MountPath, &mount)
+	err = unix.Statfs(constants.MountPath, &mount)
 	fmt.Printf("stand-in: the mount is FUSE: %t, error: %v\n", mount.Type == unix.FUSE_SUPER_MAGIC, err)
 
 	told := make(chan os.Signal, 1)

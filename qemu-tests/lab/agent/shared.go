@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"antler/qemu-tests/lab/history"
-	"antler/services/moosefs/protocol"
+	"antler/services/mfs/protocol"
 )
 
 // What all clients of a file system share is in one directory beside theirs: names that they

@@ -9,11 +9,9 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/address"
+	"antler/api/resources"
 	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/services/timing"
 )
 
 // Quorum takes what the holder says.
@@ -35,7 +33,7 @@ type Controller struct {
 	Changed func(since uint64) (bool, error)
 	// Lossy: see config.DurabilityLoseSecondsOnPowerCut.
 	Lossy  bool
-	Timing authority.Timing
+	Timing timing.Timing
 	Now    func() time.Time
 }
 
@@ -45,10 +43,10 @@ func (*Controller) Name() string { return "authority.DutyController" }
 // Inputs implements controller.Controller.
 func (*Controller) Inputs() []controller.Input {
 	return []controller.Input{
-		safe.Input[*authority.AuthorityStatus](controller.InputWeak),
-		safe.Input[*replication.ReplicaStatus](controller.InputWeak),
-		safe.Input[*metadata.MasterStatus](controller.InputWeak),
-		safe.Input[*address.AddressStatus](controller.InputWeak),
+		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
+		safe.Input[*resources.ReplicaStatus](controller.InputWeak),
+		safe.Input[*resources.MasterStatus](controller.InputWeak),
+		safe.Input[*resources.AddressStatus](controller.InputWeak),
 	}
 }
 
@@ -151,22 +149,22 @@ func (c *Controller) record(ctx context.Context, s situation) error {
 func (c *Controller) situation(ctx context.Context, r controller.Reader) (situation, bool, error) {
 	s := situation{lossy: c.Lossy, interval: c.Timing.VersionInterval, now: c.Now()}
 
-	record, err := resources.Read[*authority.AuthorityStatus](ctx, r, authority.AuthorityStatusID)
+	record, err := resources.Read[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil || record == nil {
 		return s, false, err
 	}
 
-	replica, err := resources.Read[*replication.ReplicaStatus](ctx, r, replication.ReplicaStatusID)
+	replica, err := resources.Read[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
 	if err != nil || replica == nil {
 		return s, false, err
 	}
 
-	master, err := resources.Read[*metadata.MasterStatus](ctx, r, metadata.MasterStatusID)
+	master, err := resources.Read[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil || master == nil {
 		return s, false, err
 	}
 
-	floating, err := resources.Read[*address.AddressStatus](ctx, r, address.AddressStatusID)
+	floating, err := resources.Read[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
 	if err != nil {
 		return s, false, err
 	}

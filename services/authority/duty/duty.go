@@ -10,9 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"antler/services/authority"
-	"antler/services/metadata"
-	"antler/services/replication"
+	"antler/api/resources"
 )
 
 // action is one thing owed.
@@ -29,9 +27,9 @@ const (
 
 // situation is all that the choice depends on.
 type situation struct {
-	record  authority.AuthorityStatusSpec
-	replica replication.ReplicaStatusSpec
-	master  metadata.MasterStatusSpec
+	record  resources.AuthorityStatusSpec
+	replica resources.ReplicaStatusSpec
+	master  resources.MasterStatusSpec
 	// address: the floating address is still held here.
 	address bool
 	// lossy: the cluster accepts that a power cut loses acknowledged metadata,
@@ -93,7 +91,7 @@ func (s situation) occasion() string {
 
 // stopped: nothing of the serving role is left here.
 func (s situation) stopped() bool {
-	return !s.master.Mounted && s.replica.Phase != replication.PhaseUnknown && s.replica.Role != replication.RolePrimary && !s.address
+	return !s.master.Mounted && s.replica.Phase != resources.ReplicaPhaseUnknown && s.replica.Role != resources.RolePrimary && !s.address
 }
 
 // dead: no master runs here. The quorum may grant to another from then on: DRBD
@@ -107,7 +105,7 @@ func (s situation) dead() bool {
 	}
 
 	switch s.master.Phase {
-	case metadata.PhaseUnmounting, metadata.PhaseStopped, metadata.PhaseFailed:
+	case resources.MasterPhaseUnmounting, resources.MasterPhaseStopped, resources.MasterPhaseFailed:
 		return true
 	}
 
@@ -117,7 +115,7 @@ func (s situation) dead() bool {
 // failed says why this node can't serve in this epoch; "" if it can.
 func (s situation) failed() string {
 	switch {
-	case s.master.Phase == metadata.PhaseFailed && s.master.Epoch == s.record.Epoch:
+	case s.master.Phase == resources.MasterPhaseFailed && s.master.Epoch == s.record.Epoch:
 		return s.master.Error
 	case s.replica.FailedEpoch == s.record.Epoch:
 		return cmp.Or(s.replica.Error, "the replica does not become primary")

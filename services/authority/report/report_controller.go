@@ -12,19 +12,12 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/address"
-	"antler/services/authority"
-	"antler/services/containers"
-	"antler/services/metadata"
-	"antler/services/moosefs"
-	"antler/services/node"
-	"antler/services/replication"
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 // Teller takes this node's report.
 type Teller interface {
-	Report(r authority.Report)
+	Report(r resources.Report)
 }
 
 // Controller reports what ReplicaStatus, MasterStatus, ContainerStatus, AddressStatus,
@@ -41,12 +34,12 @@ func (c *Controller) Name() string { return "authority.ReportController" }
 // Inputs implements controller.Controller.
 func (c *Controller) Inputs() []controller.Input {
 	return []controller.Input{
-		safe.Input[*replication.ReplicaStatus](controller.InputWeak),
-		safe.Input[*metadata.MasterStatus](controller.InputWeak),
-		safe.Input[*containers.ContainerStatus](controller.InputWeak),
-		safe.Input[*address.AddressStatus](controller.InputWeak),
-		safe.Input[*node.StateDiskStatus](controller.InputWeak),
-		safe.Input[*moosefs.MetaloggerStatus](controller.InputWeak),
+		safe.Input[*resources.ReplicaStatus](controller.InputWeak),
+		safe.Input[*resources.MasterStatus](controller.InputWeak),
+		safe.Input[*resources.ContainerStatus](controller.InputWeak),
+		safe.Input[*resources.AddressStatus](controller.InputWeak),
+		safe.Input[*resources.StateDiskStatus](controller.InputWeak),
+		safe.Input[*resources.MetaloggerStatus](controller.InputWeak),
 	}
 }
 
@@ -73,10 +66,10 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, _ *zap.Logge
 }
 
 // Build the report of this node from its resources.
-func Build(ctx context.Context, r controller.Reader, version string) (authority.Report, error) {
-	report := authority.Report{Version: version, Services: map[string]string{}}
+func Build(ctx context.Context, r controller.Reader, version string) (resources.Report, error) {
+	report := resources.Report{Version: version, Services: map[string]string{}}
 
-	replica, err := resources.Spec[*replication.ReplicaStatus](ctx, r, replication.ReplicaStatusID)
+	replica, err := resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
 	if err != nil {
 		return report, err
 	}
@@ -85,7 +78,7 @@ func Build(ctx context.Context, r controller.Reader, version string) (authority.
 		report.Replica = ofReplica(*replica)
 	}
 
-	master, err := resources.Spec[*metadata.MasterStatus](ctx, r, metadata.MasterStatusID)
+	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil {
 		return report, err
 	}
@@ -94,7 +87,7 @@ func Build(ctx context.Context, r controller.Reader, version string) (authority.
 		report.Master = ofMaster(*master)
 	}
 
-	processes, err := safe.ReaderListAll[*containers.ContainerStatus](ctx, r)
+	processes, err := safe.ReaderListAll[*resources.ContainerStatus](ctx, r)
 	if err != nil {
 		return report, fmt.Errorf("list the processes: %w", err)
 	}
@@ -103,7 +96,7 @@ func Build(ctx context.Context, r controller.Reader, version string) (authority.
 		report.Services[p.Metadata().ID()] = p.TypedSpec().State()
 	}
 
-	floating, err := resources.Spec[*address.AddressStatus](ctx, r, address.AddressStatusID)
+	floating, err := resources.Spec[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
 	if err != nil {
 		return report, err
 	}
@@ -112,7 +105,7 @@ func Build(ctx context.Context, r controller.Reader, version string) (authority.
 		report.Addresses, report.AddressError = floating.Held, floating.Error
 	}
 
-	disk, err := resources.Spec[*node.StateDiskStatus](ctx, r, node.StateDiskStatusID)
+	disk, err := resources.Spec[*resources.StateDiskStatus](ctx, r, resources.StateDiskStatusID)
 	if err != nil {
 		return report, err
 	}
@@ -121,28 +114,28 @@ func Build(ctx context.Context, r controller.Reader, version string) (authority.
 		report.StateError = disk.Error
 	}
 
-	logger, err := resources.Spec[*moosefs.MetaloggerStatus](ctx, r, moosefs.MetaloggerStatusID)
+	logger, err := resources.Spec[*resources.MetaloggerStatus](ctx, r, resources.MetaloggerStatusID)
 	if err != nil {
 		return report, err
 	}
 
 	if logger != nil {
-		report.Metalogger = authority.MetaloggerReport{MetaVersion: logger.MetaVersion, LastChange: logger.LastChange}
+		report.Metalogger = resources.MetaloggerReport{MetaVersion: logger.MetaVersion, LastChange: logger.LastChange}
 	}
 
 	return report, nil
 }
 
-func ofReplica(s replication.ReplicaStatusSpec) authority.ReplicaReport {
-	return authority.ReplicaReport{
+func ofReplica(s resources.ReplicaStatusSpec) resources.ReplicaReport {
+	return resources.ReplicaReport{
 		Phase: string(s.Phase), Role: string(s.Role), Disk: s.Disk, Connection: s.Connection, PeerDisk: s.PeerDisk,
 		Suspended: s.Suspended, SyncPercent: s.SyncPercent, Error: s.Error,
 		SplitBrain: s.SplitBrain, Comparison: string(s.Comparison), Size: s.Size,
 	}
 }
 
-func ofMaster(s metadata.MasterStatusSpec) authority.MasterReport {
-	return authority.MasterReport{
+func ofMaster(s resources.MasterStatusSpec) resources.MasterReport {
+	return resources.MasterReport{
 		Phase: string(s.Phase), Epoch: s.Epoch, Answering: s.Answering, MetaVersion: s.MetaVersion, MetadataID: s.MetadataID,
 		Version: s.Version, ReplicaFree: s.ReplicaFree, TotalSpace: s.TotalSpace, FreeSpace: s.FreeSpace, Chunks: s.Chunks,
 		Chunkservers: s.Chunkservers, Restarts: s.Restarts, Error: s.Error,

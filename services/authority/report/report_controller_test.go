@@ -14,25 +14,19 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"antler/services/address"
-	"antler/services/authority"
+	"antler/api/resources"
 	"antler/services/authority/report"
-	"antler/services/containers"
-	"antler/services/metadata"
-	"antler/services/moosefs"
-	"antler/services/node"
-	"antler/services/replication"
 )
 
 // listener hands every report to the test.
-type listener chan authority.Report
+type listener chan resources.Report
 
-func (l listener) Report(r authority.Report) { l <- r }
+func (l listener) Report(r resources.Report) { l <- r }
 
 // Package authority can't import these, and decides by them.
 func TestWordsThatTheLeaderDecidesBy(t *testing.T) {
-	require.EqualValues(t, "blank", replication.PhaseBlank)
-	require.EqualValues(t, "up", replication.PhaseUp)
+	require.EqualValues(t, "blank", resources.ReplicaPhaseBlank)
+	require.EqualValues(t, "up", resources.ReplicaPhaseUp)
 }
 
 func TestReportFollowsTheStatuses(t *testing.T) {
@@ -53,7 +47,7 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 		}
 	})
 
-	until := func(is func(authority.Report) bool) authority.Report {
+	until := func(is func(resources.Report) bool) resources.Report {
 		for {
 			select {
 			case r := <-reports:
@@ -66,42 +60,42 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 		}
 	}
 
-	replica := replication.NewReplicaStatus()
-	*replica.TypedSpec() = replication.ReplicaStatusSpec{Phase: replication.PhaseUp, Disk: "UpToDate", Role: replication.RolePrimary}
+	replica := resources.NewReplicaStatus()
+	*replica.TypedSpec() = resources.ReplicaStatusSpec{Phase: resources.ReplicaPhaseUp, Disk: "UpToDate", Role: resources.RolePrimary}
 	require.NoError(t, st.Create(ctx, replica))
-	until(func(r authority.Report) bool {
-		return r.Replica == authority.ReplicaReport{Phase: "up", Disk: "UpToDate", Role: "Primary"}
+	until(func(r resources.Report) bool {
+		return r.Replica == resources.ReplicaReport{Phase: "up", Disk: "UpToDate", Role: "Primary"}
 	})
 
-	master := metadata.NewMasterStatus()
-	*master.TypedSpec() = metadata.MasterStatusSpec{Phase: metadata.PhaseServing, Epoch: 3, MetaVersion: 9}
+	master := resources.NewMasterStatus()
+	*master.TypedSpec() = resources.MasterStatusSpec{Phase: resources.MasterPhaseServing, Epoch: 3, MetaVersion: 9}
 	require.NoError(t, st.Create(ctx, master))
 
-	process := containers.NewContainerStatus("master")
+	process := resources.NewContainerStatus("master")
 	process.TypedSpec().Running = true
 	require.NoError(t, st.Create(ctx, process))
 
-	r := until(func(r authority.Report) bool { return r.Master.Phase == "serving" && r.Services["master"] == "running" })
+	r := until(func(r resources.Report) bool { return r.Master.Phase == "serving" && r.Services["master"] == "running" })
 	require.EqualValues(t, 3, r.Master.Epoch)
 	require.EqualValues(t, 9, r.Master.MetaVersion)
 	require.Equal(t, "1.2", r.Version)
 
-	floating := address.NewAddressStatus()
+	floating := resources.NewAddressStatus()
 	floating.TypedSpec().Held, floating.TypedSpec().Error = []string{"10.0.0.9"}, "somebody else claims it"
 	require.NoError(t, st.Create(ctx, floating))
-	until(func(r authority.Report) bool {
+	until(func(r resources.Report) bool {
 		return slices.Equal(r.Addresses, []string{"10.0.0.9"}) && r.AddressError == "somebody else claims it"
 	})
 
-	card := node.NewStateDiskStatus()
+	card := resources.NewStateDiskStatus()
 	card.TypedSpec().Error = "it is full"
 	require.NoError(t, st.Create(ctx, card))
-	until(func(r authority.Report) bool { return r.StateError == "it is full" })
+	until(func(r resources.Report) bool { return r.StateError == "it is full" })
 
-	logger := moosefs.NewMetaloggerStatus()
+	logger := resources.NewMetaloggerStatus()
 	logger.TypedSpec().MetaVersion = 8
 	require.NoError(t, st.Create(ctx, logger))
-	until(func(r authority.Report) bool { return r.Metalogger.MetaVersion == 8 })
+	until(func(r resources.Report) bool { return r.Metalogger.MetaVersion == 8 })
 
 	// The controller may be waiting for somebody to take its report.
 	cancel()

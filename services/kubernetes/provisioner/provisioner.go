@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"antler/services/kubernetes"
+	"antler/api/resources"
 )
 
 // Driver makes volumes, as *kubernetes.Controller does. Each call is refused
@@ -38,8 +38,8 @@ type Driver interface {
 type Counts struct{ Provisioned, Deleted, Expanded, Modified, Failed atomic.Uint64 }
 
 // Read returns them.
-func (c *Counts) Read() kubernetes.ProvisionerCounts {
-	return kubernetes.ProvisionerCounts{
+func (c *Counts) Read() resources.ProvisionerCounts {
+	return resources.ProvisionerCounts{
 		Provisioned: c.Provisioned.Load(), Deleted: c.Deleted.Load(), Expanded: c.Expanded.Load(),
 		Modified: c.Modified.Load(), Failed: c.Failed.Load(),
 	}

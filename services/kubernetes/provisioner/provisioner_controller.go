@@ -9,9 +9,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/services/kubernetes"
-	"antler/services/metadata"
-	"antler/services/resources"
+	"antler/api/resources"
 )
 
 // Controller runs the provisioner where the master serves, and nowhere else. It
@@ -41,12 +39,12 @@ func (*Controller) Name() string { return "kubernetes.ProvisionerController" }
 
 // Inputs implements controller.Controller.
 func (*Controller) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(metadata.MasterStatusType, metadata.MasterStatusID)}
+	return []controller.Input{resources.Input(resources.MasterStatusType, resources.MasterStatusID)}
 }
 
 // Outputs implements controller.Controller.
 func (*Controller) Outputs() []controller.Output {
-	return []controller.Output{{Type: kubernetes.ProvisionerStatusType, Kind: controller.OutputExclusive}}
+	return []controller.Output{{Type: resources.ProvisionerStatusType, Kind: controller.OutputExclusive}}
 }
 
 // worker is the one that runs.
@@ -82,7 +80,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 		}
 
 		// It need not answer at the moment: calls fail and are made again until it does.
-		master, err := metadata.Serving(ctx, r)
+		master, err := resources.ServingMaster(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -115,14 +113,14 @@ func (c *Controller) start(ctx context.Context, epoch uint64) *worker {
 }
 
 func (c *Controller) report(ctx context.Context, r controller.Writer, now *worker) error {
-	spec := kubernetes.ProvisionerStatusSpec{Phase: kubernetes.ProvisionerIdle, Kubeconfig: c.Kubeconfig, Done: c.Counts.Read()}
+	spec := resources.ProvisionerStatusSpec{Phase: resources.ProvisionerIdle, Kubeconfig: c.Kubeconfig, Done: c.Counts.Read()}
 
 	if now != nil {
 		connection := now.Connection()
 
-		spec.Epoch, spec.Server, spec.Phase = now.epoch, connection.Server, kubernetes.ProvisionerConnecting
+		spec.Epoch, spec.Server, spec.Phase = now.epoch, connection.Server, resources.ProvisionerConnecting
 		if connection.Working {
-			spec.Phase = kubernetes.ProvisionerWorking
+			spec.Phase = resources.ProvisionerWorking
 		}
 
 		if connection.Err != nil {
@@ -138,7 +136,7 @@ func (c *Controller) report(ctx context.Context, r controller.Writer, now *worke
 		}
 	}
 
-	err := safe.WriterModify(ctx, r, kubernetes.NewProvisionerStatus(), func(status *kubernetes.ProvisionerStatus) error {
+	err := safe.WriterModify(ctx, r, resources.NewProvisionerStatus(), func(status *resources.ProvisionerStatus) error {
 		spec.Since = status.TypedSpec().Since
 		if status.TypedSpec().Phase != spec.Phase {
 			spec.Since = c.Now()

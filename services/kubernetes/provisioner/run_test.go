@@ -25,8 +25,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
-	"antler/services/kubernetes"
-	"antler/services/metadata"
+	"antler/api/resources"
 )
 
 // Failed attempts are made again, later and later, and each says why.
@@ -224,22 +223,22 @@ func TestControllerFollowsTheMaster(t *testing.T) {
 			assert.Zero(t, alive)
 		}()
 
-		master := metadata.NewMasterStatus()
+		master := resources.NewMasterStatus()
 		require.NoError(t, st.Create(ctx, master))
 
 		for _, step := range []struct {
-			phase metadata.Phase
+			phase resources.MasterPhase
 			epoch uint64
 			want  []uint64
 			alive int
 		}{
-			{metadata.PhaseStarting, 5, nil, 0},
-			{metadata.PhaseServing, 5, []uint64{5}, 1},
-			{metadata.PhaseServing, 7, []uint64{5, 7}, 1},
-			{metadata.PhaseFailed, 7, []uint64{5, 7}, 0},
+			{resources.MasterPhaseStarting, 5, nil, 0},
+			{resources.MasterPhaseServing, 5, []uint64{5}, 1},
+			{resources.MasterPhaseServing, 7, []uint64{5, 7}, 1},
+			{resources.MasterPhaseFailed, 7, []uint64{5, 7}, 0},
 		} {
 			_, err := st.UpdateWithConflicts(ctx, master.Metadata(), func(r resource.Resource) error {
-				spec := r.(*metadata.MasterStatus).TypedSpec()
+				spec := r.(*resources.MasterStatus).TypedSpec()
 				spec.Phase, spec.Epoch = step.phase, step.epoch
 
 				return nil
@@ -254,15 +253,15 @@ func TestControllerFollowsTheMaster(t *testing.T) {
 			require.Equal(t, step.alive, alive)
 			mu.Unlock()
 
-			status, err := safe.StateGetByID[*kubernetes.ProvisionerStatus](ctx, st, kubernetes.ProvisionerStatusID)
+			status, err := safe.StateGetByID[*resources.ProvisionerStatus](ctx, st, resources.ProvisionerStatusID)
 			require.NoError(t, err)
 
 			if step.alive == 1 {
-				require.Equal(t, kubernetes.ProvisionerConnecting, status.TypedSpec().Phase)
+				require.Equal(t, resources.ProvisionerConnecting, status.TypedSpec().Phase)
 				require.Equal(t, step.epoch, status.TypedSpec().Epoch)
 				require.Equal(t, errNoLease.Error(), status.TypedSpec().Error)
 			} else {
-				require.Equal(t, kubernetes.ProvisionerIdle, status.TypedSpec().Phase)
+				require.Equal(t, resources.ProvisionerIdle, status.TypedSpec().Phase)
 				require.Empty(t, status.TypedSpec().Error)
 			}
 		}

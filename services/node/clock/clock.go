@@ -19,6 +19,8 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
+
+	"antler/api/events"
 )
 
 // Tolerance is what clocks may differ by without being put right. MooseFS counts in
@@ -38,7 +40,7 @@ type Clock struct {
 	// not take each other's certificates any more.
 	Limit time.Time
 	// Emit tells of a clock that was set.
-	Emit   func(kind, message string)
+	Emit   func(kind events.Kind, message string)
 	Logger *zap.Logger
 
 	mu sync.Mutex
@@ -50,7 +52,7 @@ type Clock struct {
 }
 
 // New returns the system's clock.
-func New(limit time.Time, emit func(kind, message string), logger *zap.Logger) *Clock {
+func New(limit time.Time, emit func(kind events.Kind, message string), logger *zap.Logger) *Clock {
 	begun := time.Now()
 
 	return &Clock{
@@ -93,7 +95,7 @@ func (c *Clock) catchUp(whose string, at time.Time) bool {
 
 	why, rightly := c.follow(at)
 	if why == "" {
-		c.Emit("clock.set", fmt.Sprintf("the clock was %s behind %s, and nothing like NTP keeps it right: it was put forward", behind.Round(time.Second), whose))
+		c.Emit(events.ClockSet, fmt.Sprintf("the clock was %s behind %s, and nothing like NTP keeps it right: it was put forward", behind.Round(time.Second), whose))
 
 		return true
 	}

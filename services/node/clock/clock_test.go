@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"antler/api/events"
 	"antler/services/node/clock"
 )
 
@@ -33,7 +34,7 @@ func TestAClockNeverStaysBehind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			is := now
-			events := 0
+			emitted := 0
 			core, log := observer.New(zap.InfoLevel)
 			c := &clock.Clock{
 				Now:         func() time.Time { return is },
@@ -45,7 +46,7 @@ func TestAClockNeverStaysBehind(t *testing.T) {
 
 					return tc.fails
 				},
-				Limit: now.Add(6 * month), Emit: func(string, string) { events++ }, Logger: zap.New(core),
+				Limit: now.Add(6 * month), Emit: func(events.Kind, string) { emitted++ }, Logger: zap.New(core),
 			}
 
 			for range 2 {
@@ -87,7 +88,7 @@ func TestAClockIsNotSetBack(t *testing.T) {
 
 					return nil
 				},
-				Limit: begun.Add(time.Hour), Emit: func(string, string) {}, Logger: zap.NewNop(),
+				Limit: begun.Add(time.Hour), Emit: func(events.Kind, string) {}, Logger: zap.NewNop(),
 			}
 
 			c.Keep()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"antler/services/node/config"
+	"antler/api/constants"
 )
 
 func TestItGivesUpRefusing(t *testing.T) {
@@ -30,7 +30,7 @@ func TestOtherHandlersOnlyTell(t *testing.T) {
 
 // The constant is written out: the package that knows the directory is a large one.
 func TestTheSocketIsInOurDirectory(t *testing.T) {
-	assert.Equal(t, config.RunDir, filepath.Dir(Socket))
+	assert.Equal(t, constants.RunDir, filepath.Dir(Socket))
 }
 
 // Whatever comes over the socket, only 4 lets writes go on.

@@ -1,0 +1,66 @@
+package gen_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/machine"
+	"github.com/stretchr/testify/require"
+
+	"antler/api/config/gen"
+)
+
+// TestDocumentedClusterFilesAreValid generates a configuration from each example that users copy.
+func TestDocumentedClusterFilesAreValid(t *testing.T) {
+	for _, page := range []string{"docs/install/raspberry-pi.md", "docs/install/talos.md"} {
+		t.Run(page, func(t *testing.T) {
+			tried := 0
+
+			for _, block := range yamlBlocks(t, page) {
+				if strings.Contains(block, "floating:") {
+					tried++
+
+					files, err := generate(t, t.TempDir(), block)
+					require.NoError(t, err, "%s", block)
+
+					if strings.Contains(page, "talos") {
+						require.NoError(t, files.CheckTalos(gen.TalosDRBD9))
+					}
+				}
+			}
+
+			require.Positive(t, tried)
+		})
+	}
+}
+
+// TestDocumentedTalosPatchesApply applies the example patches, which no command generates.
+func TestDocumentedTalosPatchesApply(t *testing.T) {
+	tried := 0
+
+	for _, block := range yamlBlocks(t, "docs/install/talos.md") {
+		if !strings.Contains(block, "floating:") {
+			tried++
+
+			applied(t, talosConfig(t, machine.TypeControlPlane), []byte(block))
+		}
+	}
+
+	require.Positive(t, tried)
+}
+
+// yamlBlocks returns the fenced YAML blocks of a page, without their indentation.
+func yamlBlocks(t *testing.T, page string) (blocks []string) {
+	t.Helper()
+
+	text, err := os.ReadFile("../../../" + page)
+	require.NoError(t, err)
+
+	for _, block := range regexp.MustCompile("(?ms)^( *)```yaml\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		blocks = append(blocks, strings.ReplaceAll("\n"+block[2], "\n"+block[1], "\n"))
+	}
+
+	return blocks
+}

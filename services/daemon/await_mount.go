@@ -1,0 +1,68 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/services/host/wait"
+	"antler/services/moosefs"
+)
+
+const (
+	// awaitPoll is how often the mount is looked at, awaitAnswer how long it gets
+	// to answer.
+	awaitPoll   = time.Second
+	awaitAnswer = 2 * time.Second
+)
+
+// awaitMount tells what it waits for once, and again when that is another thing.
+func awaitMount(ctx context.Context, mounts moosefs.MountProber, log io.Writer, sleep func(context.Context, time.Duration) error) error {
+	told := ""
+
+	for {
+		missing := mountMissing(ctx, mounts)
+		if missing == "" {
+			return nil
+		}
+
+		if missing != told {
+			fmt.Fprintf(log, "antlerd: waiting: %s\n", missing)
+			told = missing
+		}
+
+		err := sleep(ctx, awaitPoll)
+		if err != nil {
+			return fmt.Errorf("%s: %w", missing, err)
+		}
+	}
+}
+
+func mountMissing(ctx context.Context, mounts moosefs.MountProber) string {
+	ctx, cancel := context.WithTimeout(ctx, awaitAnswer)
+	defer cancel()
+
+	mounted, err := mounts.Probe(ctx, constants.MountPath)
+
+	switch {
+	case err != nil:
+		return err.Error()
+	case !mounted:
+		return "MooseFS is not mounted at " + constants.MountPath + " yet"
+	}
+
+	return ""
+}
+
+// AwaitMount blocks until the node's MooseFS client mount responds. It returns at once on a node without the client
+// role.
+func AwaitMount(ctx context.Context, cfg *config.Config, log io.Writer) error {
+	if !cfg.Self().Has(config.RoleClient) {
+		return nil
+	}
+
+	return awaitMount(ctx, &moosefs.HostMounts{}, log, wait.Sleep)
+}

@@ -1,0 +1,312 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cosi-project/runtime/pkg/controller"
+	"github.com/cosi-project/runtime/pkg/controller/runtime"
+	"github.com/google/uuid"
+	"go.uber.org/zap"
+
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/address"
+	"antler/services/authority"
+	"antler/services/authority/duty"
+	"antler/services/authority/report"
+	"antler/services/containers"
+	"antler/services/host/blockdev"
+	"antler/services/host/command"
+	"antler/services/host/ext4"
+	"antler/services/host/process"
+	"antler/services/metadata"
+	"antler/services/mfs/files"
+	"antler/services/moosefs"
+	"antler/services/node"
+	"antler/services/replication"
+	"antler/services/volume"
+)
+
+// newRuntime registers the controllers that this node's roles need.
+func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
+	r, err := runtime.NewRuntime(d.state, d.logger)
+	if err != nil {
+		return nil, fmt.Errorf("set up the controllers: %w", err)
+	}
+
+	list := append(d.everywhere(), d.storage()...)
+	if d.config.Self().Has(config.RoleMetadata) {
+		list = slices.Concat(list, d.serving(), d.provisioning(), d.releasing())
+
+		if d.config.Cluster.Metadata.Backup.Enabled() {
+			list = append(list, d.backups())
+		}
+	}
+
+	for _, c := range list {
+		err = r.RegisterController(c)
+		if err != nil {
+			return nil, fmt.Errorf("set up the controllers: %w", err)
+		}
+	}
+
+	return r, nil
+}
+
+// everywhere are the controllers of every node.
+func (d *antlerd) everywhere() []controller.Controller {
+	return []controller.Controller{
+		&authority.StatusController{Authority: d.authority, Events: d.events},
+		&report.Controller{Authority: d.authority, Version: constants.Version},
+		&node.ModuleController{
+			Loader: d.platform.loader, SysModule: sysModule, Helper: d.platform.helper,
+			Helpless: func() bool { return d.drbd.Version() == resources.DRBD9 },
+		},
+		&node.StateDiskController{Look: func() error { return node.Writable(constants.StateDir) }, Interval: node.StateDiskInterval},
+		d.fence(),
+		&node.WatchdogController{Arm: d.arm, Interval: node.WatchdogInterval, Patience: node.WatchdogPatience},
+		&containers.Controller{Runtime: d.tasks, LogDir: d.platform.places.LogDir()},
+		&containers.LogController{Dir: d.platform.places.LogDir()},
+	}
+}
+
+const (
+	watchdogFeed = 3 * time.Second
+	// fenceTell is a small part of the time in which a master must be dead.
+	fenceTell = 50 * time.Millisecond
+)
+
+func (d *antlerd) fence() *node.FenceController {
+	d.watchdog = node.NewWatchdog(constants.WatchdogDevice, d.timing.WatchdogTimeout)
+
+	// The last run of antlerd may have left it armed. Else WatchdogController arms it, once there is somebody to feed it:
+	// before that a node's first start waits for kernel modules, which has taken longer than the watchdog does.
+	if !node.WatchdogIdle(node.WatchdogState) {
+		_ = d.arm()
+	}
+
+	d.fencer = &node.FenceController{
+		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,
+		Deadline: d.timing.FenceDeadline, Tell: fenceTell, FeedInterval: watchdogFeed,
+		Reset: node.Reset, Events: d.events, Now: time.Now, CanAnswer: process.CanAnswer, Feed: d.watchdog.Feed,
+	}
+
+	return d.fencer
+}
+
+// relieve this node of serving, by a reset, if another one can.
+func (d *antlerd) relieve(why string) error {
+	if !d.authority.Replaceable() {
+		return nil
+	}
+
+	return d.fencer.Fence(why, d.logger)
+}
+
+// arm the watchdog. The word that this node is reset in time is worth nothing without one
+// that does it.
+func (d *antlerd) arm() error {
+	err := d.watchdog.Arm()
+	if err == nil && d.servesKubelet() {
+		d.authority.OfferGuard(d.config.Cluster.Kubernetes.DeadNode.Guard())
+	}
+
+	return err
+}
+
+// serving are those that may make this node serve.
+func (d *antlerd) serving() []controller.Controller {
+	door := address.Door{
+		Floating: floatingAddresses(d.config.Cluster),
+		First:    constants.MasterMetaloggerPort, Last: constants.MasterClientPort, Requests: constants.MasterClientPort,
+	}
+
+	err := door.Open()
+	if err != nil {
+		d.logger.Warn("clients may wait two seconds longer in a failover", zap.Error(err))
+	}
+
+	// An antlerd that was killed while clients waited left them so.
+	err = d.pause().End()
+	if err != nil {
+		d.logger.Warn("end a pause that was left", zap.Error(err))
+	}
+
+	return []controller.Controller{
+		&duty.Controller{
+			Quorum: d.authority, Look: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
+			Changed: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
+			Lossy:   d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
+		},
+		&replication.SpecController{},
+		&replication.ReplicaController{
+			Node: d.config.Node.Name, Runner: command.Exec{}, Device: d.blockDevice(),
+			Fencer: d.authority, Saver: d.aside, Events: d.events, Timing: d.timing,
+			Config: replication.ConfigPath, Marker: replication.MarkerPath, BreakMark: replication.BreakMarkPath, LossMark: replication.LossMarkPath, SoundMark: replication.SoundMarkPath, Handler: d.handler, Helpers: replication.Helpers{Proc: "/proc"}.Running,
+			Module: d.drbd, Fence: func(why string) error { return d.fencer.Fence(why, d.logger) },
+		},
+		&metadata.SpecController{},
+		&metadata.KillController{Killer: d.tasks, Events: d.events},
+		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
+		&metadata.MasterController{
+			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
+			Door: door, Reachable: func() bool { return address.Here(d.config.Cluster.Floating) },
+			Activity: process.ActivityOf, Heard: d.clock.Heard, Relieve: d.relieve,
+			Hurry: d.hurry, HurriedSave: d.platform.patience.save,
+		},
+		&address.SpecController{},
+		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lasting: d.lasting}, Events: d.events, Times: address.DefaultTimes()},
+		&moosefs.StatusController{
+			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Kept() },
+			Runner: command.Exec{}, Events: d.events,
+		},
+		&volume.PurgeController{Store: d.newStore(), Events: d.events},
+	}
+}
+
+func (d *antlerd) blockDevice() blockdev.Host {
+	return blockdev.Host{Taken: d.platform.taken}
+}
+
+// backups makes copies of the metadata while this node serves.
+func (d *antlerd) backups() controller.Controller {
+	settings := d.config.Cluster.Metadata.Backup
+
+	backups := &metadata.BackupController{
+		Backups: metadata.HostBackups{Config: settings, Places: d.places(), Master: metadata.NewLocalMaster(), Now: time.Now},
+		Every:   settings.Every, Events: d.events, Now: time.Now,
+	}
+	if settings.Volume != "" {
+		backups.Export = d.exportBackup
+	}
+
+	return backups
+}
+
+// storage are those of chunkservers, metaloggers and mounts.
+func (d *antlerd) storage() []controller.Controller {
+	return []controller.Controller{
+		&moosefs.ChunkserverController{
+			Stores: moosefs.HostStores{
+				Runner: command.Exec{}, Device: d.blockDevice(),
+				Cluster: d.config.Cluster.ID, Root: filepath.Join(constants.StateDir, "chunks"),
+			},
+			Events: d.events, DataPath: filepath.Join(constants.StateDir, "chunkserver"),
+		},
+		&moosefs.MetaloggerController{DataPath: filepath.Join(constants.StateDir, "metalogger")},
+		&moosefs.MetaloggerStatusController{DataPath: filepath.Join(constants.StateDir, "metalogger")},
+		&moosefs.MountController{ClientPath: constants.MountPath, AdminPath: constants.AdminMountPath},
+		&moosefs.VolumeMountController{Dir: constants.VolumeMountDir},
+		&moosefs.MountStatusController{Prober: &moosefs.HostMounts{}, Paths: map[string]string{
+			moosefs.ClientMountContainer: constants.MountPath, moosefs.AdminMountContainer: constants.AdminMountPath,
+		}, VolumeDir: constants.VolumeMountDir},
+		&moosefs.SessionController{
+			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Kept() },
+			VolumeDir: constants.VolumeMountDir, Events: d.events,
+		},
+		&moosefs.Reconnector{Sockets: moosefs.HostSockets{}, Hastener: moosefs.HostSockets{}, Neighbours: moosefs.HostNeighbours{}, Ask: moosefs.AskMaster, Events: d.events},
+		&moosefs.Disconnector{Sockets: moosefs.HostSockets{}, Machines: moosefs.HostMachines{}, Events: d.events},
+	}
+}
+
+// endSessions ends the sessions of a node that is without power or was reset; one that the
+// configuration doesn't know any more has no address, and MooseFS forgets it after a day.
+func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connected int, err error) {
+	member, known := d.config.Cluster.Member(node)
+	if !known {
+		return 0, 0, nil
+	}
+
+	address, err := config.MasterAddress(d.config.Cluster)
+	if err != nil {
+		return 0, 0, err
+	}
+
+	master, hangUp := moosefs.Client{Address: address}.Kept()
+	defer hangUp()
+
+	return moosefs.EndSessions(ctx, master, member.Address)
+}
+
+// newStore returns the volumes, of which there is one on each metadata node.
+func (d *antlerd) newStore() *volume.Store {
+	if d.volumes == nil {
+		d.volumes = volume.New(volume.Options{
+			Mount: constants.AdminMountPath, Cluster: d.config.Cluster.ID,
+			Defaults: volume.Defaults{
+				Copies:    d.config.Cluster.Storage.Copies,
+				TrashTime: time.Duration(d.config.Cluster.Storage.TrashTime) * time.Second,
+			},
+			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
+			MayChange: d.mayChange, Still: d.still,
+			Emit: func(kind, message string) { d.events.Emit(events.Kind(kind), 0, message) },
+		})
+	}
+
+	return d.volumes
+}
+
+// errNoLease keeps a node from changing volumes that another one may be looking
+// after by now.
+var errNoLease = errors.New("it has no lease with the quorum")
+
+func (d *antlerd) mayChange() error {
+	if !d.authority.LeaseValid() {
+		return errNoLease
+	}
+
+	return nil
+}
+
+func floatingAddresses(cluster config.Cluster) []netip.Addr {
+	var out []netip.Addr
+
+	for _, prefix := range cluster.Floating {
+		out = append(out, prefix.Addr())
+	}
+
+	return out
+}
+
+func nodeAddresses(cluster config.Cluster) []netip.Addr {
+	var out []netip.Addr
+
+	for _, member := range cluster.Nodes {
+		out = append(out, member.Address)
+	}
+
+	return out
+}
+
+func (d *antlerd) places() files.Places {
+	return metadata.HostPlaces(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
+}
+
+// hostMetadata is what this node keeps of the metadata.
+type hostMetadata struct {
+	files.Places
+
+	aside *metadata.Aside
+	*metadata.Rebuilder
+}
+
+// SaveAside implements server.Metadata.
+func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) { return m.aside.Save(ctx) }
+
+// Save implements server.Metadata.
+func (hostMetadata) Save(ctx context.Context) error { return metadata.NewLocalMaster().Save(ctx) }
+
+// replica is the kernel's resource with the metadata.
+func (d *antlerd) replica() replication.DRBD {
+	return replication.DRBD{
+		Runner: command.Exec{}, Config: replication.ConfigPath, Node: d.config.Node.Name, Module: d.drbd,
+	}
+}

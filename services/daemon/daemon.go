@@ -1,0 +1,334 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"time"
+
+	systemd "github.com/coreos/go-systemd/v22/daemon"
+	"github.com/cosi-project/runtime/pkg/controller/runtime"
+	"github.com/cosi-project/runtime/pkg/state"
+	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
+	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
+	"github.com/siderolabs/go-procfs/procfs"
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/api/events"
+	"antler/api/resources"
+	"antler/services/address"
+	"antler/services/authority"
+	"antler/services/containers"
+	"antler/services/eventlog"
+	"antler/services/host/shutdown"
+	"antler/services/kubernetes"
+	"antler/services/metadata"
+	"antler/services/moosefs"
+	"antler/services/node"
+	"antler/services/node/clock"
+	"antler/services/platform/appliance"
+	"antler/services/platform/appliance/journal"
+	"antler/services/replication"
+	"antler/services/replication/handler"
+	"antler/services/server"
+	"antler/services/timing"
+	"antler/services/volume"
+)
+
+// antlerd is everything that runs in the daemon.
+type antlerd struct {
+	platform  Platform
+	config    *config.Config
+	timing    timing.Timing
+	logger    *zap.Logger
+	state     state.State
+	events    *eventlog.Log
+	authority *authority.Authority
+	tasks     *containers.Containerd
+	runtime   *runtime.Runtime
+	server    *server.Server
+	handler   *replication.HandlerServer
+	volumes   *volume.Store
+	clock     *clock.Clock
+	// lasting has the floating address end with the lease.
+	lasting *address.Lasting
+	// aside saves what a replica holds that is given up.
+	aside *metadata.Aside
+	// drbd is the kernel's.
+	drbd *replication.Module
+	// orphans is nil where no pod can have volumes.
+	orphans *kubernetes.Orphans
+	// mounts of single volumes; nil as well.
+	mounts *moosefs.VolumeMounts
+	// journal is nil where the system has a log of its own.
+	journal  *journal.Journal
+	watchdog *node.Watchdog
+	fencer   *node.FenceController
+	// hurry is closed when an impatient system goes down.
+	hurry chan struct{}
+}
+
+// Run the daemon until ctx ends, in order.
+func Run(ctx context.Context, cfg *config.Config, on Platform) error {
+	d, err := assemble(ctx, cfg, on)
+	if err != nil {
+		return err
+	}
+	defer d.tasks.Close()
+
+	debug.SetGCPercent(heapGrowth)
+
+	err = keepProgramInMemory()
+	if err != nil {
+		d.logger.Warn("antlerd may have to be read again while it runs", zap.Error(err))
+	}
+
+	listeners, err := d.listen(ctx)
+	if err != nil {
+		return err
+	}
+
+	d.events.Emit(events.NodeStarted, 0, "antlerd "+constants.Version+" started")
+
+	// Everything lives a little longer than ctx: the quorum is told first.
+	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+
+	context.AfterFunc(ctx, func() {
+		d.leave(life)
+		stop()
+	})
+
+	group, inner := errgroup.WithContext(life)
+	group.Go(func() error { return d.events.Print(inner, os.Stdout) })
+	group.Go(func() error { return d.authority.Run(inner) })
+	group.Go(func() error {
+		d.lasting.Run(inner, d.logger)
+
+		return nil
+	})
+	group.Go(func() error { return d.server.Run(inner, listeners...) })
+	group.Go(func() error { return d.serveMetrics(inner, netip.AddrFrom4([4]byte{127, 0, 0, 1})) })
+	group.Go(func() error { return d.serveMetrics(inner, d.config.Self().Address) })
+	group.Go(func() error { return d.runtime.Run(inner) })
+
+	if d.config.Self().Has(config.RoleMetadata) {
+		group.Go(func() error { return d.handler.Run(inner) })
+	}
+
+	if d.journal != nil {
+		group.Go(func() error { return d.journal.Run(inner) })
+	}
+
+	if d.orphans != nil {
+		group.Go(func() error { return d.kubeletSockets().Run(inner) })
+		group.Go(func() error { return d.orphans.Run(inner) })
+	}
+
+	_, err = systemd.SdNotify(false, systemd.SdNotifyReady)
+	if err != nil {
+		d.logger.Warn("tell systemd", zap.Error(err))
+	}
+
+	err = within(life, d.endTime, group.Wait)
+	d.standDown(context.WithoutCancel(ctx))
+
+	if d.journal != nil && shutdown.InProgress(constants.RunDir) {
+		d.journal.Last(context.WithoutCancel(ctx))
+	}
+
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil
+	}
+
+	return err
+}
+
+// patienceParameter of the kernel, which all nodes must have alike: see authority.Timing.Patient.
+const patienceParameter = "antler.patience"
+
+// timingFor is the table of times by which this node lives.
+func timingFor(cmdline *procfs.Cmdline) (timing.Timing, error) {
+	given := cmdline.Get(patienceParameter).First()
+	if given == nil {
+		return timing.Default(), nil
+	}
+
+	n, err := strconv.Atoi(*given)
+	if err != nil {
+		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: write a number from 1 to %d", patienceParameter, *given, timing.MaxPatience)
+	}
+
+	times, err := timing.Default().Patient(n)
+	if err != nil {
+		return times, fmt.Errorf("kernel parameter %s: %w", patienceParameter, err)
+	}
+
+	return times, nil
+}
+
+func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, error) {
+	times, err := timingFor(procfs.ProcCmdline())
+	if err != nil {
+		return nil, err
+	}
+
+	d := &antlerd{
+		platform: on, config: cfg, timing: times, drbd: replication.NewModule(replication.ProcDRBD),
+		hurry: make(chan struct{}), lasting: address.NewLasting(floatingAddresses(cfg.Cluster)),
+	}
+	d.aside = metadata.HostAside(cfg.Node.Name, cfg.Node.Replica.Device)
+
+	d.logger, err = NewLogger()
+	if err != nil {
+		return nil, err
+	}
+
+	if on.journal != nil {
+		d.journal = on.journal(d.logger)
+	}
+
+	d.events = eventlog.New(cfg.Node.Name, time.Now)
+	d.state = state.WrapCore(namespaced.NewState(inmem.Build))
+
+	err = resources.Register(ctx, d.state)
+	if err != nil {
+		return nil, err
+	}
+
+	err = d.state.Create(ctx, resources.NewNodeConfig(cfg))
+	if err != nil {
+		return nil, fmt.Errorf("keep the configuration: %w", err)
+	}
+
+	if cfg.Node.K3s.Enabled() {
+		err = d.state.Create(ctx, appliance.InspectK3s(cfg, "/"))
+		if err != nil {
+			return nil, fmt.Errorf("look for k3s: %w", err)
+		}
+	}
+
+	d.tasks, err = containers.NewContainerd(constants.ContainerdSocket, d.platform.places)
+	if err != nil {
+		return nil, err
+	}
+
+	d.clock, err = newClock(cfg.PKI, d.events, d.logger)
+	if err != nil {
+		return nil, err
+	}
+
+	d.authority, err = newAuthority(ctx, cfg, d.timing, d.clock, d.lasting, d.logger)
+	if err != nil {
+		return nil, err
+	}
+
+	d.handler = &replication.HandlerServer{
+		Socket: handler.Socket, Fencer: d.authority, Peer: memberAt(cfg.Cluster), OnlyPeer: d.authority.OtherReplica,
+		DRBD: d.replica(), Logger: d.logger,
+	}
+
+	if d.servesKubelet() {
+		d.mounts = d.volumeMounts(ctx)
+	}
+
+	d.server, err = d.newServer()
+	if err != nil {
+		return nil, err
+	}
+
+	d.runtime, err = d.newRuntime()
+
+	return d, err
+}
+
+func NewLogger() (*zap.Logger, error) {
+	logging := zap.NewProductionConfig()
+	logging.Encoding, logging.OutputPaths = "console", []string{"stderr"}
+	logging.EncoderConfig.TimeKey = "" // the journal has it
+	logging.DisableCaller, logging.DisableStacktrace = true, true
+
+	logger, err := logging.Build()
+	if err != nil {
+		return nil, fmt.Errorf("set up logging: %w", err)
+	}
+
+	return logger, nil
+}
+
+func (d *antlerd) newServer() (*server.Server, error) {
+	logs := d.platform.places.LogDir()
+
+	options := server.Options{
+		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
+		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.places(), d.aside, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
+		Volumes: d.newStore(), EndSessions: d.endSessions,
+		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
+			return containers.TailLog(ctx, logs, service, lines, follow, each)
+		},
+		Systems: appliance.System{Host: appliance.HostUpgrade(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
+		Interrupt: func() (int, error) { return moosefs.HostSockets{}.Drop(constants.ChunkserverPort) },
+		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
+			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))
+		}, d.registerCSI},
+		Now: time.Now,
+	}
+
+	if d.journal != nil {
+		options.Journal = d.journal.Tail
+	}
+
+	return server.New(options)
+}
+
+// listen opens the API's listeners.
+func (d *antlerd) listen(ctx context.Context) ([]net.Listener, error) {
+	tcp, err := server.ListenTCP(ctx, constants.APIPort)
+	if err != nil {
+		return nil, err
+	}
+
+	local, err := server.ListenUnix(ctx, constants.APISocket)
+	if err != nil {
+		return nil, err
+	}
+
+	listeners := []net.Listener{tcp, local}
+
+	// Only a virtual machine has one.
+	guest, err := server.ListenVsock(constants.APIPort)
+	if err == nil {
+		return append(listeners, guest), nil
+	}
+
+	if !errors.Is(err, errors.ErrUnsupported) {
+		d.logger.Warn("the API has no vsock", zap.Error(err))
+	}
+
+	return listeners, nil
+}
+
+// serveMetrics for Prometheus, at one of the node's addresses. A port that is taken is no
+// reason not to serve.
+func (d *antlerd) serveMetrics(ctx context.Context, at netip.Addr) error {
+	listener, err := server.ListenMetrics(ctx, at)
+	if err == nil {
+		err = d.server.ServeMetrics(ctx, listener)
+	}
+
+	if err != nil {
+		d.logger.Warn("there are no metrics", zap.Stringer("address", at), zap.Error(err))
+	}
+
+	return nil
+}

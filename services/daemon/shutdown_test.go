@@ -1,0 +1,28 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAPartThatHangsIsWaitedForUntilTheLimit(t *testing.T) {
+	failed := errors.New("the port is taken")
+	ctx, stop := context.WithCancel(t.Context())
+	soon := func() time.Duration { return time.Millisecond }
+	hangs := func() error { select {} }
+
+	require.ErrorIs(t, within(ctx, soon, func() error { return failed }), failed, "while antlerd runs")
+
+	stop()
+	require.ErrorContains(t, within(ctx, soon, hangs), "has not ended in time")
+
+	require.ErrorIs(t, within(ctx, func() time.Duration { return 0 }, func() error {
+		time.Sleep(10 * time.Millisecond)
+
+		return failed
+	}), failed, "without a limit")
+}

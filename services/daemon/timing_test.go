@@ -1,0 +1,25 @@
+package daemon
+
+import (
+	"testing"
+
+	"github.com/siderolabs/go-procfs/procfs"
+	"github.com/stretchr/testify/require"
+
+	"antler/services/timing"
+)
+
+func TestTimingFollowsTheKernelsCommandLine(t *testing.T) {
+	got, err := timingFor(procfs.NewCmdline("quiet"))
+	require.NoError(t, err)
+	require.Equal(t, timing.Default(), got)
+
+	got, err = timingFor(procfs.NewCmdline("quiet antler.patience=3"))
+	require.NoError(t, err)
+	require.Equal(t, 3*timing.Default().GrantWait, got.GrantWait)
+
+	for _, wrong := range []string{"much", "0", "9"} {
+		_, err = timingFor(procfs.NewCmdline("antler.patience=" + wrong))
+		require.ErrorContains(t, err, "antler.patience")
+	}
+}

@@ -1,0 +1,42 @@
+package bootconfig_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"antler/api/config"
+	"antler/services/platform/appliance/bootconfig"
+)
+
+func (c *card) replace(text string) error {
+	return bootconfig.Put(c, []byte(text), c.kept, now(), func(*config.Config) string { return "" })
+}
+
+func TestPutTakesOverAtOnceAndForTheNextStart(t *testing.T) {
+	c := newCard(t)
+	text, cfg := generated(t)
+	c.put(bootconfig.File, text)
+	c.start()
+
+	require.NoError(t, c.replace(strings.Replace(text, "trashTime: 86400", "trashTime: 3600", 1)))
+	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime)
+	c.requireClean(cfg)
+
+	require.NoError(t, c.start().Refused)
+	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime, "the old one came back")
+}
+
+func TestPutOfAWrongOneChangesNothing(t *testing.T) {
+	c := newCard(t)
+	text, cfg := generated(t)
+	c.put(bootconfig.File, text)
+	c.start()
+
+	before := c.get(bootconfig.File)
+
+	require.ErrorContains(t, c.replace(strings.ReplaceAll(text, "/dev/sda1", "sda1")), "replica.device")
+	require.Equal(t, before, c.get(bootconfig.File))
+	require.Equal(t, cfg, c.config())
+}

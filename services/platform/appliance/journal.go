@@ -1,0 +1,19 @@
+package appliance
+
+import (
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"antler/api/constants"
+	"antler/services/host/command"
+	"antler/services/platform/appliance/journal"
+)
+
+// NewJournal an appliance, whose copy goes to the state partition.
+func NewJournal(logger *zap.Logger) *journal.Journal {
+	return &journal.Journal{
+		Dir: filepath.Join(constants.StateDir, "journal"), Cursor: filepath.Join(constants.RunDir, "journal.cursor"),
+		Runner: command.Exec{}, Logger: logger,
+	}
+}

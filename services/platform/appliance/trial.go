@@ -1,0 +1,123 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
+	"antler/api/constants"
+	"antler/image/slots"
+	"antler/services/host/wait"
+	"antler/services/platform/appliance/upgrade"
+)
+
+func HostUpgrade() *upgrade.Host {
+	return &upgrade.Host{Card: upgrade.NewHostCard(constants.RunDir), Paths: upgrade.HostPaths(constants.RunDir, constants.StateDir)}
+}
+
+// System tells the quorum of a restart as soon as it is sure. antlerd is stopped after
+// k3s, and meanwhile another node that is upgraded must not restart as well.
+type System struct {
+	*upgrade.Host
+
+	Leave func()
+}
+
+// Restart implements server.Systems.
+func (s System) Restart() error {
+	err := s.Host.Restart()
+	if err == nil {
+		s.Leave()
+	}
+
+	return err
+}
+
+func verdictText(verdict error) string {
+	if verdict == nil {
+		return "healthy, it stays"
+	}
+
+	return verdict.Error()
+}
+
+func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load func() (*config.Config, error)) error {
+	cfg, err := load()
+	if err != nil {
+		return fmt.Errorf("the new system does not take this node's configuration: %w", err)
+	}
+
+	conn, err := grpc.NewClient("unix://"+constants.APISocket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	trial := upgrade.Trial{
+		Node: cfg.Node.Name, Time: limit,
+		Status: func(ctx context.Context) (*antlerv1.ClusterStatus, error) {
+			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
+
+			reply, err := antlerv1.NewClusterServiceClient(conn).GetStatus(ctx, &antlerv1.GetStatusRequest{})
+
+			return reply.GetCluster(), err
+		},
+		Tell:  func(missing string) { _ = os.WriteFile(paths.Missing, []byte(missing), 0o644) },
+		Now:   time.Now,
+		Sleep: wait.Sleep,
+	}
+
+	return trial.Run(ctx)
+}
+
+// endGuard ends what would reset the machine.
+func endGuard() error {
+	text, err := os.ReadFile(slots.GuardFile)
+	if err != nil {
+		return fmt.Errorf("end the guard of the trial: %w", err)
+	}
+
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return fmt.Errorf("end the guard of the trial: %w", err)
+	}
+
+	return errors.Join(syscall.Kill(pid, syscall.SIGKILL), os.Remove(slots.GuardFile))
+}
+
+// RunTrial evaluates a trial boot. It commits the running slot once the node is healthy, and reboots into the
+// previous slot if the trial times out.
+func RunTrial(ctx context.Context, console io.Writer, load func() (*config.Config, error)) error {
+	host := HostUpgrade()
+
+	started, err := host.Paths.Started()
+	if err != nil {
+		return err
+	}
+
+	if !started.Trial {
+		return errors.New("the system that runs is not on trial")
+	}
+
+	verdict := judge(ctx, host.Paths, started.TrialTime, load)
+
+	if stopped := ctx.Err(); stopped != nil {
+		return fmt.Errorf("nothing was decided on slot %s, and the old system comes back: %w", started.Slot, stopped)
+	}
+
+	fmt.Fprintf(console, "antlerd: the system in slot %s: %s\n", started.Slot, verdictText(verdict))
+
+	return host.Settle(verdict, endGuard)
+}

@@ -1,0 +1,133 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	antlerv1 "antler/api/antler/v1"
+	"antler/image/layout"
+	"antler/image/slots"
+)
+
+// healthy is a cluster of three in which n1 serves.
+func healthy() *antlerv1.ClusterStatus {
+	replica := func() *antlerv1.Replica { return &antlerv1.Replica{Disk: "UpToDate", UpToDate: true} }
+
+	return &antlerv1.ClusterStatus{
+		Authority: &antlerv1.Authority{Quorum: true},
+		Serving:   &antlerv1.Serving{Node: "n1"},
+		Space:     &antlerv1.Space{Chunkservers: 3, ChunkserversExpected: 3},
+		Nodes: []*antlerv1.NodeStatus{
+			{Name: "n1", Alive: true, Roles: []string{"metadata", "chunkserver"}, Replica: replica()},
+			{Name: "n2", Alive: true, Roles: []string{"metadata", "chunkserver"}, Replica: replica()},
+			{Name: "n3", Alive: true, Roles: []string{"witness", "chunkserver"}},
+		},
+	}
+}
+
+// run is a trial whose answers come from a list by the second; the last one stays.
+func run(t *testing.T, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, told []string, err error) {
+	t.Helper()
+
+	return runFor(t, 0, answer)
+}
+
+func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, told []string, err error) {
+	t.Helper()
+
+	begin := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
+	now := begin
+
+	err = Trial{
+		Node:   "n2",
+		Time:   limit,
+		Status: func(context.Context) (*antlerv1.ClusterStatus, error) { return answer(int(now.Sub(begin).Seconds())) },
+		Tell:   func(missing string) { told = append(told, missing) },
+		Now:    func() time.Time { return now },
+		Sleep: func(_ context.Context, d time.Duration) error {
+			now = now.Add(d)
+
+			return nil
+		},
+	}.Run(context.Background())
+
+	return now.Sub(begin), told, err
+}
+
+func TestTrialWaitsForSteadyHealth(t *testing.T) {
+	took, told, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
+		status := healthy()
+
+		switch {
+		case second < 20:
+			return nil, errors.New("no such socket")
+		case second >= 24 && second < 30:
+			status.Nodes[1].Replica.Disk = "Inconsistent"
+		}
+
+		return status, nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, 40*time.Second, took, "ten seconds after it was healthy for good")
+	require.Len(t, told, 4)
+}
+
+func TestTrialGivesUp(t *testing.T) {
+	took, _, err := run(t, func(int) (*antlerv1.ClusterStatus, error) {
+		status := healthy()
+		status.Space.Chunkservers = 1
+
+		return status, nil
+	})
+	require.ErrorContains(t, err, "1 of 3 chunkservers are connected")
+	require.InDelta(t, TrialTime.Seconds(), took.Seconds(), 5)
+}
+
+func TestATrialMayBeShorterAndNotLonger(t *testing.T) {
+	for limit, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, time.Hour: TrialTime, -time.Hour: TrialTime} {
+		took, _, err := runFor(t, limit, func(int) (*antlerv1.ClusterStatus, error) { return nil, errors.New("no such socket") })
+		require.ErrorContains(t, err, "the node was not healthy within "+want.String())
+		require.InDelta(t, want.Seconds(), took.Seconds(), 5)
+	}
+}
+
+func TestTrialGivesUpOnWhatComesAndGoes(t *testing.T) {
+	_, _, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
+		status := healthy()
+		status.Authority.Quorum = second%8 < 4
+
+		return status, nil
+	})
+	require.Error(t, err)
+}
+
+func TestRecordSaysHowItEnded(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "upgrade.json")
+	none, err := ReadRecord(path)
+	require.NoError(t, err)
+	require.Empty(t, none.describe(slots.Started{Slot: layout.SlotA}, slots.State{Slot: layout.SlotA}))
+
+	require.NoError(t, Record{Slot: layout.SlotB}.Write(path))
+	record, err := ReadRecord(path)
+	require.NoError(t, err)
+
+	a, b := slots.State{Slot: layout.SlotA}, slots.State{Slot: layout.SlotB}
+	require.Contains(t, record.describe(slots.Started{Slot: "a"}, slots.State{Slot: "a", Try: "b"}), "tried at the next start")
+	require.Empty(t, record.describe(slots.Started{Slot: "b", Trial: true}, a), "it is being tried")
+	require.Contains(t, record.describe(slots.Started{Slot: "a"}, a), "did not get as far as to say why")
+	require.Contains(t, record.describe(slots.Started{Slot: "b"}, b), "committed")
+
+	record.Outcome = "given up"
+	require.Equal(t, "given up", record.describe(slots.Started{Slot: "a"}, a))
+}
+
+func TestNotUpgradable(t *testing.T) {
+	require.Contains(t, notUpgradable(slots.Started{}), "write its card anew")
+	require.Contains(t, notUpgradable(slots.Started{Slot: "a"}), "boot loader")
+	require.Empty(t, notUpgradable(slots.Started{Slot: "a", Loader: true}))
+}

@@ -1,0 +1,254 @@
+package talos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	containerd "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/cio"
+	"github.com/containerd/errdefs"
+
+	"antler/api/constants"
+	"antler/services/containers"
+)
+
+const (
+	// namespace in containerd, apart from that of what antlerd supervises.
+	namespace = containers.Namespace + "-daemon"
+	// name of the log.
+	name    = "antlerd"
+	runtime = "io.containerd.runc.v2"
+)
+
+// ids of antlerd's container: the next is made beside the one that runs, which takes
+// seconds that the node would otherwise be without antlerd.
+var ids = []string{name, name + ".b"}
+
+// startTime is what containerd gets to start antlerd: it takes seconds under
+// emulation, and longer while the node boots.
+const startTime = time.Minute
+
+// Containerd is the real Node.
+type Containerd struct {
+	Socket string
+	// Args is antlerd's command line, Config the file that it is to read.
+	Args   []string
+	Config string
+	// Kubelet is kubelet's directory, "" where no pod can have volumes.
+	Kubelet string
+	// Out gets what antlerd logs.
+	Out io.Writer
+}
+
+// daemon is the real Daemon.
+type daemon struct {
+	client    *containerd.Client
+	container containerd.Container
+	task      containerd.Task
+	exited    chan int
+	endLog    func()
+}
+
+// Start implements Node.
+func (c *Containerd) Start(ctx context.Context) (Daemon, error) {
+	ctx, cancel := context.WithTimeout(ctx, startTime)
+	defer cancel()
+
+	err := c.prepare()
+	if err != nil {
+		return nil, err
+	}
+
+	client, err := containers.Connect(c.Socket, namespace)
+	if err != nil {
+		return nil, err
+	}
+
+	started, err := c.start(ctx, client)
+	if err != nil {
+		return nil, errors.Join(err, client.Close())
+	}
+
+	return started, nil
+}
+
+func (c *Containerd) start(ctx context.Context, client *containerd.Client) (*daemon, error) {
+	// An earlier antlerd is still to say how it ended.
+	d, life, err := c.follow(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+
+	err = d.run(ctx, c)
+	if err != nil {
+		d.endLog()
+
+		return nil, err
+	}
+
+	go func() { d.exited <- containers.ExitCode(life, d.task) }()
+
+	return d, nil
+}
+
+// Running implements Node.
+func (c *Containerd) Running(ctx context.Context) (Daemon, error) {
+	client, err := containers.Connect(c.Socket, namespace)
+	if err != nil {
+		return nil, err
+	}
+
+	found, err := c.find(ctx, client)
+	if err != nil || found == nil {
+		return nil, errors.Join(err, client.Close())
+	}
+
+	return found, nil
+}
+
+func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daemon, error) {
+	running, err := clearEnded(ctx, client)
+	if err != nil || running == nil {
+		return nil, err
+	}
+
+	task, err := running.Task(ctx, nil)
+	if err != nil {
+		return nil, fmt.Errorf("find the antlerd that runs: %w", err)
+	}
+
+	d, life, err := c.follow(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+
+	d.container, d.task = running, task
+
+	go func() { d.exited <- containers.ExitCode(life, task) }()
+
+	return d, nil
+}
+
+// follow returns a daemon that passes on what antlerd logs from now on, and the context
+// for which it does.
+func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*daemon, context.Context, error) {
+	follow, err := containers.FollowLog(Places().LogDir(), name, func(line string) error {
+		_, err := fmt.Fprintln(c.Out, line)
+
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// It lives longer than the call.
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	followed := make(chan struct{})
+
+	go func() {
+		defer close(followed)
+
+		_ = follow(life)
+	}()
+
+	return &daemon{client: client, exited: make(chan int, 1), endLog: func() { end(); <-followed }}, life, nil
+}
+
+// run antlerd, in place of an earlier one.
+func (d *daemon) run(ctx context.Context, c *Containerd) error {
+	earlier, err := clearEnded(ctx, d.client)
+	if err != nil {
+		return err
+	}
+
+	id := ids[0]
+	if earlier != nil && earlier.ID() == id {
+		id = ids[1]
+	}
+
+	d.container, err = d.client.NewContainer(ctx, id, containerd.WithRuntime(runtime, nil), containerd.WithSpec(Spec(id, c.Args, c.Kubelet)))
+	if err != nil {
+		return fmt.Errorf("create antlerd's container: %w", err)
+	}
+
+	d.task, err = d.container.NewTask(ctx, cio.LogFile(filepath.Join(Places().LogDir(), name+".log")))
+	if err != nil {
+		return fmt.Errorf("create antlerd's process: %w", err)
+	}
+
+	err = replace(ctx, func(ctx context.Context) error { return end(ctx, earlier) }, d.task.Start)
+	if err != nil {
+		return err
+	}
+
+	if earlier != nil {
+		// Where that fails the next start does it.
+		_ = remove(ctx, d.client, earlier)
+	}
+
+	return nil
+}
+
+// prepare makes what the container is given. The configuration is copied because
+// the node has it where the service can't name it, for the service alone.
+func (c *Containerd) prepare() error {
+	content, err := os.ReadFile(c.Config)
+	if err != nil {
+		return fmt.Errorf("read the configuration: %w", err)
+	}
+
+	for _, dir := range []string{configDir, constants.RunDir + "/drbd-lock", constants.RunDir + "/drbd-run", Places().LogDir()} {
+		err = errors.Join(err, os.MkdirAll(dir, 0o700))
+	}
+
+	if err != nil {
+		return fmt.Errorf("make antlerd's directories: %w", err)
+	}
+
+	err = os.WriteFile(ConfigPath+".new", content, 0o600)
+	if err == nil {
+		err = os.Rename(ConfigPath+".new", ConfigPath)
+	}
+
+	if err != nil {
+		return fmt.Errorf("hand the configuration on: %w", err)
+	}
+
+	return nil
+}
+
+// Exited implements Daemon.
+func (d *daemon) Exited() <-chan int { return d.exited }
+
+// Signal implements Daemon.
+func (d *daemon) Signal(ctx context.Context, signal syscall.Signal) error {
+	err := d.task.Kill(ctx, signal)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+
+	return err
+}
+
+// Leave implements Daemon. What was logged last is passed on before.
+func (d *daemon) Leave() error {
+	d.endLog()
+
+	return d.client.Close()
+}
+
+// Remove implements Daemon.
+func (d *daemon) Remove(ctx context.Context) error {
+	_, err := d.task.Delete(ctx, containerd.WithProcessKill)
+	if err == nil || errdefs.IsNotFound(err) {
+		err = d.container.Delete(ctx)
+	}
+
+	return errors.Join(err, d.Leave())
+}

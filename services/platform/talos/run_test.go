@@ -1,0 +1,77 @@
+package talos
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"antler/api/config"
+)
+
+func TestANodeThatIsDrainedHasItsPeerServe(t *testing.T) {
+	damaged := errors.New("the file is empty")
+	replicas := []config.Member{
+		{Name: "n1", Roles: []config.Role{config.RoleMetadata}}, {Name: "n2", Roles: []config.Role{config.RoleMetadata}},
+		{Name: "n3", Roles: []config.Role{config.RoleWitness}},
+	}
+
+	for name, c := range map[string]struct {
+		node    string
+		members []config.Member
+		read    error
+		fails   error
+		stays   bool
+		asked   []string
+	}{
+		"a replica":                  {node: "n1", members: replicas, asked: []string{"n2"}},
+		"the other one":              {node: "n2", members: replicas, asked: []string{"n1"}},
+		"the witness":                {node: "n3", members: replicas},
+		"the only node":              {node: "n1", members: replicas[:1]},
+		"a node that stays":          {node: "n1", members: replicas, stays: true},
+		"a node without antlerd":     {node: "n1", members: replicas, read: fs.ErrNotExist},
+		"a configuration that broke": {node: "n1", members: replicas, read: damaged, fails: damaged},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+
+			leaving := make(chan struct{})
+			if c.stays {
+				cancel()
+			} else {
+				close(leaving)
+			}
+
+			running := func() (*config.Config, error) {
+				return &config.Config{Node: config.Node{Name: c.node}, Cluster: config.Cluster{Nodes: c.members}}, c.read
+			}
+
+			var asked []string
+
+			err := yieldEarly(ctx, leaving, running, func(_ context.Context, target string) error {
+				asked = append(asked, target)
+
+				return nil
+			})
+			require.Equal(t, c.fails, err)
+			require.Equal(t, c.asked, asked)
+		})
+	}
+}
+
+func TestATalosNodeWithoutADocumentIsToldWhatIsMissing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "config.yaml")
+	load := func() (*config.Config, error) { return config.LoadFile(path, time.Now()) }
+	service := talosService(load, NewStage(Machine{}), zap.NewNop())
+	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured)
+
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured, "it had a document before")
+}
