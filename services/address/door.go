@@ -26,7 +26,7 @@ const (
 	tcpPush     = 0x08
 )
 
-// Door is what clients of the floating addresses meet on the master's ports when
+// ClientGate is what clients of the floating addresses meet on the master's ports when
 // the master is not there. It is a table of nftables.
 //
 // Open or not, it keeps this machine from answering with a RST while nobody
@@ -34,29 +34,29 @@ const (
 // client that is refused sleeps for two seconds; one that hears nothing sends its
 // SYN again after one. The RST for a port that nobody listens on is the one with
 // sequence number 0; connections that exist are reset as ever.
-type Door struct {
+type ClientGate struct {
 	Floating []netip.Addr
 	// First to Last are the master's ports, Requests the one that its clients
 	// send requests to.
 	First, Last, Requests uint16
 }
 
-// Open lets requests in.
-func (d Door) Open() error { return d.set(nil) }
+// Allow lets requests in.
+func (d ClientGate) Allow() error { return d.set(nil) }
 
-// Hold lets connections be made, and keeps the requests on them out: TCP sends them
+// DropRequests lets connections be made, and keeps the requests on them out: TCP sends them
 // again, from nodes that are set up for that (tcp_thin_linear_timeouts) each 0.2 s for the
 // first seven times (TCP_THIN_LINEAR_RETRIES), and then, as others do from the start, after
 // twice as long each time.
-func (d Door) Hold() error { return d.set(pushed) }
+func (d ClientGate) DropRequests() error { return d.set(pushed) }
 
-// Close keeps new requests out while answers still leave: what clients send is
+// DropAll keeps new requests out while answers still leave: what clients send is
 // lost on the way in, so that TCP sends it again, to whoever has the address
 // then. None of it is carried out and not answered.
-func (d Door) Close() error { return d.set(incoming) }
+func (d ClientGate) DropAll() error { return d.set(incoming) }
 
 // set drops what comes in for Requests and is what dropped says, if anything is.
-func (d Door) set(dropped func(to netip.Addr, at uint16) []expr.Any) error {
+func (d ClientGate) set(dropped func(to netip.Addr, at uint16) []expr.Any) error {
 	conn, err := nftables.New()
 	if err != nil {
 		return fmt.Errorf("hold the door: %w", err)

@@ -383,15 +383,15 @@ func TestDoor(t *testing.T) {
 	_, err = Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	door := Door{Floating: []netip.Addr{floating4, floating6}, First: 9419, Last: 9421, Requests: 9421}
+	door := ClientGate{Floating: []netip.Addr{floating4, floating6}, First: 9419, Last: 9421, Requests: 9421}
 
-	err = door.Open()
+	err = door.Allow()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skip("this kernel has no nftables")
 	}
 
 	require.NoError(t, err)
-	require.NoError(t, door.Open(), "twice is no error")
+	require.NoError(t, door.Allow(), "twice is no error")
 
 	dial := func(address string) error {
 		conn, err := net.DialTimeout("tcp", address, 200*time.Millisecond)
@@ -424,7 +424,7 @@ func TestDoor(t *testing.T) {
 	server, err := listener.Accept()
 	require.NoError(t, err)
 	// Held, a connection can be made, and requests don't come in.
-	require.NoError(t, door.Hold())
+	require.NoError(t, door.DropRequests())
 
 	early, err := net.DialTimeout("tcp", "10.77.0.100:9421", time.Second)
 	require.NoError(t, err)
@@ -442,14 +442,14 @@ func TestDoor(t *testing.T) {
 	_, err = held.Read(make([]byte, 1))
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 
-	require.NoError(t, door.Open())
+	require.NoError(t, door.Allow())
 	require.NoError(t, held.SetReadDeadline(time.Now().Add(5*time.Second)))
 	_, err = held.Read(make([]byte, 1))
 	require.NoError(t, err, "TCP has not forgotten it")
 
 	// Closed, answers leave and requests don't come in; open again, they do: TCP
 	// has not forgotten them.
-	require.NoError(t, door.Close())
+	require.NoError(t, door.DropAll())
 
 	_, err = client.Write([]byte{1})
 	require.NoError(t, err)
@@ -466,7 +466,7 @@ func TestDoor(t *testing.T) {
 	_, err = server.Read(answer)
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 
-	require.NoError(t, door.Open())
+	require.NoError(t, door.Allow())
 	require.NoError(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
 	_, err = server.Read(answer)
 	require.NoError(t, err)

@@ -10,11 +10,11 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// pauseTable is another than Door's, so that neither undoes what the other has set.
+// pauseTable is another than ClientGate's, so that neither undoes what the other has set.
 const pauseTable = "antler-pause"
 
 // Pause keeps the requests of all the master's clients but one waiting for a moment, while
-// the master goes on. TCP sends them again (see Door.Hold), so it costs clients some tenths of
+// the master goes on. TCP sends them again (see ClientGate.DropRequests), so it costs clients some tenths of
 // a second and no error.
 type Pause struct {
 	Floating []netip.Addr
@@ -66,7 +66,7 @@ func (p Pause) set(except *uint16) error {
 
 	ours := &nftables.Table{Name: pauseTable, Family: nftables.TableFamilyIPv4}
 
-	// As in Door.set.
+	// As in ClientGate.set.
 	conn.AddTable(ours)
 	conn.DelTable(ours)
 

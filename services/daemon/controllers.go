@@ -124,12 +124,12 @@ func (d *antlerd) arm() error {
 
 // serving are those that may make this node serve.
 func (d *antlerd) serving() []controller.Controller {
-	door := address.Door{
+	door := address.ClientGate{
 		Floating: floatingAddresses(d.config.Cluster),
 		First:    constants.MasterMetaloggerPort, Last: constants.MasterClientPort, Requests: constants.MasterClientPort,
 	}
 
-	err := door.Open()
+	err := door.Allow()
 	if err != nil {
 		d.logger.Warn("clients may wait two seconds longer in a failover", zap.Error(err))
 	}

@@ -211,7 +211,7 @@ func (m *master) unhurried(ctx context.Context, grace time.Duration) (context.Co
 func (m *master) drain(ctx context.Context) {
 	m.holding, m.stuck = true, false
 
-	err := m.Door.Close()
+	err := m.Door.DropAll()
 	if err != nil {
 		m.logger.Warn("requests may be left without an answer", zap.Error(err))
 	}

@@ -37,12 +37,12 @@ type Prober interface {
 
 // Door is between the clients and the master on this node.
 type Door interface {
-	// Open lets requests in.
-	Open() error
-	// Hold lets clients connect, and no request in.
-	Hold() error
-	// Close keeps them out, while answers still leave.
-	Close() error
+	// Allow lets requests in.
+	Allow() error
+	// DropRequests lets clients connect, and no request in.
+	DropRequests() error
+	// DropAll keeps them out, while answers still leave.
+	DropAll() error
 }
 
 // Disk is the replica's file system on this node.

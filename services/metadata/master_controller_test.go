@@ -259,7 +259,7 @@ func (m *machine) Save(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (m *machine) Open() error {
+func (m *machine) Allow() error {
 	m.did("open")
 
 	m.mu.Lock()
@@ -268,13 +268,13 @@ func (m *machine) Open() error {
 	return m.jammed
 }
 
-func (m *machine) Hold() error {
+func (m *machine) DropRequests() error {
 	m.did("hold")
 
 	return nil
 }
 
-func (m *machine) Close() error {
+func (m *machine) DropAll() error {
 	m.did("close")
 
 	return nil

@@ -111,7 +111,7 @@ func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 		return holdingProbe
 	}
 
-	err := m.Door.Open()
+	err := m.Door.Allow()
 	if err != nil {
 		if !m.stuck {
 			m.logger.Warn("clients may be kept out", zap.Error(err))

@@ -207,7 +207,7 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 	// case.
 	m.holding, m.stuck = true, false
 
-	err = m.Door.Hold()
+	err = m.Door.DropRequests()
 	if err != nil {
 		m.logger.Warn("for a moment clients may write to one chunkserver only, or none", zap.Error(err))
 	}
@@ -311,7 +311,7 @@ func (m *master) unmade() error {
 func (m *master) adopt(ctx context.Context) (time.Duration, error) {
 	m.generation, m.holding = m.running.Generation, false
 
-	err := m.Door.Open()
+	err := m.Door.Allow()
 	if err != nil {
 		m.logger.Warn("clients may wait longer than they must", zap.Error(err))
 	}
