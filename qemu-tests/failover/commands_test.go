@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 )
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/constants"
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
 )

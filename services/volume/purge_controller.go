@@ -19,11 +19,6 @@ type Purger interface {
 	Purge(ctx context.Context, resume bool) (PurgeResult, error)
 }
 
-// Events is the cluster's event log.
-type Events interface {
-	Emit(kind string, epoch uint64, message string)
-}
-
 // PurgeInterval is the interval between Purge passes. A deleted volume is purged expiryPasses passes (an hour) after
 // it expires.
 const PurgeInterval = 10 * time.Minute
@@ -36,7 +31,7 @@ const purgeRetry = 2 * time.Second
 // node.
 type PurgeController struct {
 	Store  Purger
-	Events Events
+	Events events.Emitter
 }
 
 // Name implements controller.Controller.

@@ -140,7 +140,7 @@ func TestPurgeControllerRunsOnlyOnActiveNode(t *testing.T) {
 
 		store.setResults(false, PurgeResult{}, errors.New("purge failed"))
 
-		set(func(s *metadata.MasterStatusSpec) { s.Chunks = 7 })
+		set(func(s *resources.MasterStatusSpec) { s.Chunks = 7 })
 		require.Empty(t, store.take(), "a status change does not trigger a pass")
 
 		sleep(2 * time.Second)

@@ -54,7 +54,7 @@ func TestAClockNeverStaysBehind(t *testing.T) {
 			}
 
 			require.Equal(t, tc.want, is)
-			require.Equal(t, !tc.want.Equal(now), events == 1)
+			require.Equal(t, !tc.want.Equal(now), emitted == 1)
 
 			if tc.says == "" {
 				require.Empty(t, log.All())
