@@ -123,7 +123,7 @@ func (b build) run(ctx context.Context, out *os.File) error {
 
 // image builds and validates the image for one architecture.
 func (b build) image(ctx context.Context, arch string) (image, error) {
-	base, err := tree(arch).Kept(ctx, b.cache, "extension")
+	base, err := tree(arch).Cached(ctx, b.cache, "extension")
 	if err != nil {
 		return image{}, err
 	}

@@ -32,7 +32,7 @@ func makeBase(ctx context.Context, cache string, debs debCache, set lock) (strin
 		if err := prune(root); err != nil {
 			return err
 		}
-		if err := kernel.Ready(ctx, root); err != nil {
+		if err := kernel.PrepareModules(ctx, root); err != nil {
 			return err
 		}
 		return os.WriteFile(filepath.Join(dir, "packages.lock"), []byte(set.String()), 0o644)

@@ -119,7 +119,7 @@ func TestArgumentsIncludeVerityRoot(t *testing.T) {
 	root := verity.Root{Blocks: 7, Hash: "ab"}
 	require.Contains(t, variant{}.arguments(root, "")+" ", " antler.root=7:ab ")
 	require.NotContains(t, variant{}.arguments(root, ""), "console=", "the boot loader adds the board's console")
-	require.Equal(t, "pi5", slots.ParseStarted(variants["pi5"].arguments(root, "")).Board)
+	require.Equal(t, "pi5", slots.ParseBootInfo(variants["pi5"].arguments(root, "")).Board)
 	require.Regexp(t, "^console=ttyAMA0 .* antler.slot=a$", variant{}.directBootArguments(root, ""))
 }
 

@@ -72,7 +72,7 @@ type build struct {
 }
 
 func (b build) run(ctx context.Context) error {
-	if err := debian.CheckMachine(os.Geteuid(), tools); err != nil {
+	if err := debian.CheckHost(os.Geteuid(), tools); err != nil {
 		return err
 	}
 	if b.update {

@@ -10,7 +10,7 @@ import (
 
 // Cached returns a directory below cache that holds the unmodified packages in root/ and their list in packages.txt.
 // The directory is rebuilt only when the Tree changes, so it keeps the versions that were current when it was built.
-func (t Tree) Kept(ctx context.Context, cache, name string) (string, error) {
+func (t Tree) Cached(ctx context.Context, cache, name string) (string, error) {
 	key := sha256.Sum256(fmt.Appendf(nil, "%q", struct {
 		Suite, Arch       string
 		Packages, Sources []string

@@ -59,9 +59,9 @@ func TestManifestOf(t *testing.T) {
 }
 
 func TestCheckHost(t *testing.T) {
-	require.NoError(t, CheckMachine(0, []string{"cp", "sh"}))
-	require.ErrorContains(t, CheckMachine(1000, nil), "run this as root")
-	require.EqualError(t, CheckMachine(0, []string{"cp", "antler-no-such-program"}), "antler-no-such-program is not installed: run scripts/install-packages")
+	require.NoError(t, CheckHost(0, []string{"cp", "sh"}))
+	require.ErrorContains(t, CheckHost(1000, nil), "run this as root")
+	require.EqualError(t, CheckHost(0, []string{"cp", "antler-no-such-program"}), "antler-no-such-program is not installed: run scripts/install-packages")
 }
 
 func TestCacheDirIsAtomic(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 // CheckHost verifies that the host can build a root file system, before minutes are spent on the build. uid is the
 // user's ID, and tools are the required programs.
-func CheckMachine(uid int, tools []string) error {
+func CheckHost(uid int, tools []string) error {
 	if uid != 0 {
 		return errors.New("the root file system has files owned by several users: run this as root")
 	}

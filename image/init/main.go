@@ -63,7 +63,7 @@ func boot() error {
 	if err != nil {
 		return err
 	}
-	started := slots.ParseStarted(string(cmdline))
+	started := slots.ParseBootInfo(string(cmdline))
 	if started.Slot == "" {
 		return errors.New("kernel argument " + slots.SlotArgument + " is missing: boot with the cmdline file of this image")
 	}

@@ -93,7 +93,7 @@ func checkSecrets(dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // no configuration is needed to decommission a card
 	}
-	if err == nil && bytes.Contains(text, []byte(layout.Kept)) {
+	if err == nil && bytes.Contains(text, []byte(layout.SecretPlaceholder)) {
 		err = fmt.Errorf("the secrets of %s exist only on the node and would be lost: replace the file with the one that "+
 			"`antlerctl gen config` generated for this node, or remove it, and request the reset again", layout.ConfigFile)
 	}

@@ -48,7 +48,7 @@ func NormalizeLayout(root string) error {
 
 // PrepareModules decompresses the kernel's modules and runs depmod. squashfs compresses them again, so a node needs no
 // xz support to load a module, which some nodes lack.
-func Ready(ctx context.Context, root string) error {
+func PrepareModules(ctx context.Context, root string) error {
 	release, err := Release(root)
 	if err != nil {
 		return err

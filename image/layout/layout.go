@@ -15,7 +15,7 @@ const (
 	// ConfigFile is the node configuration.
 	ConfigFile = "antler.yaml"
 	// SecretPlaceholder replaces a secret in ConfigFile once the node has moved that secret off the card.
-	Kept = "(kept on the node)"
+	SecretPlaceholder = "(kept on the node)"
 	// StatusFile reports whether the configuration was applied, or why the node does not boot.
 	StatusFile = "antler-status.txt"
 	// ResetFile requests a wipe of the state partition on the next boot. It may be empty.

@@ -58,7 +58,7 @@ func runIsolated(ctx context.Context) error {
 		Packages: []string{"moosefs-master", "moosefs-chunkserver", "moosefs-client"},
 	}
 
-	dir, err := tree.Kept(ctx, "../../build/cache", "moosefs")
+	dir, err := tree.Cached(ctx, "../../build/cache", "moosefs")
 	if err != nil {
 		return err
 	}

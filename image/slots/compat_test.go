@@ -27,6 +27,6 @@ func TestReleasedBootEntryParses(t *testing.T) {
 	require.True(t, HasK3s(got))
 
 	// The boot loader adds these three arguments.
-	require.Equal(t, Started{Slot: "b", Loader: true, Trial: true, Board: "pi5", TrialTime: 5 * time.Minute},
-		ParseStarted(got+" antler.slot=b antler.loader antler.trial"))
+	require.Equal(t, BootInfo{Slot: "b", Loader: true, Trial: true, Board: "pi5", TrialTime: 5 * time.Minute},
+		ParseBootInfo(got+" antler.slot=b antler.loader antler.trial"))
 }

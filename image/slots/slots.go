@@ -145,7 +145,7 @@ func HasK3s(arguments string) bool {
 }
 
 // BootInfo describes how the system was booted, according to the kernel command line.
-type Started struct {
+type BootInfo struct {
 	// Slot is the running slot, or "" on a system without slots.
 	Slot string
 	// Loader is true if the card's boot loader selected the slot. Trial is true for a one-time trial boot.
@@ -158,9 +158,9 @@ type Started struct {
 }
 
 // ParseBootInfo parses a kernel command line.
-func ParseStarted(cmdline string) Started {
+func ParseBootInfo(cmdline string) BootInfo {
 	words := strings.Fields(cmdline)
-	started := Started{Loader: slices.Contains(words, LoaderArgument), Trial: slices.Contains(words, TrialArgument)}
+	started := BootInfo{Loader: slices.Contains(words, LoaderArgument), Trial: slices.Contains(words, TrialArgument)}
 
 	for _, word := range words {
 		if text, ok := strings.CutPrefix(word, TrialTimeArgument); ok {

@@ -42,11 +42,11 @@ func TestEntryRoundTrip(t *testing.T) {
 }
 
 func TestParseBootInfo(t *testing.T) {
-	require.Equal(t, Started{Slot: "b", Loader: true, Trial: true}, ParseStarted("quiet antler.slot=b antler.loader antler.trial\n"))
-	require.Equal(t, Started{Slot: "a"}, ParseStarted("antler.slot=a antler.trialtime=soon"))
-	require.Equal(t, Started{Board: "pi5"}, ParseStarted("antler.board=pi5"))
-	require.Equal(t, Started{TrialTime: time.Minute}, ParseStarted("antler.trialtime=1m"))
-	require.Equal(t, Started{}, ParseStarted("antler.slot=../etc antler.trials"))
+	require.Equal(t, BootInfo{Slot: "b", Loader: true, Trial: true}, ParseBootInfo("quiet antler.slot=b antler.loader antler.trial\n"))
+	require.Equal(t, BootInfo{Slot: "a"}, ParseBootInfo("antler.slot=a antler.trialtime=soon"))
+	require.Equal(t, BootInfo{Board: "pi5"}, ParseBootInfo("antler.board=pi5"))
+	require.Equal(t, BootInfo{TrialTime: time.Minute}, ParseBootInfo("antler.trialtime=1m"))
+	require.Equal(t, BootInfo{}, ParseBootInfo("antler.slot=../etc antler.trials"))
 }
 
 func TestScriptIsValidUImage(t *testing.T) {

@@ -32,7 +32,7 @@ func TestImageForRaspberryPi5(t *testing.T) {
 
 	started, err := node.m.Console().Run(ctx, "cat /proc/cmdline")
 	require.NoError(t, err)
-	require.Equal(t, slots.Started{Slot: "a", Loader: true, Board: "pi5"}, slots.ParseStarted(started))
+	require.Equal(t, slots.BootInfo{Slot: "a", Loader: true, Board: "pi5"}, slots.ParseBootInfo(started))
 
 	_, err = node.upgrade(ctx, "build/image/antler.img")
 	require.Equal(t, "UPGRADE_REFUSED", lab.ErrorReason(err), "%v", err)

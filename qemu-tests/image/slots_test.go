@@ -146,5 +146,5 @@ func TestBootLoaderStartsTheCard(t *testing.T) {
 
 	cmdline, err := m.Console().Run(ctx, "cat /proc/cmdline")
 	require.NoError(t, err)
-	require.Equal(t, slots.Started{Slot: layout.SlotA, Loader: true}, slots.ParseStarted(cmdline))
+	require.Equal(t, slots.BootInfo{Slot: layout.SlotA, Loader: true}, slots.ParseBootInfo(cmdline))
 }

@@ -196,7 +196,7 @@ func (u upgraded) cutOnTrial(ctx context.Context) {
 
 	cmdline, err := u.m.Console().Run(ctx, "cat /proc/cmdline")
 	require.NoError(u.t, err)
-	require.Equal(u.t, slots.Started{Slot: layout.SlotB, Loader: true, Trial: true}, slots.ParseStarted(cmdline))
+	require.Equal(u.t, slots.BootInfo{Slot: layout.SlotB, Loader: true, Trial: true}, slots.ParseBootInfo(cmdline))
 
 	u.c.PowerCut(u.m)
 }

@@ -165,7 +165,7 @@ func (d *antlerd) serving() []controller.Controller {
 		&address.SpecController{},
 		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lasting: d.lasting}, Events: d.events, Times: address.DefaultTimes()},
 		&moosefs.StatusController{
-			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Kept() },
+			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Persistent() },
 			Runner: command.Exec{}, Events: d.events,
 		},
 		&volume.PurgeController{Store: d.newStore(), Events: d.events},
@@ -209,7 +209,7 @@ func (d *antlerd) storage() []controller.Controller {
 			moosefs.ClientMountContainer: constants.MountPath, moosefs.AdminMountContainer: constants.AdminMountPath,
 		}, VolumeDir: constants.VolumeMountDir},
 		&moosefs.SessionController{
-			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Kept() },
+			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Persistent() },
 			VolumeDir: constants.VolumeMountDir, Events: d.events,
 		},
 		&moosefs.Reconnector{Sockets: moosefs.HostSockets{}, Hastener: moosefs.HostSockets{}, Neighbours: moosefs.HostNeighbours{}, Ask: moosefs.AskMaster, Events: d.events},
@@ -230,7 +230,7 @@ func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connecte
 		return 0, 0, err
 	}
 
-	master, hangUp := moosefs.Client{Address: address}.Kept()
+	master, hangUp := moosefs.Client{Address: address}.Persistent()
 	defer hangUp()
 
 	return moosefs.EndSessions(ctx, master, member.Address)
@@ -286,13 +286,13 @@ func nodeAddresses(cluster config.Cluster) []netip.Addr {
 	return out
 }
 
-func (d *antlerd) places() files.Places {
+func (d *antlerd) places() files.Paths {
 	return metadata.HostPlaces(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
 }
 
 // hostMetadata is what this node keeps of the metadata.
 type hostMetadata struct {
-	files.Places
+	files.Paths
 
 	aside *metadata.Aside
 	*metadata.Rebuilder

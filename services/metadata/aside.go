@@ -114,7 +114,7 @@ func (a *Aside) save(ctx context.Context) (files.Source, error) {
 		return files.Source{}, err
 	}
 
-	return files.Places{Node: a.Node, Data: data}.KeepReplica(ctx, a.Backups)
+	return files.Paths{Node: a.Node, Data: data}.PreserveReplica(ctx, a.Backups)
 }
 
 // replayFileSystem of a file system in a file. Exit codes from e2fsck(8): 1 errors
@@ -147,7 +147,7 @@ func copyDisk(ctx context.Context, device, image string) error {
 		return err
 	}
 
-	room, err := files.RoomAt(image)
+	room, err := files.FreeSpace(image)
 	if err == nil {
 		err = copySparse(ctx, from, to, (room-spareRoom)/asideCopies)
 	}

@@ -22,16 +22,16 @@ type Backups interface {
 // HostBackups are in a directory of this node.
 type HostBackups struct {
 	Config config.Backup
-	Places files.Places
+	Places files.Paths
 	// Master is the one on this node.
 	Master Prober
 	Now    func() time.Time
 }
 
 func (b HostBackups) files() files.Backups {
-	made := files.Backups{Dir: b.Config.Dir(), Places: b.Places}
+	made := files.Backups{Dir: b.Config.Dir(), Paths: b.Places}
 	if made.Dir == config.DefaultBackupDir {
-		made.Spare = spareRoom
+		made.Reserve = spareRoom
 	}
 
 	return made

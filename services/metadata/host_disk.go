@@ -229,7 +229,7 @@ func (HostDisk) Healthy() (free uint64, err error) {
 func (HostDisk) NextDump() uint64 { return files.NextDump(DataPath) }
 
 // MakeRoom implements Disk.
-func (HostDisk) MakeRoom(running bool) (string, error) { return files.MakeRoom(DataPath, running) }
+func (HostDisk) MakeRoom(running bool) (string, error) { return files.Prune(DataPath, running) }
 
 // unmountRetry is how often unmounting is tried: for a moment after the kill
 // the process still holds its files.

@@ -40,7 +40,7 @@ type line interface {
 
 // NewLocalMaster returns one that has not asked yet.
 func NewLocalMaster() *LocalMaster {
-	return &LocalMaster{line: &protocol.Line{Client: localClient()}, now: time.Now}
+	return &LocalMaster{line: &protocol.PersistentClient{Client: localClient()}, now: time.Now}
 }
 
 func localClient() protocol.Client {

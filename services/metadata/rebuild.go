@@ -43,7 +43,7 @@ func (r *Rebuilder) Rebuild(ctx context.Context, want files.Stored) error {
 			return fmt.Errorf("have mfsmaster load the copy: %w", err)
 		}
 
-		made, err := files.Rebuilt(r.Stage)
+		made, err := files.FinishRebuild(r.Stage)
 
 		switch {
 		case err != nil:

@@ -20,8 +20,8 @@ import (
 const StagePath = constants.StateDir + "/restore"
 
 // HostPlaces are the places of this node that may hold metadata.
-func HostPlaces(node string, backup config.Backup) files.Places {
-	places := files.Places{
+func HostPlaces(node string, backup config.Backup) files.Paths {
+	places := files.Paths{
 		Node: node, Data: DataPath, SavedIn: constants.MetadataPath,
 		Metalogger: filepath.Join(constants.StateDir, "metalogger"), Backups: []string{config.DefaultBackupDir},
 	}

@@ -87,5 +87,5 @@ func (c *MetaloggerController) directory(record *resources.AuthorityStatusSpec) 
 		return ""
 	}
 
-	return files.LoggedPath(c.DataPath, record.Forced().Epoch)
+	return files.MetaloggerPath(c.DataPath, record.Forced().Epoch)
 }

@@ -60,7 +60,7 @@ func (c *MetaloggerStatusController) Run(ctx context.Context, r controller.Runti
 			continue
 		}
 
-		version, last, err := files.Logged(files.LoggedPath(c.DataPath, 0))
+		version, last, err := files.MetaloggerProgress(files.MetaloggerPath(c.DataPath, 0))
 		if err != nil {
 			return fmt.Errorf("look how far the metalogger is: %w", err)
 		}

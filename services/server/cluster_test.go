@@ -115,7 +115,7 @@ func (c *testCluster) start(cfg *config.Config, listener net.Listener, dial func
 	}
 	n.authority = &fakeAuthority{cluster: c}
 	root := t.TempDir()
-	n.metadata = &fakeMetadata{Places: files.Places{
+	n.metadata = &fakeMetadata{Paths: files.Paths{
 		Node: name, Data: filepath.Join(root, "mfs"), SavedIn: root, Metalogger: filepath.Join(root, "metalogger"),
 	}}
 

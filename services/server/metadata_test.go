@@ -22,7 +22,7 @@ import (
 
 // fakeMetadata is the real places, and a master that saves nothing.
 type fakeMetadata struct {
-	files.Places
+	files.Paths
 
 	saved int
 	// aside is what the replica that is mounted nowhere holds.

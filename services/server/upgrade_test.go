@@ -34,7 +34,7 @@ type fakeSystems struct {
 // Look implements Systems.
 func (f fakeSystems) Look() (upgrade.Info, error) {
 	return upgrade.Info{
-		Started: slots.Started{Slot: "b", Loader: true, Trial: true}, State: slots.State{Slot: "a"},
+		Started: slots.BootInfo{Slot: "b", Loader: true, Trial: true}, State: slots.State{Slot: "a"},
 		BootID: "boot of " + f.node, Missing: "the replica", Root: "antler.root=1:ab",
 	}, nil
 }

@@ -51,11 +51,11 @@ func (n node) run(ctx context.Context) error {
 	if n.programs == "" {
 		return errors.New("-programs is missing: give the directory that scripts/build-talos prints")
 	}
-	if err := debian.CheckMachine(os.Geteuid(), tools); err != nil {
+	if err := debian.CheckHost(os.Geteuid(), tools); err != nil {
 		return err
 	}
 	packages := tree(n.allowExpired)
-	base, err := packages.Kept(ctx, filepath.Join(n.cache, "talos"), "node")
+	base, err := packages.Cached(ctx, filepath.Join(n.cache, "talos"), "node")
 	if err != nil {
 		return fmt.Errorf("%w\nwhere the mirror of %s stands still: make talos-node TALOS_FLAGS=-allow-expired", err, packages.Suite)
 	}

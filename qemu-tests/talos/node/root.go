@@ -97,7 +97,7 @@ func (n node) root(ctx context.Context, from, to string) error {
 		return err
 	}
 	// Talos loads only modules that are not compressed.
-	return kernel.Ready(ctx, to)
+	return kernel.PrepareModules(ctx, to)
 }
 
 // mergeSbin makes one directory of the two that Debian has: Talos has one, and

@@ -19,9 +19,9 @@ import (
 type Backups struct {
 	Dir string
 	// Reserve is the number of bytes that must stay free in Dir.
-	Spare int64
+	Reserve int64
 	// Paths belongs to the node that makes the backups.
-	Places Places
+	Paths Paths
 }
 
 // backupTime is the layout of the UTC timestamp in a backup's name.
@@ -29,7 +29,7 @@ const backupTime = "20060102T150405Z"
 
 // tempDir returns the directory that holds a backup while it is being written or removed. Its name begins with a dot,
 // so it is never listed as a source.
-func (b Backups) tempDir() string { return filepath.Join(b.Dir, unfinishedPrefix+b.Places.Node) }
+func (b Backups) tempDir() string { return filepath.Join(b.Dir, unfinishedPrefix+b.Paths.Node) }
 
 const unfinishedPrefix = ".unfinished-"
 
@@ -57,7 +57,7 @@ func (b Backups) list() ([]string, error) {
 // timeOf returns the time in a backup's name. It returns false unless the name is that of a backup by this node; such
 // entries are never touched.
 func (b Backups) timeOf(name string) (time.Time, bool) {
-	text, ours := strings.CutSuffix(name, "-"+b.Places.Node)
+	text, ours := strings.CutSuffix(name, "-"+b.Paths.Node)
 	if !ours {
 		return time.Time{}, false
 	}
@@ -103,7 +103,7 @@ func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Sourc
 		return Source{}, err
 	}
 
-	path := filepath.Join(b.Dir, now.UTC().Format(backupTime)+"-"+b.Places.Node)
+	path := filepath.Join(b.Dir, now.UTC().Format(backupTime)+"-"+b.Paths.Node)
 
 	_, err = os.Lstat(path)
 	if !errors.Is(err, os.ErrNotExist) {
@@ -115,7 +115,7 @@ func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Sourc
 		return Source{}, err
 	}
 
-	source, err := b.Places.CopyReplica(ctx, b.tempDir())
+	source, err := b.Paths.CopyReplica(ctx, b.tempDir())
 
 	switch {
 	case err != nil:
@@ -134,7 +134,7 @@ func (b Backups) make(ctx context.Context, now time.Time, version uint64) (Sourc
 		return Source{}, err
 	}
 
-	source.Name, source.Path = b.Places.Node+"/"+backupPrefix+filepath.Base(path), path
+	source.Name, source.Path = b.Paths.Node+"/"+backupPrefix+filepath.Base(path), path
 
 	return source, syncPath(b.Dir)
 }
@@ -147,13 +147,13 @@ func (b Backups) ensureSpace(now time.Time) error {
 		return err
 	}
 
-	free, err := RoomAt(b.Dir)
+	free, err := FreeSpace(b.Dir)
 	if err != nil {
 		return err
 	}
 
 	// The master has just written a dump, so the changelogs after it are short.
-	shortfall := sizeOf(b.Places.Data, "metadata.mfs.back", "changelog.0.mfs", "changelog.1.mfs") + b.Spare - free
+	shortfall := sizeOf(b.Paths.Data, "metadata.mfs.back", "changelog.0.mfs", "changelog.1.mfs") + b.Reserve - free
 
 	names, err := b.byAge(now)
 	if err != nil {
@@ -173,7 +173,7 @@ func (b Backups) ensureSpace(now time.Time) error {
 
 	if shortfall > 0 {
 		return fmt.Errorf("%d MiB more free space is needed, including a reserve of %d MiB: free some space, or store backups elsewhere (metadata.backup.directory)",
-			1+shortfall>>20, b.Spare>>20)
+			1+shortfall>>20, b.Reserve>>20)
 	}
 
 	for _, name := range removable {
@@ -202,7 +202,7 @@ func sizeOf(dir string, names ...string) int64 {
 }
 
 // FreeSpace returns the available bytes on the file system that contains path.
-func RoomAt(path string) (int64, error) {
+func FreeSpace(path string) (int64, error) {
 	var stat unix.Statfs_t
 
 	err := unix.Statfs(path, &stat)
@@ -268,7 +268,7 @@ func (b Backups) remove(name string) error {
 // PreserveReplica copies this node's replica to a new directory below dir. It copies only the files that mfsmaster
 // needs to start or, if the changelogs have a gap, all files. The directory is named after the metadata ID and
 // version, so the same content is stored only once.
-func (p Places) KeepReplica(ctx context.Context, dir string) (Source, error) {
+func (p Paths) PreserveReplica(ctx context.Context, dir string) (Source, error) {
 	unfinished := filepath.Join(dir, ".replica")
 
 	source, err := p.copyForPreservation(ctx, unfinished)
@@ -290,7 +290,7 @@ func (p Places) KeepReplica(ctx context.Context, dir string) (Source, error) {
 	return source, errors.Join(err, syncPath(dir))
 }
 
-func (p Places) copyForPreservation(ctx context.Context, dir string) (Source, error) {
+func (p Paths) copyForPreservation(ctx context.Context, dir string) (Source, error) {
 	original, err := ReadSource(p.Data)
 	if err != nil || original.Problem == "" || original.Version == 0 {
 		return p.CopyReplica(ctx, dir)

@@ -19,7 +19,7 @@ func activeNode(t *testing.T) Backups {
 
 	dir := t.TempDir()
 
-	return Backups{Dir: dir, Places: Places{
+	return Backups{Dir: dir, Paths: Paths{
 		Node: "n1", Backups: []string{dir},
 		Data: directory(t, map[string]string{"metadata.mfs": metadataFile(10, 7), "changelog.0.mfs": changes(10, 20)}),
 	}}
@@ -35,7 +35,7 @@ func TestBackupIsListedAsSource(t *testing.T) {
 	require.Equal(t, "n1/backup-20260301T120000Z-n1", source.Name)
 	require.EqualValues(t, 21, source.Version)
 
-	sources := b.Places.Sources()
+	sources := b.Paths.Sources()
 	require.Len(t, sources, 2)
 	require.Equal(t, source.Name, sources[1].Name)
 	require.EqualValues(t, 21, sources[1].Version)
@@ -47,7 +47,7 @@ func TestBackupIsListedAsSource(t *testing.T) {
 	// A restore can stage the backup.
 	stage, err := NewStage(filepath.Join(t.TempDir(), "restore"))
 	require.NoError(t, err)
-	require.NoError(t, b.Places.Fetch(source.Name, stage.Add))
+	require.NoError(t, b.Paths.Fetch(source.Name, stage.Add))
 
 	staged, err := stage.Close()
 	require.NoError(t, err)
@@ -65,9 +65,9 @@ func TestFailedBackupLeavesNothing(t *testing.T) {
 	}{
 		{"stale replica", func(*testing.T, *Backups) {}, "reaches version 21, but the master had reached version 22"},
 		{"no directory", func(_ *testing.T, b *Backups) { b.Dir = filepath.Join(b.Dir, "not-mounted") }, "no such file or directory"},
-		{"empty replica", func(t *testing.T, b *Backups) { b.Places.Data = t.TempDir() }, "no such source that could be loaded"},
+		{"empty replica", func(t *testing.T, b *Backups) { b.Paths.Data = t.TempDir() }, "no such source that could be loaded"},
 		{"changelog gap", func(t *testing.T, b *Backups) {
-			require.NoError(t, os.WriteFile(filepath.Join(b.Places.Data, "changelog.0.mfs"), []byte(changes(10, 12)+changes(15, 30)), 0o600))
+			require.NoError(t, os.WriteFile(filepath.Join(b.Paths.Data, "changelog.0.mfs"), []byte(changes(10, 12)+changes(15, 30)), 0o600))
 		}, "the changes 13 to 14 are missing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -104,12 +104,12 @@ func TestBackupStopsOnCancel(t *testing.T) {
 // Fetch keeps no file open while the callback runs, and detects a file that is replaced meanwhile.
 func TestFetchClosesFileDuringCallback(t *testing.T) {
 	b := activeNode(t)
-	path := filepath.Join(b.Places.Data, "metadata.mfs")
+	path := filepath.Join(b.Paths.Data, "metadata.mfs")
 	require.NoError(t, os.WriteFile(path, []byte(metadataFile(10, 7)[:24]+strings.Repeat("x", 3*chunkSize)+eofMark), 0o600))
 
 	seen := 0
 
-	err := b.Places.Fetch("n1/replica", func(string, []byte) error {
+	err := b.Paths.Fetch("n1/replica", func(string, []byte) error {
 		seen++
 
 		open, err := filepath.Glob("/proc/self/fd/*")
@@ -135,7 +135,7 @@ func TestPruneRemovesOnlyOwnOldestBackups(t *testing.T) {
 	b := activeNode(t)
 
 	other := b
-	other.Places.Node = "n2"
+	other.Paths.Node = "n2"
 
 	for hour := range 5 {
 		_, err := b.Make(t.Context(), at(hour), 21)
@@ -189,7 +189,7 @@ func TestBackupRemovesOldBackupsForSpace(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	b.Spare = math.MaxInt64 / 2
+	b.Reserve = math.MaxInt64 / 2
 
 	_, err := b.Make(t.Context(), at(3), 21)
 	require.ErrorContains(t, err, "more free space is needed")
@@ -200,10 +200,10 @@ func TestBackupRemovesOldBackupsForSpace(t *testing.T) {
 	require.NoError(t, os.WriteFile(big, nil, 0o600))
 	require.NoError(t, os.Truncate(big, 1<<43))
 
-	free, err := RoomAt(b.Dir)
+	free, err := FreeSpace(b.Dir)
 	require.NoError(t, err)
 
-	b.Spare = free + 1<<40
+	b.Reserve = free + 1<<40
 
 	_, err = b.Make(t.Context(), at(3), 21)
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ func TestReleasedMetadataDirectoriesAreFound(t *testing.T) {
 		require.NoError(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 	}
 
-	places := Places{
+	places := Paths{
 		Node: "n1", Data: filepath.Join(root, "replica/mfs"), SavedIn: filepath.Join(root, "replica"),
 		Metalogger: filepath.Join(root, "metalogger"), Backups: []string{filepath.Join(root, "backups")},
 	}
@@ -46,10 +46,10 @@ func TestReleasedMetadataDirectoriesAreFound(t *testing.T) {
 
 	require.ElementsMatch(t,
 		[]string{"n1/replica", "n1/saved-1", "n1/metalogger", "n1/metalogger-until-3", "n1/backup-20260301T120000Z-n1"}, names)
-	require.Equal(t, places.Metalogger+"-3", LoggedPath(places.Metalogger, 0))
+	require.Equal(t, places.Metalogger+"-3", MetaloggerPath(places.Metalogger, 0))
 	require.Equal(t, ".restored", restoredName)
 
-	newest, err := Backups{Dir: places.Backups[0], Places: places}.Newest()
+	newest, err := Backups{Dir: places.Backups[0], Paths: places}.Newest()
 	require.NoError(t, err)
 	require.Equal(t, time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC), newest)
 }

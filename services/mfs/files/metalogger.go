@@ -15,7 +15,7 @@ import (
 
 // MetaloggerPath returns the metalogger's directory for the history since epoch forced, or since a later forced epoch
 // that already has a directory. forced is 0 if no epoch was forced.
-func LoggedPath(path string, forced uint64) string {
+func MetaloggerPath(path string, forced uint64) string {
 	epochs := metaloggerEpochs(path)
 
 	return metaloggerDir(path, max(forced, epochs[len(epochs)-1]))
@@ -47,7 +47,7 @@ func metaloggerEpochs(path string) []uint64 {
 
 // metaloggers returns the source name and path of each metalogger directory: "metalogger" for the current one, and
 // "metalogger-until-N" for the history before forced epoch N.
-func (p Places) metaloggers() [][2]string {
+func (p Paths) metaloggers() [][2]string {
 	epochs := metaloggerEpochs(p.Metalogger)
 	last := len(epochs) - 1
 	dirs := [][2]string{{kindMetalogger, metaloggerDir(p.Metalogger, epochs[last])}}

@@ -39,7 +39,7 @@ func TestBackupAndChunksOfAnotherCluster(t *testing.T) {
 	stop()
 
 	backup := filepath.Join(t.TempDir(), "backup")
-	source, err := Places{Node: "n1", Data: old}.CopyReplica(t.Context(), backup)
+	source, err := Paths{Node: "n1", Data: old}.CopyReplica(t.Context(), backup)
 	require.NoError(t, err)
 	require.Equal(t, id, fmt.Sprintf("%016x", source.ID))
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Paths lists the directories in which a node keeps metadata.
-type Places struct {
+type Paths struct {
 	// Node is this node's name.
 	Node string
 	// Data is mfsmaster's data directory; it is available only while the replica is mounted. SavedIn is where a
@@ -36,7 +36,7 @@ const (
 )
 
 // Sources reads and returns all metadata sources that exist on this node.
-func (p Places) Sources() []Source {
+func (p Paths) Sources() []Source {
 	dirs := append([][2]string{{kindReplica, p.Data}}, p.metaloggers()...)
 
 	for _, dir := range subdirs(p.SavedIn, savedPrefix) {
@@ -91,7 +91,7 @@ const chunkSize = 256 << 10
 
 // Fetch streams the files that a restore from the named source needs to each, under the names that a master uses. The
 // files may be written concurrently, so the receiver must validate the result.
-func (p Places) Fetch(name string, each func(file string, chunk []byte) error) error {
+func (p Paths) Fetch(name string, each func(file string, chunk []byte) error) error {
 	sources := p.Sources()
 
 	i := slices.IndexFunc(sources, func(s Source) bool { return s.Name == name })

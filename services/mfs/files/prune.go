@@ -28,7 +28,7 @@ const emergency = "metadata.mfs.emergency"
 //
 // Prune removes nothing unless the dump that mfsmaster would load is complete and synced to disk; mfsmaster itself
 // does not sync it. running means that mfsmaster may be using dir, so partial files and the emergency dump are kept.
-func MakeRoom(dir string, running bool) (string, error) {
+func Prune(dir string, running bool) (string, error) {
 	kept, err := syncLastDump(dir)
 	if err != nil || kept == 0 {
 		return "", err

@@ -34,7 +34,7 @@ func TestPruneRemovesUnneededDumps(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 			}
 
-			removed, err := MakeRoom(dir, false)
+			removed, err := Prune(dir, false)
 			require.NoError(t, err)
 			require.Equal(t, tc.want, removed)
 
@@ -48,7 +48,7 @@ func TestPruneRemovesUnneededDumps(t *testing.T) {
 
 			require.Len(t, left, want)
 
-			removed, err = MakeRoom(dir, false)
+			removed, err = Prune(dir, false)
 			require.NoError(t, err)
 			require.Empty(t, removed)
 		})
@@ -83,7 +83,7 @@ func TestPruneRemovesObsoleteChangelogs(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 			}
 
-			_, err := MakeRoom(dir, true)
+			_, err := Prune(dir, true)
 			require.NoError(t, err)
 
 			logs, err := filepath.Glob(filepath.Join(dir, "changelog*"))
@@ -107,7 +107,7 @@ func TestPruneKeepsNewerEmergencyDump(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), []byte(image(42, 7)), 0o600))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, emergency), []byte(content), 0o600))
 
-		removed, err := MakeRoom(dir, false)
+		removed, err := Prune(dir, false)
 		require.NoError(t, err)
 		require.Equal(t, want, removed)
 	}
@@ -119,7 +119,7 @@ func TestPruneWhileMasterRuns(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(image(42, 7)), 0o600))
 	}
 
-	removed, err := MakeRoom(dir, true)
+	removed, err := Prune(dir, true)
 	require.NoError(t, err)
 	require.Equal(t, "metadata.mfs.back.2", removed)
 }

@@ -85,7 +85,7 @@ func TestReadSource(t *testing.T) {
 func TestFetchStageInstall(t *testing.T) {
 	root := t.TempDir()
 	backups := t.TempDir()
-	places := Places{Node: "n3", Data: filepath.Join(root, "mfs"), SavedIn: root, Backups: []string{backups}, Metalogger: directory(t, map[string]string{
+	places := Paths{Node: "n3", Data: filepath.Join(root, "mfs"), SavedIn: root, Backups: []string{backups}, Metalogger: directory(t, map[string]string{
 		"metadata_ml.mfs.back": metadataFile(10, 7), "changelog_ml.1.mfs": changes(8, 12), "changelog_ml.0.mfs": changes(13, 20) + "21: 1",
 		"changelog_ml.9.mfs": changes(1, 3), "sessions_ml.mfs": "not part of the source",
 	})}
@@ -148,7 +148,7 @@ func TestFetchStageInstall(t *testing.T) {
 }
 
 func TestFetchWithoutMetadataFile(t *testing.T) {
-	places := Places{Node: "n3", Metalogger: directory(t, map[string]string{
+	places := Paths{Node: "n3", Metalogger: directory(t, map[string]string{
 		"changelog_ml_back.0.mfs": "1: 1700000000|SETMETAID(7)\n" + changes(2, 15), "changelog_ml.0.mfs": changes(10, 20),
 	})}
 
@@ -174,16 +174,16 @@ func TestStageRejectsUnexpectedNames(t *testing.T) {
 // A metalogger's old copy can reach a higher version than the one that the operator forced.
 func TestMetaloggerUsesNewDirectoryPerForcedEpoch(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "metalogger")
-	places := Places{Node: "n3", Data: filepath.Join(t.TempDir(), "mfs"), Metalogger: path}
+	places := Paths{Node: "n3", Data: filepath.Join(t.TempDir(), "mfs"), Metalogger: path}
 
 	for _, at := range []struct{ forced, version uint64 }{{0, 90}, {7, 40}, {12, 30}} {
-		dir := LoggedPath(path, at.forced)
+		dir := MetaloggerPath(path, at.forced)
 		require.NoError(t, os.Mkdir(dir, 0o750))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata_ml.mfs.back"), []byte(metadataFile(at.version, 7)), 0o600))
-		require.Equal(t, dir, LoggedPath(path, at.forced))
+		require.Equal(t, dir, MetaloggerPath(path, at.forced))
 	}
 
-	require.Equal(t, path+"-12", LoggedPath(path, 0), "the replicated state eventually drops forced epochs")
+	require.Equal(t, path+"-12", MetaloggerPath(path, 0), "the replicated state eventually drops forced epochs")
 
 	var found []string
 	for _, source := range places.Sources() {

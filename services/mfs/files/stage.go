@@ -110,7 +110,7 @@ func (s *Stage) Close() (Source, error) {
 // FinishRebuild returns the metadata that mfsmaster's "restore" action built from the copy in dir, or the zero Stored
 // if the action failed. On success it removes the action's input, because the copy's destination may not have space
 // for both. It keeps the changelogs, which record the time of the last change.
-func Rebuilt(dir string) (Stored, error) {
+func FinishRebuild(dir string) (Stored, error) {
 	rebuilt, err := readMetadata(filepath.Join(dir, "metadata.mfs"))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && rebuilt.Version == 0 {
 		return Stored{}, nil
@@ -148,7 +148,7 @@ func setModTimes(dir string, when time.Time) error {
 }
 
 // CopyReplica stages this node's replica in dir, preserving the time of its last change.
-func (p Places) CopyReplica(ctx context.Context, dir string) (Source, error) {
+func (p Paths) CopyReplica(ctx context.Context, dir string) (Source, error) {
 	stage, err := NewStage(dir)
 	if err != nil {
 		return Source{}, err

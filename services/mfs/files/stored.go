@@ -99,7 +99,7 @@ func LastTime(dir string) (time.Time, error) {
 
 // MetaloggerProgress returns the version that the newest changes in a metalogger's directory reach, and the time of
 // the last change. Both are zero if there are no changes.
-func Logged(dir string) (uint64, time.Time, error) {
+func MetaloggerProgress(dir string) (uint64, time.Time, error) {
 	// The changelogs that a metalogger downloads when it starts have their own names.
 	return lastChange(dir, "changelog_ml.0.mfs", "changelog_ml.1.mfs", "changelog_ml_back.0.mfs", "changelog_ml_back.1.mfs")
 }

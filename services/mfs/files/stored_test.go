@@ -157,7 +157,7 @@ func TestLastTime(t *testing.T) {
 func TestMetaloggerProgress(t *testing.T) {
 	dir := t.TempDir()
 
-	version, at, err := Logged(dir)
+	version, at, err := MetaloggerProgress(dir)
 	require.NoError(t, err)
 	require.Zero(t, version)
 	require.True(t, at.IsZero())
@@ -168,7 +168,7 @@ func TestMetaloggerProgress(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 	}
 
-	version, at, err = Logged(dir)
+	version, at, err = MetaloggerProgress(dir)
 	require.NoError(t, err)
 	require.EqualValues(t, 43, version)
 	require.Equal(t, time.Unix(1795402287, 0), at)

@@ -37,13 +37,13 @@ type Client struct {
 	// Address is the master's client address, such as "10.0.0.100:9421".
 	Address string
 
-	persistent *Line
+	persistent *PersistentClient
 }
 
 // Persistent returns a copy of c that sends all requests over one connection, until disconnect is called. The copy is
 // not safe for concurrent use.
-func (c Client) Kept() (client Client, disconnect func()) {
-	c.persistent = &Line{Client: Client{Address: c.Address}}
+func (c Client) Persistent() (client Client, disconnect func()) {
+	c.persistent = &PersistentClient{Client: Client{Address: c.Address}}
 
 	return c, c.persistent.disconnect
 }

@@ -7,7 +7,7 @@ import (
 
 // PersistentClient queries one master over a reused connection, for callers that poll several times a second. Unlike
 // Client, it does not prove that the master accepts new connections. It is not safe for concurrent use.
-type Line struct {
+type PersistentClient struct {
 	Client
 
 	connections int
@@ -15,10 +15,10 @@ type Line struct {
 }
 
 // Connections returns the number of connections made so far. After a reconnect, the master may be a different process.
-func (l *Line) Connections() int { return l.connections }
+func (l *PersistentClient) Connections() int { return l.connections }
 
 // Info returns the master's status. It waits for the response until ctx is done.
-func (l *Line) Info(ctx context.Context) (Info, error) {
+func (l *PersistentClient) Info(ctx context.Context) (Info, error) {
 	reused := l.conn != nil
 
 	response, err := l.request(ctx, cmdInfo, nil)
@@ -35,7 +35,7 @@ func (l *Line) Info(ctx context.Context) (Info, error) {
 }
 
 // request sends a request over the existing connection, or dials a new one.
-func (l *Line) request(ctx context.Context, command uint32, body []byte) ([]byte, error) {
+func (l *PersistentClient) request(ctx context.Context, command uint32, body []byte) ([]byte, error) {
 	if l.conn == nil {
 		conn, err := l.dial(ctx)
 		if err != nil {
@@ -56,7 +56,7 @@ func (l *Line) request(ctx context.Context, command uint32, body []byte) ([]byte
 }
 
 // disconnect closes the connection, if there is one.
-func (l *Line) disconnect() {
+func (l *PersistentClient) disconnect() {
 	if l.conn != nil {
 		_ = l.conn.Close() // no data is in flight
 	}

@@ -188,7 +188,7 @@ func sequentialMaster(t *testing.T, response []byte, requests int) (address stri
 
 func TestPersistentClientReusesConnectionAndReconnects(t *testing.T) {
 	address, connections := sequentialMaster(t, recorded(t, "info-fresh.bin"), 3)
-	client := Line{Client: Client{Address: address}}
+	client := PersistentClient{Client: Client{Address: address}}
 
 	for range 3 {
 		_, err := client.Info(t.Context())
@@ -204,7 +204,7 @@ func TestPersistentClientReusesConnectionAndReconnects(t *testing.T) {
 
 func TestPersistentUsesOneConnection(t *testing.T) {
 	address, connections := sequentialMaster(t, recorded(t, "info-fresh.bin"), 3)
-	client, disconnect := Client{Address: address}.Kept()
+	client, disconnect := Client{Address: address}.Persistent()
 
 	for range 3 {
 		_, err := client.Info(t.Context())
@@ -223,7 +223,7 @@ func TestPersistentUsesOneConnection(t *testing.T) {
 
 func TestPersistentClientTimesOut(t *testing.T) {
 	address, _ := sequentialMaster(t, recorded(t, "info-fresh.bin"), 1)
-	client := Line{Client: Client{Address: address}}
+	client := PersistentClient{Client: Client{Address: address}}
 
 	_, err := client.Info(t.Context())
 	require.NoError(t, err)

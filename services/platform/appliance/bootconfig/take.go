@@ -27,7 +27,7 @@ const (
 )
 
 // Kept stands in antler.yaml for a secret that the node has.
-const Kept = layout.Kept
+const Kept = layout.SecretPlaceholder
 
 // Partition is the mounted boot partition.
 type Partition interface {

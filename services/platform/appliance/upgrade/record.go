@@ -62,7 +62,7 @@ func (r Record) Write(path string) error {
 
 // describe says how the upgrade ended for a node that was started so, and whose
 // next start is that of the state.
-func (r *Record) describe(started slots.Started, state slots.State) string {
+func (r *Record) describe(started slots.BootInfo, state slots.State) string {
 	switch {
 	case r == nil:
 		return ""
@@ -81,7 +81,7 @@ func (r *Record) describe(started slots.Started, state slots.State) string {
 
 // Info is what a node says of its system.
 type Info struct {
-	Started slots.Started
+	Started slots.BootInfo
 	State   slots.State
 	// Root is the argument that names the root.
 	Root string
@@ -112,10 +112,10 @@ func HostPaths(run, state string) Paths {
 }
 
 // Started reads how this machine was started.
-func (p Paths) Started() (slots.Started, error) {
+func (p Paths) Started() (slots.BootInfo, error) {
 	cmdline, err := os.ReadFile(p.Cmdline)
 
-	return slots.ParseStarted(string(cmdline)), err
+	return slots.ParseBootInfo(string(cmdline)), err
 }
 
 // root is the argument that names the root, "" without one.
@@ -169,7 +169,7 @@ func Look(card Card, paths Paths) (Info, error) {
 	return info, nil
 }
 
-func notUpgradable(started slots.Started) string {
+func notUpgradable(started slots.BootInfo) string {
 	switch {
 	case started.Slot == "":
 		return "this node's system is not in one of two slots, and can't be upgraded in place: write its card anew with `antlerctl flash`"

@@ -110,24 +110,24 @@ func TestRecordSaysHowItEnded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "upgrade.json")
 	none, err := ReadRecord(path)
 	require.NoError(t, err)
-	require.Empty(t, none.describe(slots.Started{Slot: layout.SlotA}, slots.State{Slot: layout.SlotA}))
+	require.Empty(t, none.describe(slots.BootInfo{Slot: layout.SlotA}, slots.State{Slot: layout.SlotA}))
 
 	require.NoError(t, Record{Slot: layout.SlotB}.Write(path))
 	record, err := ReadRecord(path)
 	require.NoError(t, err)
 
 	a, b := slots.State{Slot: layout.SlotA}, slots.State{Slot: layout.SlotB}
-	require.Contains(t, record.describe(slots.Started{Slot: "a"}, slots.State{Slot: "a", Try: "b"}), "tried at the next start")
-	require.Empty(t, record.describe(slots.Started{Slot: "b", Trial: true}, a), "it is being tried")
-	require.Contains(t, record.describe(slots.Started{Slot: "a"}, a), "did not get as far as to say why")
-	require.Contains(t, record.describe(slots.Started{Slot: "b"}, b), "committed")
+	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, slots.State{Slot: "a", Try: "b"}), "tried at the next start")
+	require.Empty(t, record.describe(slots.BootInfo{Slot: "b", Trial: true}, a), "it is being tried")
+	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, a), "did not get as far as to say why")
+	require.Contains(t, record.describe(slots.BootInfo{Slot: "b"}, b), "committed")
 
 	record.Outcome = "given up"
-	require.Equal(t, "given up", record.describe(slots.Started{Slot: "a"}, a))
+	require.Equal(t, "given up", record.describe(slots.BootInfo{Slot: "a"}, a))
 }
 
 func TestNotUpgradable(t *testing.T) {
-	require.Contains(t, notUpgradable(slots.Started{}), "write its card anew")
-	require.Contains(t, notUpgradable(slots.Started{Slot: "a"}), "boot loader")
-	require.Empty(t, notUpgradable(slots.Started{Slot: "a", Loader: true}))
+	require.Contains(t, notUpgradable(slots.BootInfo{}), "write its card anew")
+	require.Contains(t, notUpgradable(slots.BootInfo{Slot: "a"}), "boot loader")
+	require.Empty(t, notUpgradable(slots.BootInfo{Slot: "a", Loader: true}))
 }

@@ -94,13 +94,13 @@ func ReadState(card Card) (slots.State, error) {
 
 // Write puts the system that data holds into the slot that is not the running one,
 // and returns that slot. The node starts as it did, also after an error: see Try.
-func Write(ctx context.Context, card Card, started slots.Started, system System, data io.Reader, progress Progress) (string, error) {
+func Write(ctx context.Context, card Card, started slots.BootInfo, system System, data io.Reader, progress Progress) (string, error) {
 	root, err := system.check()
 	if err != nil {
 		return "", err
 	}
 
-	if board := slots.ParseStarted(system.Arguments).Board; board != started.Board {
+	if board := slots.ParseBootInfo(system.Arguments).Board; board != started.Board {
 		return "", refused("the new system is from the image for %s, and this node runs the one for %s: take that one's next version", boards(board), boards(started.Board))
 	}
 

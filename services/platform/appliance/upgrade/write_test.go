@@ -149,7 +149,7 @@ func (f files) state(t *testing.T) slots.State {
 func quiet(string, int64, int64) {}
 
 // writeAndTry is an upgrade with nothing against it.
-func writeAndTry(card Card, started slots.Started, system System, data io.Reader, progress Progress) (string, error) {
+func writeAndTry(card Card, started slots.BootInfo, system System, data io.Reader, progress Progress) (string, error) {
 	slot, err := Write(context.Background(), card, started, system, data, progress)
 	if err != nil {
 		return slot, err
@@ -187,7 +187,7 @@ func TestWriteFillsTheOtherSlot(t *testing.T) {
 }
 
 // runs is a node that was started from the slot in the usual way.
-func runs(slot string) slots.Started { return slots.Started{Slot: slot, Loader: true} }
+func runs(slot string) slots.BootInfo { return slots.BootInfo{Slot: slot, Loader: true} }
 
 func TestWriteReplacesASlotThatDidNotStart(t *testing.T) {
 	card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
@@ -203,11 +203,11 @@ func TestWriteRefusesBeforeItTouchesAnything(t *testing.T) {
 	next := newRelease(t, 'n', 20)
 
 	for name, tc := range map[string]struct {
-		started slots.Started
+		started slots.BootInfo
 		edit    func(*System)
 		want    string
 	}{
-		"a system on trial":        {slots.Started{Slot: layout.SlotB, Trial: true}, func(*System) {}, "made up its mind"},
+		"a system on trial":        {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*System) {}, "made up its mind"},
 		"arguments without a hash": {runs(layout.SlotA), func(s *System) { s.Arguments = "quiet" }, "no argument antler.root="},
 		"two lines of arguments":   {runs(layout.SlotA), func(s *System) { s.Arguments += "\nslot=b" }, "not one line"},
 		"a root cut short":         {runs(layout.SlotA), func(s *System) { s.RootSize -= verity.Block }, "its hash is of"},
