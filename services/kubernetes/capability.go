@@ -7,18 +7,18 @@ import (
 
 // access is what an access mode means here.
 type access struct {
-	// alone: on one node at a time; single: at one path of it.
-	alone, single, readOnly bool
+	// exclusive: on one node at a time; single: at one path of it.
+	exclusive, singlePath, readOnly bool
 }
 
-func accessOf(mode csi.VolumeCapability_AccessMode_Mode) (access, bool) {
+func parseAccessMode(mode csi.VolumeCapability_AccessMode_Mode) (access, bool) {
 	switch mode {
 	case csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER, csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER:
-		return access{alone: true}, true
+		return access{exclusive: true}, true
 	case csi.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER:
-		return access{alone: true, single: true}, true
+		return access{exclusive: true, singlePath: true}, true
 	case csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY:
-		return access{alone: true, readOnly: true}, true
+		return access{exclusive: true, readOnly: true}, true
 	case csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY:
 		return access{readOnly: true}, true
 	case csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER:
@@ -28,8 +28,8 @@ func accessOf(mode csi.VolumeCapability_AccessMode_Mode) (access, bool) {
 	}
 }
 
-// use is what a capability and a volume's context ask for.
-type use struct {
+// mountRequest is what a capability and a volume's context ask for.
+type mountRequest struct {
 	access
 
 	mode MountMode
@@ -40,34 +40,34 @@ type use struct {
 }
 
 // checkCapability refuses what can't be had, and returns what it means.
-func checkCapability(field string, c *csi.VolumeCapability, mode MountMode) (use, error) {
+func checkCapability(field string, c *csi.VolumeCapability, mode MountMode) (mountRequest, error) {
 	if c == nil {
-		return use{}, invalid("%s: is missing", field)
+		return mountRequest{}, invalid("%s: is missing", field)
 	}
 
 	if c.GetBlock() != nil || c.GetMount() == nil {
-		return use{}, invalid("%s.access_type: volumes are directories: use volumeMode Filesystem", field)
+		return mountRequest{}, invalid("%s.access_type: volumes are directories: use volumeMode Filesystem", field)
 	}
 
-	access, known := accessOf(c.GetAccessMode().GetMode())
+	access, known := parseAccessMode(c.GetAccessMode().GetMode())
 	if !known {
-		return use{}, invalid("%s.access_mode: %s is unknown", field, c.GetAccessMode().GetMode())
+		return mountRequest{}, invalid("%s.access_mode: %s is unknown", field, c.GetAccessMode().GetMode())
 	}
 
 	if fs := c.GetMount().GetFsType(); fs != "" && fs != "moosefs" {
-		return use{}, invalid("%s.mount.fs_type: %.50q: leave it out", field, fs)
+		return mountRequest{}, invalid("%s.mount.fs_type: %.50q: leave it out", field, fs)
 	}
 
 	attributes, options, err := parseOptions(field+".mount.mount_flags", c.GetMount().GetMountFlags(), mode)
 	if err != nil {
-		return use{}, err
+		return mountRequest{}, err
 	}
 
 	if access.readOnly {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 
-	return use{access: access, mode: mode, attributes: attributes, options: options}, nil
+	return mountRequest{access: access, mode: mode, attributes: attributes, options: options}, nil
 }
 
 // checkCapabilities checks all of them.

@@ -12,8 +12,8 @@ import (
 	"antler/services/volume"
 )
 
-// Volumes are those of the cluster, as *volume.Store keeps them.
-type Volumes interface {
+// VolumeStore are those of the cluster, as *volume.Store keeps them.
+type VolumeStore interface {
 	Create(ctx context.Context, spec volume.Spec) (volume.Volume, error)
 	Get(ctx context.Context, name string) (volume.Volume, error)
 	List(ctx context.Context) ([]volume.Volume, error)
@@ -24,7 +24,7 @@ type Volumes interface {
 	EndUse(ctx context.Context, name, id, node string) (volume.Volume, error)
 	Capacity(ctx context.Context) (uint64, error)
 
-	CreateSnapshot(ctx context.Context, name, of, id string, labels map[string]string) (volume.Snapshot, error)
+	CreateSnapshot(ctx context.Context, name, volumeName, id string, labels map[string]string) (volume.Snapshot, error)
 	DeleteSnapshot(ctx context.Context, name, id string) error
 	ListSnapshots(ctx context.Context) ([]volume.Snapshot, error)
 	CreateSnapshotGroup(ctx context.Context, name string, volumes []volume.Source) ([]volume.Snapshot, error)
@@ -35,7 +35,7 @@ type Volumes interface {
 type Controller struct {
 	csi.UnimplementedControllerServer
 
-	Volumes Volumes
+	Volumes VolumeStore
 	// Cluster is the cluster's id, by which topology tells its nodes.
 	Cluster string
 	// Nodes are the names of its members.
@@ -84,8 +84,8 @@ func (c *Controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 	return out, nil
 }
 
-// serving refuses controller work where it isn't done.
-func (c *Controller) serving() error {
+// requireActive refuses controller work where it isn't done.
+func (c *Controller) requireActive() error {
 	if err := c.Serving(); err != nil {
 		return status.Errorf(codes.Unavailable, "this node doesn't serve now, try again: %v", err)
 	}
@@ -95,39 +95,39 @@ func (c *Controller) serving() error {
 
 // CreateVolume implements csi.ControllerServer. It is idempotent by name.
 func (c *Controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	spec, parameters, err := c.specOf(r)
+	spec, parameters, err := c.parseCreateRequest(r)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := c.reachable(r.GetAccessibilityRequirements()); err != nil {
+	if err := c.checkTopology(r.GetAccessibilityRequirements()); err != nil {
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	if spec.Size == 0 {
-		spec.Size, err = c.sizeLike(ctx, spec.Source, r.GetCapacityRange())
+		spec.Size, err = c.sourceSize(ctx, spec.Source, r.GetCapacityRange())
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	made, err := c.Volumes.Create(ctx, spec)
+	created, err := c.Volumes.Create(ctx, spec)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
-	out := c.volume(made)
-	out.ContentSource, out.VolumeContext = r.GetVolumeContentSource(), parameters.context()
+	out := c.toCSIVolume(created)
+	out.ContentSource, out.VolumeContext = r.GetVolumeContentSource(), parameters.volumeContext()
 
 	return &csi.CreateVolumeResponse{Volume: out}, nil
 }
 
-// specOf checks the request. The size is 0 if it is the source's.
-func (c *Controller) specOf(r *csi.CreateVolumeRequest) (volume.Spec, Parameters, error) {
+// parseCreateRequest checks the request. The size is 0 if it is the source's.
+func (c *Controller) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec, Parameters, error) {
 	var spec volume.Spec
 
 	if r.GetName() == "" {
@@ -149,18 +149,18 @@ func (c *Controller) specOf(r *csi.CreateVolumeRequest) (volume.Spec, Parameters
 	}
 
 	if len(parameters.Template) > 0 {
-		spec.Name, err = parameters.Template.name(merged)
+		spec.Name, err = parameters.Template.render(merged)
 		if err != nil {
 			return spec, parameters, invalid("parameters.%s: %v", paramNameTemplate, err)
 		}
 	}
 
-	spec.Source, err = sourceOf(r.GetVolumeContentSource())
+	spec.Source, err = parseContentSource(r.GetVolumeContentSource())
 	if err != nil {
 		return spec, parameters, err
 	}
 
-	spec.Size, err = sizeOf(r.GetCapacityRange(), spec.Source != volume.Source{})
+	spec.Size, err = chooseSize(r.GetCapacityRange(), spec.Source != volume.Source{})
 
 	return spec, parameters, err
 }
@@ -191,7 +191,7 @@ func mergedParameters(r *csi.CreateVolumeRequest) (map[string]string, Parameters
 func parseMutable(parameters map[string]string) (Parameters, error) {
 	out, err := ParseParameters("mutable_parameters", parameters)
 	if err == nil {
-		err = out.mutable("mutable_parameters")
+		err = out.checkMutable("mutable_parameters")
 	}
 
 	if err != nil {
@@ -201,14 +201,14 @@ func parseMutable(parameters map[string]string) (Parameters, error) {
 	return out, nil
 }
 
-func sourceOf(s *csi.VolumeContentSource) (volume.Source, error) {
+func parseContentSource(s *csi.VolumeContentSource) (volume.Source, error) {
 	switch {
 	case s.GetSnapshot() != nil:
-		h, err := handleOf("volume_content_source.snapshot.snapshot_id", s.GetSnapshot().GetSnapshotId())
+		h, err := parseHandleField("volume_content_source.snapshot.snapshot_id", s.GetSnapshot().GetSnapshotId())
 
 		return volume.Source{Snapshot: h.Name, ID: h.ID}, err
 	case s.GetVolume() != nil:
-		h, err := handleOf("volume_content_source.volume.volume_id", s.GetVolume().GetVolumeId())
+		h, err := parseHandleField("volume_content_source.volume.volume_id", s.GetVolume().GetVolumeId())
 
 		return volume.Source{Volume: h.Name, ID: h.ID}, err
 	case s != nil:
@@ -218,9 +218,9 @@ func sourceOf(s *csi.VolumeContentSource) (volume.Source, error) {
 	}
 }
 
-// sizeOf chooses a size in the range. Where nothing is asked for it is 0 for a
+// chooseSize chooses a size in the range. Where nothing is asked for it is 0 for a
 // copy, and a default for an empty volume.
-func sizeOf(r *csi.CapacityRange, isCopy bool) (uint64, error) {
+func chooseSize(r *csi.CapacityRange, isCopy bool) (uint64, error) {
 	required, limit := r.GetRequiredBytes(), r.GetLimitBytes()
 
 	switch {
@@ -241,19 +241,19 @@ func sizeOf(r *csi.CapacityRange, isCopy bool) (uint64, error) {
 	}
 }
 
-// sizeLike is the size of a source.
-func (c *Controller) sizeLike(ctx context.Context, source volume.Source, r *csi.CapacityRange) (uint64, error) {
+// sourceSize is the size of a source.
+func (c *Controller) sourceSize(ctx context.Context, source volume.Source, r *csi.CapacityRange) (uint64, error) {
 	var size uint64
 
 	if source.Volume != "" {
 		v, err := c.Volumes.Get(ctx, source.Volume)
 		if err != nil {
-			return 0, failed(err)
+			return 0, toStatus(err)
 		}
 
 		size = v.Size
 	} else {
-		s, err := c.snapshot(ctx, Handle{source.Snapshot, source.ID})
+		s, err := c.findSnapshot(ctx, Handle{source.Snapshot, source.ID})
 		if err != nil {
 			return 0, err
 		}
@@ -271,14 +271,14 @@ func (c *Controller) sizeLike(ctx context.Context, source volume.Source, r *csi.
 // TopologyKey is the label that tells the nodes of this cluster from others.
 const TopologyKey = DriverName + "/cluster"
 
-func (c *Controller) topology() *csi.Topology { return topologyOf(c.Cluster) }
+func (c *Controller) topology() *csi.Topology { return clusterTopology(c.Cluster) }
 
-func topologyOf(cluster string) *csi.Topology {
+func clusterTopology(cluster string) *csi.Topology {
 	return &csi.Topology{Segments: map[string]string{TopologyKey: cluster}}
 }
 
-// reachable refuses a requirement that no node of this cluster meets.
-func (c *Controller) reachable(r *csi.TopologyRequirement) error {
+// checkTopology refuses a requirement that no node of this cluster meets.
+func (c *Controller) checkTopology(r *csi.TopologyRequirement) error {
 	if len(r.GetRequisite()) == 0 {
 		return nil
 	}
@@ -292,8 +292,8 @@ func (c *Controller) reachable(r *csi.TopologyRequirement) error {
 	return status.Errorf(codes.ResourceExhausted, "accessibility_requirements: they are met by nodes of other clusters only, this is %s", c.Cluster)
 }
 
-// volume as CSI sees it.
-func (c *Controller) volume(v volume.Volume) *csi.Volume {
+// toCSIVolume as CSI sees it.
+func (c *Controller) toCSIVolume(v volume.Volume) *csi.Volume {
 	out := &csi.Volume{
 		VolumeId: Handle{v.Name, v.ID}.String(), CapacityBytes: int64(v.Size),
 		AccessibleTopology: []*csi.Topology{c.topology()},
@@ -313,11 +313,11 @@ func (c *Controller) volume(v volume.Volume) *csi.Volume {
 	return out
 }
 
-// find returns the volume of a handle.
-func (c *Controller) find(ctx context.Context, h Handle) (volume.Volume, error) {
+// findVolume returns the volume of a handle.
+func (c *Controller) findVolume(ctx context.Context, h Handle) (volume.Volume, error) {
 	v, err := c.Volumes.Get(ctx, h.Name)
 	if err != nil {
-		return v, failed(err)
+		return v, toStatus(err)
 	}
 
 	if v.ID != h.ID {
@@ -329,7 +329,7 @@ func (c *Controller) find(ctx context.Context, h Handle) (volume.Volume, error) 
 
 // DeleteVolume implements csi.ControllerServer: the volume goes to the archive.
 func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.DeleteVolumeResponse{}, nil
 	}
@@ -338,7 +338,7 @@ func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeReques
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
@@ -347,15 +347,15 @@ func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeReques
 		_, err = c.Volumes.DeleteUnused(ctx, h.Name, h.ID, archiveTime(v.Labels))
 	}
 
-	return &csi.DeleteVolumeResponse{}, gone(failed(err))
+	return &csi.DeleteVolumeResponse{}, ignoreNotFound(toStatus(err))
 }
 
-// HandleOf returns the handle of the volume that CreateVolume made for a name,
+// FindVolumeHandle returns the handle of the volume that CreateVolume made for a name,
 // empty if there is none.
-func (c *Controller) HandleOf(ctx context.Context, name string) (string, error) {
+func (c *Controller) FindVolumeHandle(ctx context.Context, name string) (string, error) {
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
-		return "", failed(err)
+		return "", toStatus(err)
 	}
 
 	for _, v := range all {

@@ -16,9 +16,9 @@ import (
 // that is deleted in between makes no other be missed.
 const tokenPrefix = "after="
 
-// paged returns the entries after the token, at most limit, and the token of the
+// paginate returns the entries after the token, at most limit, and the token of the
 // next page. all are in the order of their keys.
-func paged[T any](all []T, key func(T) string, token string, limit int32) ([]T, string, error) {
+func paginate[T any](all []T, key func(T) string, token string, limit int32) ([]T, string, error) {
 	if limit < 0 {
 		return nil, "", invalid("max_entries: is negative")
 	}
@@ -47,16 +47,16 @@ func paged[T any](all []T, key func(T) string, token string, limit int32) ([]T, 
 
 // ListVolumes implements csi.ControllerServer.
 func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
-	page, next, err := paged(all, func(v volume.Volume) string { return v.Name }, r.GetStartingToken(), r.GetMaxEntries())
+	page, next, err := paginate(all, func(v volume.Volume) string { return v.Name }, r.GetStartingToken(), r.GetMaxEntries())
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest)
 	out := &csi.ListVolumesResponse{NextToken: next}
 	for _, v := range page {
 		out.Entries = append(out.Entries, &csi.ListVolumesResponse_Entry{
-			Volume: c.volume(v), Status: &csi.ListVolumesResponse_VolumeStatus{PublishedNodeIds: v.Users()},
+			Volume: c.toCSIVolume(v), Status: &csi.ListVolumesResponse_VolumeStatus{PublishedNodeIds: v.Users()},
 		})
 	}
 
@@ -90,13 +90,13 @@ func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest)
 		return &csi.GetCapacityResponse{}, nil
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	free, err := c.Volumes.Capacity(ctx)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
 	copies := max(parameters.Copies, 1)
@@ -113,35 +113,35 @@ func (c *Controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRe
 		return nil, invalid("name: is missing")
 	}
 
-	h, err := handleOf("source_volume_id", r.GetSourceVolumeId())
+	h, err := parseHandleField("source_volume_id", r.GetSourceVolumeId())
 	if err != nil {
 		return nil, err
 	}
 
-	if err := noParameters(r.GetParameters(), "VolumeSnapshotClass"); err != nil {
+	if err := rejectParameters(r.GetParameters(), "VolumeSnapshotClass"); err != nil {
 		return nil, err
 	}
 
-	if err := c.reachable(r.GetAccessibilityRequirements()); err != nil {
+	if err := c.checkTopology(r.GetAccessibilityRequirements()); err != nil {
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	s, err := c.Volumes.CreateSnapshot(ctx, nameFor(r.GetName()), h.Name, h.ID, map[string]string{labelName: r.GetName()})
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
-	return &csi.CreateSnapshotResponse{Snapshot: snapshotOut(s)}, nil
+	return &csi.CreateSnapshotResponse{Snapshot: toCSISnapshot(s)}, nil
 }
 
-// snapshotOut is a snapshot as CSI sees it. Its topology is left out: that says
+// toCSISnapshot is a snapshot as CSI sees it. Its topology is left out: that says
 // that it is to be had wherever its volume is, and csi-test 5.6.0 fails any that
 // is given (it compares messages together with their caches).
-func snapshotOut(s volume.Snapshot) *csi.Snapshot {
+func toCSISnapshot(s volume.Snapshot) *csi.Snapshot {
 	return &csi.Snapshot{
 		SnapshotId: Handle{s.Name, s.ID}.String(), SourceVolumeId: Handle{s.Volume, s.VolumeID}.String(),
 		SizeBytes: int64(s.Size), CreationTime: timestamppb.New(s.Created), ReadyToUse: true, GroupSnapshotId: groupHandle(s),
@@ -150,7 +150,7 @@ func snapshotOut(s volume.Snapshot) *csi.Snapshot {
 
 // DeleteSnapshot implements csi.ControllerServer.
 func (c *Controller) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
-	h, err := handleOf("snapshot_id", r.GetSnapshotId())
+	h, err := parseHandleField("snapshot_id", r.GetSnapshotId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.DeleteSnapshotResponse{}, nil
 	}
@@ -159,23 +159,23 @@ func (c *Controller) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRe
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
-	return &csi.DeleteSnapshotResponse{}, gone(failed(c.Volumes.DeleteSnapshot(ctx, h.Name, h.ID)))
+	return &csi.DeleteSnapshotResponse{}, ignoreNotFound(toStatus(c.Volumes.DeleteSnapshot(ctx, h.Name, h.ID)))
 }
 
-// SnapshotHandleOf returns the handle of the snapshot that CreateSnapshot took for
+// FindSnapshotHandle returns the handle of the snapshot that CreateSnapshot took for
 // a name, empty if there is none.
-func (c *Controller) SnapshotHandleOf(ctx context.Context, name string) (string, error) {
-	if err := c.serving(); err != nil {
+func (c *Controller) FindSnapshotHandle(ctx context.Context, name string) (string, error) {
+	if err := c.requireActive(); err != nil {
 		return "", err
 	}
 
 	all, err := c.Volumes.ListSnapshots(ctx)
 	if err != nil {
-		return "", failed(err)
+		return "", toStatus(err)
 	}
 
 	for _, s := range all {
@@ -187,11 +187,11 @@ func (c *Controller) SnapshotHandleOf(ctx context.Context, name string) (string,
 	return "", nil
 }
 
-// snapshot finds the snapshot of a handle.
-func (c *Controller) snapshot(ctx context.Context, h Handle) (volume.Snapshot, error) {
+// findSnapshot finds the snapshot of a handle.
+func (c *Controller) findSnapshot(ctx context.Context, h Handle) (volume.Snapshot, error) {
 	all, err := c.Volumes.ListSnapshots(ctx)
 	if err != nil {
-		return volume.Snapshot{}, failed(err)
+		return volume.Snapshot{}, toStatus(err)
 	}
 
 	for _, s := range all {
@@ -205,33 +205,33 @@ func (c *Controller) snapshot(ctx context.Context, h Handle) (volume.Snapshot, e
 
 // GetSnapshot implements csi.ControllerServer.
 func (c *Controller) GetSnapshot(ctx context.Context, r *csi.GetSnapshotRequest) (*csi.GetSnapshotResponse, error) {
-	h, err := handleOf("snapshot_id", r.GetSnapshotId())
+	h, err := parseHandleField("snapshot_id", r.GetSnapshotId())
 	if err != nil {
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
-	s, err := c.snapshot(ctx, h)
+	s, err := c.findSnapshot(ctx, h)
 	if err != nil {
 		return nil, err
 	}
 
-	return &csi.GetSnapshotResponse{Snapshot: snapshotOut(s)}, nil
+	return &csi.GetSnapshotResponse{Snapshot: toCSISnapshot(s)}, nil
 }
 
 // ListSnapshots implements csi.ControllerServer. Ids that name nothing give an
 // empty list.
 func (c *Controller) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	all, err := c.Volumes.ListSnapshots(ctx)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
 	var chosen []volume.Snapshot
@@ -243,14 +243,14 @@ func (c *Controller) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequ
 		}
 	}
 
-	page, next, err := paged(chosen, func(s volume.Snapshot) string { return s.Name }, r.GetStartingToken(), r.GetMaxEntries())
+	page, next, err := paginate(chosen, func(s volume.Snapshot) string { return s.Name }, r.GetStartingToken(), r.GetMaxEntries())
 	if err != nil {
 		return nil, err
 	}
 
 	out := &csi.ListSnapshotsResponse{NextToken: next}
 	for _, s := range page {
-		out.Entries = append(out.Entries, &csi.ListSnapshotsResponse_Entry{Snapshot: snapshotOut(s)})
+		out.Entries = append(out.Entries, &csi.ListSnapshotsResponse_Entry{Snapshot: toCSISnapshot(s)})
 	}
 
 	return out, nil

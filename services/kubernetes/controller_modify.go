@@ -13,7 +13,7 @@ import (
 // ControllerExpandVolume implements csi.ControllerServer. A size that the volume
 // has already is no error; making it smaller is refused.
 func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
@@ -22,16 +22,16 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 		return nil, invalid("capacity_range: is missing")
 	}
 
-	size, err := sizeOf(r.GetCapacityRange(), true)
+	size, err := chooseSize(r.GetCapacityRange(), true)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
-	v, err := c.find(ctx, h)
+	v, err := c.findVolume(ctx, h)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 	}
 
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
 	// A quota holds at once on all nodes: there is nothing to do on them.
@@ -55,7 +55,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 
 // ControllerModifyVolume implements csi.ControllerServer.
 func (c *Controller) ControllerModifyVolume(ctx context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error) {
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *Controller) ControllerModifyVolume(ctx context.Context, r *csi.Controll
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
@@ -76,5 +76,5 @@ func (c *Controller) ControllerModifyVolume(ctx context.Context, r *csi.Controll
 
 	_, err = c.Volumes.Modify(ctx, h.Name, h.ID, m)
 
-	return &csi.ControllerModifyVolumeResponse{}, failed(err)
+	return &csi.ControllerModifyVolumeResponse{}, toStatus(err)
 }

@@ -21,18 +21,18 @@ func requireCode(t *testing.T, want codes.Code, err error, what ...any) {
 	require.Equal(t, want, status.Code(err), append([]any{fmt.Sprint(err)}, what...)...)
 }
 
-// at returns the directory of a volume's data on what stands for MooseFS.
-func (b *bench) at(t *testing.T, handle string) string {
+// dataDir returns the directory of a volume's data on what stands for MooseFS.
+func (b *fixture) dataDir(t *testing.T, handle string) string {
 	t.Helper()
 
 	h, err := ParseHandle(handle)
 	require.NoError(t, err)
 
-	return filepath.Join(b.root, rootOf(h.Name))
+	return filepath.Join(b.root, volumeRoot(h.Name))
 }
 
 func TestRetriesAndConcurrentCallsMakeOneVolume(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	var (
 		group   sync.WaitGroup
@@ -42,7 +42,7 @@ func TestRetriesAndConcurrentCallsMakeOneVolume(t *testing.T) {
 
 	for range 8 {
 		group.Go(func() {
-			made, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+			created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 				Name: "pvc-1", VolumeCapabilities: []*csi.VolumeCapability{capability(rwo)},
 			})
 			if err != nil {
@@ -52,7 +52,7 @@ func TestRetriesAndConcurrentCallsMakeOneVolume(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 
-			handles[made.GetVolume().GetVolumeId()] = true
+			handles[created.GetVolume().GetVolumeId()] = true
 		})
 	}
 
@@ -67,7 +67,7 @@ func TestRetriesAndConcurrentCallsMakeOneVolume(t *testing.T) {
 }
 
 func TestParametersOfAStorageClass(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	handle := b.create(t, "pvc-1", map[string]string{
 		"copies": "3", "trashTime": "36h", "archiveTime": "30d", "inodeLimit": "100", "nameTemplate": "${pvc.namespace}-${pvc.name}-${pv.name}",
@@ -99,7 +99,7 @@ func TestParametersOfAStorageClass(t *testing.T) {
 
 // All that is wrong is said at once, so that one event on the claim tells it.
 func TestBadParametersAreRefusedTogether(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	_, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 		Name: "pvc-1", VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)},
@@ -127,14 +127,14 @@ func TestBadParametersAreRefusedTogether(t *testing.T) {
 }
 
 func TestExpandButNotShrink(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 
 	expand := func(r *csi.CapacityRange) (int64, error) {
-		answer, err := b.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: r})
-		require.False(t, answer.GetNodeExpansionRequired())
+		response, err := b.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: r})
+		require.False(t, response.GetNodeExpansionRequired())
 
-		return answer.GetCapacityBytes(), err
+		return response.GetCapacityBytes(), err
 	}
 
 	size, err := expand(&csi.CapacityRange{RequiredBytes: 3 << 30})
@@ -150,14 +150,14 @@ func TestExpandButNotShrink(t *testing.T) {
 }
 
 func TestSnapshotRestoreClone(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, os.WriteFile(filepath.Join(b.at(t, handle), "f"), []byte("one"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(b.dataDir(t, handle), "f"), []byte("one"), 0o644))
 
 	taken, err := b.controller.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "snapshot-1", SourceVolumeId: handle})
 	require.NoError(t, err)
 	require.True(t, taken.GetSnapshot().GetReadyToUse())
-	require.NoError(t, os.WriteFile(filepath.Join(b.at(t, handle), "f"), []byte("two"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(b.dataDir(t, handle), "f"), []byte("two"), 0o644))
 
 	for name, c := range map[string]struct {
 		source *csi.VolumeContentSource
@@ -170,13 +170,13 @@ func TestSnapshotRestoreClone(t *testing.T) {
 			Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: handle},
 		}}, "two"},
 	} {
-		made, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+		created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 			Name: name, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}, VolumeContentSource: c.source,
 		})
 		require.NoError(t, err)
-		require.EqualValues(t, 1<<30, made.GetVolume().GetCapacityBytes(), "as large as its source")
+		require.EqualValues(t, 1<<30, created.GetVolume().GetCapacityBytes(), "as large as its source")
 
-		content, err := os.ReadFile(filepath.Join(b.at(t, made.GetVolume().GetVolumeId()), "f"))
+		content, err := os.ReadFile(filepath.Join(b.dataDir(t, created.GetVolume().GetVolumeId()), "f"))
 		require.NoError(t, err)
 		require.Equal(t, c.want, string(content))
 
@@ -191,15 +191,15 @@ func TestSnapshotRestoreClone(t *testing.T) {
 // A node without a lease makes, changes and deletes nothing, and says so in the
 // way that makes the caller try again, which leads it to the node that serves.
 func TestOnlyTheServingNodeWorks(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
-	b.serving = errors.New("it has no lease with the quorum")
+	b.leaseErr = errors.New("it has no lease with the quorum")
 
-	for name, err := range b.everyControllerCall(t, handle) {
+	for name, err := range b.callEachControllerRPC(t, handle) {
 		requireCode(t, codes.Unavailable, err, name)
 	}
 
-	b.serving = nil
+	b.leaseErr = nil
 
 	all, err := b.store.List(t.Context())
 	require.NoError(t, err)
@@ -207,8 +207,8 @@ func TestOnlyTheServingNodeWorks(t *testing.T) {
 	require.Empty(t, all[0].Uses)
 }
 
-// everyControllerCall makes each call that is about a handle.
-func (b *bench) everyControllerCall(t *testing.T, handle string) map[string]error {
+// callEachControllerRPC makes each call that is about a handle.
+func (b *fixture) callEachControllerRPC(t *testing.T, handle string) map[string]error {
 	t.Helper()
 
 	var (
@@ -245,7 +245,7 @@ func (b *bench) everyControllerCall(t *testing.T, handle string) map[string]erro
 }
 
 func TestListsGoOnWhereTheyStopped(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	for i := range 5 {
 		b.create(t, fmt.Sprintf("pvc-%d", i), nil)
@@ -271,12 +271,12 @@ func TestListsGoOnWhereTheyStopped(t *testing.T) {
 // The provisioner knows a volume by the name that it asked for, whatever the
 // template made of that.
 func TestHandleOfWhatWasAskedFor(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	plain := b.create(t, "pvc-1", nil)
 	named := b.create(t, "pvc-2", map[string]string{"nameTemplate": "shop-${pv.name}", paramPV: "pvc-2"})
 
 	for name, want := range map[string]string{"pvc-1": plain, "pvc-2": named, "shop-pvc-2": "", "pvc-3": ""} {
-		handle, err := b.controller.HandleOf(t.Context(), name)
+		handle, err := b.controller.FindVolumeHandle(t.Context(), name)
 		require.NoError(t, err)
 		require.Equal(t, want, handle, name)
 	}

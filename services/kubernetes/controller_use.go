@@ -33,7 +33,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, err
 	}
 
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, status.Errorf(codes.NotFound, "node_id: %.100q is not a node of this cluster", r.GetNodeId())
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
@@ -50,24 +50,24 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, status.Errorf(codes.Unavailable, "node_id: the quorum has recorded that %s is dead: this works again as soon as it has heard of it", r.GetNodeId())
 	}
 
-	if err := c.room(ctx, h, r.GetNodeId()); err != nil {
+	if err := c.checkVolumeLimit(ctx, h, r.GetNodeId()); err != nil {
 		return nil, err
 	}
 
-	_, err = c.Volumes.Use(ctx, h.Name, h.ID, r.GetNodeId(), volume.Use{Alone: want.alone, ReadOnly: want.readOnly || r.GetReadonly()})
+	_, err = c.Volumes.Use(ctx, h.Name, h.ID, r.GetNodeId(), volume.Use{Alone: want.exclusive, ReadOnly: want.readOnly || r.GetReadonly()})
 
-	return &csi.ControllerPublishVolumeResponse{}, failed(err)
+	return &csi.ControllerPublishVolumeResponse{}, toStatus(err)
 }
 
-// room refuses a node that uses as many volumes as it may.
-func (c *Controller) room(ctx context.Context, h Handle, node string) error {
+// checkVolumeLimit refuses a node that uses as many volumes as it may.
+func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string) error {
 	if c.MaxVolumes == 0 {
 		return nil
 	}
 
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
-		return failed(err)
+		return toStatus(err)
 	}
 
 	used := 0
@@ -87,7 +87,7 @@ func (c *Controller) room(ctx context.Context, h Handle, node string) error {
 
 // ControllerUnpublishVolume implements csi.ControllerServer.
 func (c *Controller) ControllerUnpublishVolume(ctx context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.ControllerUnpublishVolumeResponse{}, nil
 	}
@@ -96,13 +96,13 @@ func (c *Controller) ControllerUnpublishVolume(ctx context.Context, r *csi.Contr
 		return nil, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	_, err = c.Volumes.EndUse(ctx, h.Name, h.ID, r.GetNodeId())
 
-	return &csi.ControllerUnpublishVolumeResponse{}, gone(failed(err))
+	return &csi.ControllerUnpublishVolumeResponse{}, ignoreNotFound(toStatus(err))
 }
 
 // ValidateVolumeCapabilities implements csi.ControllerServer.
@@ -115,11 +115,11 @@ func (c *Controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.Vali
 		return nil, invalid("volume_capabilities: are missing")
 	}
 
-	if _, err := c.findText(ctx, r.GetVolumeId()); err != nil {
+	if _, err := c.findVolumeByID(ctx, r.GetVolumeId()); err != nil {
 		return nil, err
 	}
 
-	if err := validate(r); err != nil {
+	if err := validateRequest(r); err != nil {
 		return &csi.ValidateVolumeCapabilitiesResponse{Message: status.Convert(err).Message()}, nil
 	}
 
@@ -129,8 +129,8 @@ func (c *Controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.Vali
 	}}, nil
 }
 
-// validate says what of the request can't be had.
-func validate(r *csi.ValidateVolumeCapabilitiesRequest) error {
+// validateRequest says what of the request can't be had.
+func validateRequest(r *csi.ValidateVolumeCapabilitiesRequest) error {
 	if _, err := ParseParameters("parameters", r.GetParameters()); err != nil {
 		return invalid("%v", err)
 	}
@@ -143,29 +143,29 @@ func validate(r *csi.ValidateVolumeCapabilitiesRequest) error {
 	return checkCapabilities(r.GetVolumeCapabilities(), attributes.mode)
 }
 
-// findText finds the volume of a handle that wasn't read yet.
-func (c *Controller) findText(ctx context.Context, text string) (volume.Volume, error) {
-	h, err := handleOf("volume_id", text)
+// findVolumeByID finds the volume of a handle that wasn't read yet.
+func (c *Controller) findVolumeByID(ctx context.Context, text string) (volume.Volume, error) {
+	h, err := parseHandleField("volume_id", text)
 	if err != nil {
 		return volume.Volume{}, err
 	}
 
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return volume.Volume{}, err
 	}
 
-	return c.find(ctx, h)
+	return c.findVolume(ctx, h)
 }
 
 // ControllerGetVolume implements csi.ControllerServer.
 func (c *Controller) ControllerGetVolume(ctx context.Context, r *csi.ControllerGetVolumeRequest) (*csi.ControllerGetVolumeResponse, error) {
-	v, err := c.findText(ctx, r.GetVolumeId())
+	v, err := c.findVolumeByID(ctx, r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
 
 	return &csi.ControllerGetVolumeResponse{
-		Volume: c.volume(v), Status: &csi.ControllerGetVolumeResponse_VolumeStatus{PublishedNodeIds: v.Users()},
+		Volume: c.toCSIVolume(v), Status: &csi.ControllerGetVolumeResponse_VolumeStatus{PublishedNodeIds: v.Users()},
 	}, nil
 }
 
@@ -173,22 +173,22 @@ func (c *Controller) ControllerGetVolume(ctx context.Context, r *csi.ControllerG
 // found means that its mark was read from a master that answers; what chunks it
 // has on chunkservers is the cluster's health, in `antlerctl status`.
 func (c *Controller) ControllerGetVolumeHealth(ctx context.Context, r *csi.ControllerGetVolumeHealthRequest) (*csi.ControllerGetVolumeHealthResponse, error) {
-	v, err := c.findText(ctx, r.GetVolumeId())
+	v, err := c.findVolumeByID(ctx, r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
 
-	return &csi.ControllerGetVolumeHealthResponse{VolumeHealth: c.health(v)}, nil
+	return &csi.ControllerGetVolumeHealthResponse{VolumeHealth: c.volumeHealth(v)}, nil
 }
 
-// fullPercent of the quota is when a volume is reported as degraded: the next
+// nearlyFullPercent of the quota is when a volume is reported as degraded: the next
 // write may fail.
-const fullPercent = 95
+const nearlyFullPercent = 95
 
-func (c *Controller) health(v volume.Volume) *csi.VolumeHealth {
+func (c *Controller) volumeHealth(v volume.Volume) *csi.VolumeHealth {
 	out := &csi.VolumeHealth{VolumeId: Handle{v.Name, v.ID}.String()}
 
-	if v.Used >= v.Size/100*fullPercent {
+	if v.Used >= v.Size/100*nearlyFullPercent {
 		out.HealthStatuses = append(out.HealthStatuses, &csi.VolumeHealth_VolumeHealthEntry{
 			Status: csi.VolumeHealthErrorType_DEGRADED, Reason: "NearlyFull",
 			Message: "nearly all of its quota is used, and writes will fail: expand it",
@@ -201,25 +201,25 @@ func (c *Controller) health(v volume.Volume) *csi.VolumeHealth {
 // ControllerListVolumeHealth implements csi.ControllerServer: those of which
 // there is something to say.
 func (c *Controller) ControllerListVolumeHealth(ctx context.Context, r *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
-	if err := c.serving(); err != nil {
+	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
 
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
-	healthy := func(v volume.Volume) bool { return len(c.health(v).GetHealthStatuses()) == 0 }
+	healthy := func(v volume.Volume) bool { return len(c.volumeHealth(v).GetHealthStatuses()) == 0 }
 
-	page, next, err := paged(slices.DeleteFunc(all, healthy), func(v volume.Volume) string { return v.Name }, r.GetStartingToken(), r.GetMaxEntries())
+	page, next, err := paginate(slices.DeleteFunc(all, healthy), func(v volume.Volume) string { return v.Name }, r.GetStartingToken(), r.GetMaxEntries())
 	if err != nil {
 		return nil, err
 	}
 
 	out := &csi.ControllerListVolumeHealthResponse{NextToken: next}
 	for _, v := range page {
-		out.Entries = append(out.Entries, c.health(v))
+		out.Entries = append(out.Entries, c.volumeHealth(v))
 	}
 
 	return out, nil

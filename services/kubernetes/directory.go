@@ -5,39 +5,39 @@ package kubernetes
 // directory, and nobody keeps a record of which nodes use it.
 const paramPath = "path"
 
-// shown is what a persistent volume shows of MooseFS: a volume, or the directory at a path
+// mountSource is what a persistent volume shows of MooseFS: a volume, or the directory at a path
 // below MooseFS's own root.
-type shown struct {
+type mountSource struct {
 	volume Handle
 	path   string
 }
 
-// shownBy reads what a volume's handle and its attributes say.
-func shownBy(id string, a attributes) (shown, error) {
-	h, err := handleOf("volume_id", id)
+// parseMountSource reads what a volume's handle and its attributes say.
+func parseMountSource(id string, a attributes) (mountSource, error) {
+	h, err := parseHandleField("volume_id", id)
 	if a.path == "" {
-		return shown{volume: h}, err
+		return mountSource{volume: h}, err
 	}
 
 	if err == nil {
-		return shown{}, invalid("volume_id: %s is a volume's, and spec.csi.volumeAttributes.%s says to show a directory: give it another volumeHandle", id, paramPath)
+		return mountSource{}, invalid("volume_id: %s is a volume's, and spec.csi.volumeAttributes.%s says to show a directory: give it another volumeHandle", id, paramPath)
 	}
 
-	return shown{path: a.path}, nil
+	return mountSource{path: a.path}, nil
 }
 
 // root is what a bind shows of MooseFS. It is also what /proc/self/mountinfo says of the
 // bind, as long as nobody renames that.
-func (s shown) root() string {
+func (s mountSource) root() string {
 	if s.path != "" {
 		return s.path
 	}
 
-	return rootOf(s.volume.Name)
+	return volumeRoot(s.volume.Name)
 }
 
 // String names it in messages.
-func (s shown) String() string {
+func (s mountSource) String() string {
 	if s.path != "" {
 		return "directory " + s.path
 	}

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// showDirectory stages and publishes a persistent volume with these attributes at a pod's
+// mountDirectory stages and publishes a persistent volume with these attributes at a pod's
 // path.
-func showDirectory(t *testing.T, n *Node, handle, pod string, m mode, attributes map[string]string) error {
+func mountDirectory(t *testing.T, n *Node, handle, pod string, m mode, attributes map[string]string) error {
 	t.Helper()
 
 	staging := filepath.Join(n.Kubelet, "staging-"+handle)
@@ -33,7 +33,7 @@ func showDirectory(t *testing.T, n *Node, handle, pod string, m mode, attributes
 }
 
 func TestADirectoryIsShownWhereItIs(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	at := filepath.Join(b.root, "exports", "data")
 	require.NoError(t, os.MkdirAll(at, 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(at, "f"), []byte("precious"), 0o600))
@@ -41,10 +41,10 @@ func TestADirectoryIsShownWhereItIs(t *testing.T) {
 	attributes := map[string]string{"path": "/exports/data", "storage.kubernetes.io/csiProvisionerIdentity": "x"}
 
 	for range 2 {
-		require.NoError(t, showDirectory(t, b.n1, "shop-data", "a", rwx, attributes), "idempotent")
+		require.NoError(t, mountDirectory(t, b.n1, "shop-data", "a", rwx, attributes), "idempotent")
 	}
 
-	require.NoError(t, showDirectory(t, b.n1, "blog-data", "b", rwx, attributes), "two persistent volumes may show one directory")
+	require.NoError(t, mountDirectory(t, b.n1, "blog-data", "b", rwx, attributes), "two persistent volumes may show one directory")
 	require.Len(t, b.mounter.mounts, 4)
 
 	for _, m := range b.mounter.mounts {
@@ -57,7 +57,7 @@ func TestADirectoryIsShownWhereItIs(t *testing.T) {
 	require.EqualValues(t, 8, stats.GetUsage()[0].GetUsed())
 	require.Zero(t, stats.GetUsage()[0].GetTotal())
 
-	requireCode(t, codes.FailedPrecondition, showDirectory(t, b.n1, "alone", "c", rwop, attributes))
+	requireCode(t, codes.FailedPrecondition, mountDirectory(t, b.n1, "alone", "c", rwop, attributes))
 
 	for handle, pod := range map[string]string{"shop-data": "a", "blog-data": "b", "alone": "c"} {
 		require.NoError(t, unpublish(t, b.n1, handle, pod))
@@ -75,7 +75,7 @@ func TestADirectoryIsShownWhereItIs(t *testing.T) {
 
 // Nothing but a directory that is there, elsewhere than the volumes, and by its one name.
 func TestDirectoriesDontEscape(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	volume := b.create(t, "pvc-1", nil)
 	outside := t.TempDir()
 
@@ -94,16 +94,16 @@ func TestDirectoriesDontEscape(t *testing.T) {
 		"/exports/file": codes.FailedPrecondition, "/exports/link": codes.FailedPrecondition,
 		"/exports/inside": codes.FailedPrecondition, "/exports/inside/pvc-1/data": codes.FailedPrecondition,
 	} {
-		requireCode(t, want, showDirectory(t, b.n1, "data", "a", rwx, map[string]string{"path": path}), path)
+		requireCode(t, want, mountDirectory(t, b.n1, "data", "a", rwx, map[string]string{"path": path}), path)
 	}
 
 	good := map[string]string{"path": "/exports/data"}
-	require.ErrorContains(t, showDirectory(t, b.n1, volume, "a", rwx, good), "give it another volumeHandle")
+	require.ErrorContains(t, mountDirectory(t, b.n1, volume, "a", rwx, good), "give it another volumeHandle")
 
 	good["mountMode"] = "volume"
-	require.ErrorContains(t, showDirectory(t, b.n1, "data", "a", rwx, good), "leave out mountMode")
+	require.ErrorContains(t, mountDirectory(t, b.n1, "data", "a", rwx, good), "leave out mountMode")
 
-	b.verify = os.ErrClosed
-	require.Error(t, showDirectory(t, b.n1, "data", "a", rwx, map[string]string{"path": "/exports/data"}), "MooseFS is not mounted")
+	b.verifyErr = os.ErrClosed
+	require.Error(t, mountDirectory(t, b.n1, "data", "a", rwx, map[string]string{"path": "/exports/data"}), "MooseFS is not mounted")
 	require.Empty(t, b.mounter.mounts)
 }

@@ -10,17 +10,17 @@ import (
 	"antler/services/volume"
 )
 
-// failed gives an error of package volume the code that CSI asks for.
-func failed(err error) error {
+// toStatus gives an error of package volume the code that CSI asks for.
+func toStatus(err error) error {
 	if err == nil {
 		return nil
 	}
 
-	if passed, ok := status.FromError(err); ok {
-		return passed.Err()
+	if st, ok := status.FromError(err); ok {
+		return st.Err()
 	}
 
-	for _, of := range []struct {
+	for _, mapping := range []struct {
 		kind error
 		code codes.Code
 	}{
@@ -34,16 +34,16 @@ func failed(err error) error {
 		{context.DeadlineExceeded, codes.DeadlineExceeded},
 		{context.Canceled, codes.Canceled},
 	} {
-		if errors.Is(err, of.kind) {
-			return status.Error(of.code, err.Error())
+		if errors.Is(err, mapping.kind) {
+			return status.Error(mapping.code, err.Error())
 		}
 	}
 
 	return status.Error(codes.Internal, err.Error())
 }
 
-// gone makes success of the error that what was to be taken away isn't there.
-func gone(err error) error {
+// ignoreNotFound makes success of the error that what was to be taken away isn't there.
+func ignoreNotFound(err error) error {
 	if status.Code(err) == codes.NotFound {
 		return nil
 	}
@@ -55,9 +55,9 @@ func invalid(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)
 }
 
-// handleOf reads a handle that must be there. What can't be a handle is of
+// parseHandleField reads a handle that must be there. What can't be a handle is of
 // nothing that exists.
-func handleOf(field, text string) (Handle, error) {
+func parseHandleField(field, text string) (Handle, error) {
 	if text == "" {
 		return Handle{}, invalid("%s: is missing", field)
 	}

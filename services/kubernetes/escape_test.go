@@ -26,8 +26,8 @@ func open(t *testing.T, path string) *os.File {
 	return f
 }
 
-// listing returns every path below dir.
-func listing(t *testing.T, dir string) []string {
+// listTree returns every path below dir.
+func listTree(t *testing.T, dir string) []string {
 	t.Helper()
 
 	var out []string
@@ -41,8 +41,8 @@ func listing(t *testing.T, dir string) []string {
 	return out
 }
 
-// evilNames would lead elsewhere if they became part of a path.
-func evilNames(outside string) []string {
+// unsafeNames would lead elsewhere if they became part of a path.
+func unsafeNames(outside string) []string {
 	return []string{
 		"..", ".", "../..", "../outside", "../../outside", "/etc", outside, "a/../../b", "a/b", ".archive", ".snapshots",
 		".creating-a", "a\x00b", "a\nb", "-rf", "volumes/../..", "..%2f..", "${pv.name}", strings.Repeat("../", 80),
@@ -51,41 +51,41 @@ func evilNames(outside string) []string {
 
 // No handle leads out of the volumes, at no entry point.
 func TestHandlesDontEscape(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	outside := filepath.Join(b.root, "outside")
 	require.NoError(t, os.MkdirAll(filepath.Join(outside, "data"), 0o755))
 
 	handle := b.create(t, "pvc-1", nil)
-	before := listing(t, b.root)
+	before := listTree(t, b.root)
 
-	for _, name := range evilNames(outside) {
-		for _, evil := range []string{name, name + ":" + uuid.NewString(), "pvc-1:" + name, handle + "/" + name, handle + name, ":" + name} {
-			for call, err := range b.everyControllerCall(t, evil) {
+	for _, name := range unsafeNames(outside) {
+		for _, input := range []string{name, name + ":" + uuid.NewString(), "pvc-1:" + name, handle + "/" + name, handle + name, ":" + name} {
+			for call, err := range b.callEachControllerRPC(t, input) {
 				switch call {
 				case "delete", "unpublish", "deleteSnapshot":
-					require.NoError(t, err, "%s %q", call, evil)
+					require.NoError(t, err, "%s %q", call, input)
 				default:
-					requireCode(t, codes.NotFound, err, call, evil)
+					requireCode(t, codes.NotFound, err, call, input)
 				}
 			}
 
-			for call, err := range everyNodeCall(t, b.n1, evil, filepath.Join(b.n1.Kubelet, "staging"), filepath.Join(b.n1.Kubelet, "pod")) {
+			for call, err := range callEachNodeRPC(t, b.n1, input, filepath.Join(b.n1.Kubelet, "staging"), filepath.Join(b.n1.Kubelet, "pod")) {
 				if !strings.HasPrefix(call, "un") {
-					requireCode(t, codes.NotFound, err, call, evil)
+					requireCode(t, codes.NotFound, err, call, input)
 				}
 			}
 
-			none, err := b.controller.ListSnapshots(t.Context(), &csi.ListSnapshotsRequest{SnapshotId: evil})
+			none, err := b.controller.ListSnapshots(t.Context(), &csi.ListSnapshotsRequest{SnapshotId: input})
 			require.NoError(t, err)
 			require.Empty(t, none.GetEntries())
 		}
 	}
 
-	require.Equal(t, before, listing(t, b.root))
+	require.Equal(t, before, listTree(t, b.root))
 	require.Empty(t, b.mounter.mounts)
 }
 
-func everyNodeCall(t *testing.T, n *Node, handle, staging, target string) map[string]error {
+func callEachNodeRPC(t *testing.T, n *Node, handle, staging, target string) map[string]error {
 	t.Helper()
 
 	ctx, out := t.Context(), map[string]error{}
@@ -102,25 +102,25 @@ func everyNodeCall(t *testing.T, n *Node, handle, staging, target string) map[st
 // Whatever Kubernetes calls a volume or a snapshot, it becomes a name of its own
 // and nothing else is touched.
 func TestNamesDontEscape(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	outside := filepath.Join(b.root, "outside")
 	require.NoError(t, os.Mkdir(outside, 0o755))
 
 	source := b.create(t, "pvc-1", nil)
 	seen := map[string]bool{}
 
-	for _, evil := range evilNames(outside) {
-		made, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{Name: evil, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}})
-		require.NoError(t, err, "%q", evil)
+	for _, input := range unsafeNames(outside) {
+		created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{Name: input, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}})
+		require.NoError(t, err, "%q", input)
 
-		h, err := ParseHandle(made.GetVolume().GetVolumeId())
+		h, err := ParseHandle(created.GetVolume().GetVolumeId())
 		require.NoError(t, err)
 		require.NoError(t, volume.CheckName(h.Name))
 		require.False(t, seen[h.Name], "two names met")
 
 		seen[h.Name] = true
 
-		taken, err := b.controller.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: evil, SourceVolumeId: source})
+		taken, err := b.controller.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: input, SourceVolumeId: source})
 		require.NoError(t, err)
 
 		_, err = ParseHandle(taken.GetSnapshot().GetSnapshotId())
@@ -130,28 +130,28 @@ func TestNamesDontEscape(t *testing.T) {
 	entries, err := os.ReadDir(b.root)
 	require.NoError(t, err)
 	require.Len(t, entries, 2, "outside and volumes")
-	require.Empty(t, listing(t, outside)[1:])
+	require.Empty(t, listTree(t, outside)[1:])
 }
 
 // Neither a template nor what a claim puts into it makes a path.
 func TestTemplatesDontEscape(t *testing.T) {
-	b := newBench(t)
-	before := listing(t, b.root)
+	b := newFixture(t)
+	before := listTree(t, b.root)
 
-	for _, evil := range evilNames("/tmp") {
+	for _, input := range unsafeNames("/tmp") {
 		for _, parameters := range []map[string]string{
-			{paramNameTemplate: evil + "/${pv.name}", paramPV: "pvc-1"},
-			{paramNameTemplate: "${pv.name}" + evil, paramPV: "pvc-1"},
-			{paramNameTemplate: "${pvc.name}-${pv.name}", paramPV: "pvc-1", paramClaim: evil},
-			{paramNameTemplate: "${pvc.namespace}${pv.name}", paramPV: "pvc-1", paramNamespace: evil},
-			{paramNameTemplate: "${pv.name}", paramPV: evil},
+			{paramNameTemplate: input + "/${pv.name}", paramPV: "pvc-1"},
+			{paramNameTemplate: "${pv.name}" + input, paramPV: "pvc-1"},
+			{paramNameTemplate: "${pvc.name}-${pv.name}", paramPV: "pvc-1", paramClaim: input},
+			{paramNameTemplate: "${pvc.namespace}${pv.name}", paramPV: "pvc-1", paramNamespace: input},
+			{paramNameTemplate: "${pv.name}", paramPV: input},
 		} {
-			made, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+			created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 				Name: "pvc-1", VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}, Parameters: parameters,
 			})
 			if err == nil {
 				// Some are harmless, such as "a.b" or a second ${pv.name}.
-				h, parseErr := ParseHandle(made.GetVolume().GetVolumeId())
+				h, parseErr := ParseHandle(created.GetVolume().GetVolumeId())
 				require.NoError(t, parseErr)
 				require.Contains(t, h.Name, "pvc-1")
 
@@ -162,7 +162,7 @@ func TestTemplatesDontEscape(t *testing.T) {
 		}
 	}
 
-	after := listing(t, b.root)
+	after := listTree(t, b.root)
 	for _, path := range after {
 		if !strings.HasPrefix(path, filepath.Join(b.root, "volumes")) {
 			require.Contains(t, before, path)
@@ -172,29 +172,29 @@ func TestTemplatesDontEscape(t *testing.T) {
 
 // Only clean paths below kubelet's directory are mounted on or unmounted.
 func TestPathsDontEscape(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	kubelet := b.n1.Kubelet
 	good := filepath.Join(kubelet, "staging")
 	require.NoError(t, stage(t, b.n1, handle, rwx))
 
-	for _, evil := range []string{
+	for _, input := range []string{
 		"", "/", "/etc", "etc", "staging", kubelet, kubelet + "/", kubelet + "/..", kubelet + "/../x", kubelet + "/a/../../x", kubelet + "x/a",
 		kubelet + "//a", kubelet + "/a/", kubelet + "/a/./b", kubelet + "/a\x00b",
 	} {
-		for call, err := range everyNodeCall(t, b.n1, handle, evil, evil) {
+		for call, err := range callEachNodeRPC(t, b.n1, handle, input, input) {
 			want := codes.InvalidArgument
-			if (call == "stats" || call == "expand") && evil != "" {
+			if (call == "stats" || call == "expand") && input != "" {
 				want = codes.NotFound // nothing is mounted there
 			}
 
-			requireCode(t, want, err, call, evil)
+			requireCode(t, want, err, call, input)
 		}
 
 		_, err := b.n1.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
-			VolumeId: handle, StagingTargetPath: good, TargetPath: evil, VolumeCapability: capability(rwx),
+			VolumeId: handle, StagingTargetPath: good, TargetPath: input, VolumeCapability: capability(rwx),
 		})
-		requireCode(t, codes.InvalidArgument, err, evil)
+		requireCode(t, codes.InvalidArgument, err, input)
 	}
 
 	require.Len(t, b.mounter.mounts, 1)
@@ -203,7 +203,7 @@ func TestPathsDontEscape(t *testing.T) {
 // What a parser accepts is one path component with a UUID, and comes out as it
 // went in.
 func FuzzParseHandle(f *testing.F) {
-	for _, seed := range append(evilNames("/tmp"), "pvc-1:6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11", "a:b", "a:b:c", ":") {
+	for _, seed := range append(unsafeNames("/tmp"), "pvc-1:6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11", "a:b", "a:b:c", ":") {
 		f.Add(seed)
 	}
 
@@ -226,7 +226,7 @@ func FuzzParseHandle(f *testing.F) {
 // What a template makes of anything is a volume's name, and two persistent
 // volumes never share one made with the same claim.
 func FuzzTemplate(f *testing.F) {
-	for _, seed := range evilNames("/tmp") {
+	for _, seed := range unsafeNames("/tmp") {
 		f.Add(seed, seed, seed, seed)
 		f.Add("${pv.name}", seed, seed, seed)
 		f.Add("${pvc.namespace}-${pvc.name}-${pv.name}", "db", seed, "pvc-1")
@@ -240,19 +240,19 @@ func FuzzTemplate(f *testing.F) {
 
 		parameters := map[string]string{paramClaim: claim, paramNamespace: namespace, paramPV: pv}
 
-		name, err := template.name(parameters)
+		name, err := template.render(parameters)
 		if err != nil {
 			return
 		}
 
-		if volume.CheckName(name) != nil || strings.HasPrefix(name, hashed) {
+		if volume.CheckName(name) != nil || strings.HasPrefix(name, hashPrefix) {
 			t.Fatalf("%q made %q", text, name)
 		}
 
 		// All are as long: pvc-UUID.
 		parameters[paramPV] = pv[:len(pv)-1] + string('a'+(pv[len(pv)-1]+1)%26)
 
-		if other, err := template.name(parameters); err == nil && other == name {
+		if other, err := template.render(parameters); err == nil && other == name {
 			t.Fatalf("%q made %q of two volumes", text, name)
 		}
 	})
@@ -260,7 +260,7 @@ func FuzzTemplate(f *testing.F) {
 
 // Every name becomes one that a volume can have, and the same one each time.
 func FuzzName(f *testing.F) {
-	for _, seed := range append(evilNames("/tmp"), "csi-", "pvc-1") {
+	for _, seed := range append(unsafeNames("/tmp"), "csi-", "pvc-1") {
 		f.Add(seed)
 	}
 

@@ -37,7 +37,7 @@ func (f *fakeTools) EnsureClass(_ context.Context, _ *os.File, class string, _ i
 }
 
 func (f *fakeTools) SetClass(_ context.Context, _ *os.File, class string, _ bool) error {
-	if _, made := f.classes.Load(class); !made && class != "2CP" && class != "3CP" {
+	if _, exists := f.classes.Load(class); !exists && class != "2CP" && class != "3CP" {
 		return volume.ErrInvalid
 	}
 
@@ -118,8 +118,8 @@ func (f *fakeMounter) Bind(_ context.Context, source *os.File, target string, at
 		return err
 	}
 
-	path, own := strings.CutPrefix(source.Name(), ownPrefix)
-	f.mounts = append(f.mounts, Mount{Path: target, Root: strings.TrimPrefix(path, f.root), Own: own})
+	path, own := strings.CutPrefix(source.Name(), perVolumePrefix)
+	f.mounts = append(f.mounts, Mount{Path: target, Root: strings.TrimPrefix(path, f.root), PerVolume: own})
 	f.attributes[target] = attributes
 
 	return nil
@@ -161,12 +161,12 @@ func (f *fakeMounter) List() ([]Mount, error) {
 	return append([]Mount(nil), f.mounts...), nil
 }
 
-// ownPrefix is of the name of a root that fakeOwn has opened.
-const ownPrefix = "own:"
+// perVolumePrefix is of the name of a root that fakeOwn has opened.
+const perVolumePrefix = "own:"
 
-// fakeOwn are mounts of single volumes, of which each shows the volume's
+// fakeVolumeMounts are mounts of single volumes, of which each shows the volume's
 // directory.
-type fakeOwn struct {
+type fakeVolumeMounts struct {
 	root string
 	mu   sync.Mutex
 	// options of each by the volume's name:id.
@@ -175,7 +175,7 @@ type fakeOwn struct {
 	ensure, open, remove error
 }
 
-func (f *fakeOwn) Ensure(_ context.Context, name, id string, options []string) error {
+func (f *fakeVolumeMounts) Ensure(_ context.Context, name, id string, options []string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -186,7 +186,7 @@ func (f *fakeOwn) Ensure(_ context.Context, name, id string, options []string) e
 	return f.ensure
 }
 
-func (f *fakeOwn) Open(_ context.Context, name, id string) (*os.File, error) {
+func (f *fakeVolumeMounts) Open(_ context.Context, name, id string) (*os.File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -194,7 +194,7 @@ func (f *fakeOwn) Open(_ context.Context, name, id string) (*os.File, error) {
 		return nil, f.open
 	}
 
-	if _, there := f.options[name+":"+id]; !there {
+	if _, ok := f.options[name+":"+id]; !ok {
 		return nil, volume.ErrUnavailable
 	}
 
@@ -205,38 +205,38 @@ func (f *fakeOwn) Open(_ context.Context, name, id string) (*os.File, error) {
 		return nil, err
 	}
 
-	return os.NewFile(uintptr(fd), ownPrefix+path), nil
+	return os.NewFile(uintptr(fd), perVolumePrefix+path), nil
 }
 
-func (f *fakeOwn) Remove(_ context.Context, id string) error {
+func (f *fakeVolumeMounts) Remove(_ context.Context, id string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	if f.remove == nil {
-		maps.DeleteFunc(f.options, func(of string, _ []string) bool { return strings.HasSuffix(of, ":"+id) })
+		maps.DeleteFunc(f.options, func(key string, _ []string) bool { return strings.HasSuffix(key, ":"+id) })
 	}
 
 	return f.remove
 }
 
-// bench is the driver on a directory that stands for a MooseFS: one serving
+// fixture is the driver on a directory that stands for a MooseFS: one serving
 // node with a second member.
-type bench struct {
+type fixture struct {
 	store      *volume.Store
 	controller *Controller
 	// n1 and n2 are the node services of two nodes.
 	n1, n2  *Node
 	mounter *fakeMounter
 	root    string
-	// verify is what the check of the mount says, serving that of the authority.
-	verify, serving error
-	mu              sync.Mutex
+	// verifyErr is what the check of the mount says, serving that of the authority.
+	verifyErr, leaseErr error
+	mu                  sync.Mutex
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 
-	b := &bench{root: t.TempDir()}
+	b := &fixture{root: t.TempDir()}
 
 	if err := unix.Setxattr(b.root, "user.antler.test", []byte("x"), 0); errors.Is(err, unix.ENOTSUP) {
 		t.Skip("the file system of the temporary directory has no user attributes")
@@ -244,13 +244,13 @@ func newBench(t *testing.T) *bench {
 
 	b.store = volume.New(volume.Options{
 		Mount: b.root, Cluster: "cluster-1", Tools: &fakeTools{}, Defaults: volume.Defaults{Copies: 2, TrashTime: time.Hour},
-		Verify: func(*os.File) error { b.mu.Lock(); defer b.mu.Unlock(); return b.verify }, Now: time.Now, NewID: uuid.NewString,
+		Verify: func(*os.File) error { b.mu.Lock(); defer b.mu.Unlock(); return b.verifyErr }, Now: time.Now, NewID: uuid.NewString,
 	})
 	require.NoError(t, b.store.Prepare(t.Context()))
 
 	b.controller = &Controller{
 		Volumes: b.store, Cluster: "cluster-1", Nodes: []string{"n1", "n2"}, Copies: 2,
-		Serving: func() error { b.mu.Lock(); defer b.mu.Unlock(); return b.serving },
+		Serving: func() error { b.mu.Lock(); defer b.mu.Unlock(); return b.leaseErr },
 	}
 	b.n1, b.mounter = b.node(t, "n1")
 	b.n2, _ = b.node(t, "n2")
@@ -258,17 +258,17 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) node(t *testing.T, name string) (*Node, *fakeMounter) {
+func (b *fixture) node(t *testing.T, name string) (*Node, *fakeMounter) {
 	mounter := &fakeMounter{root: b.root, attributes: map[string]uint64{}}
 
 	return &Node{
 		Name: name, Cluster: "cluster-1", Kubelet: t.TempDir(), Data: b.store, Mounter: mounter, Uses: b.controller,
-		Own: &fakeOwn{root: b.root, options: map[string][]string{}},
+		Own: &fakeVolumeMounts{root: b.root, options: map[string][]string{}},
 	}, mounter
 }
 
 // serve starts the driver of n1 on a socket and returns its address.
-func (b *bench) serve(t *testing.T) string {
+func (b *fixture) serve(t *testing.T) string {
 	t.Helper()
 
 	// The path of a socket must be short.
@@ -317,13 +317,13 @@ const (
 )
 
 // create makes a volume of 1 GiB and returns its handle.
-func (b *bench) create(t *testing.T, name string, parameters map[string]string) string {
+func (b *fixture) create(t *testing.T, name string, parameters map[string]string) string {
 	t.Helper()
 
-	made, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+	created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 		Name: name, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}, Parameters: parameters,
 	})
 	require.NoError(t, err)
 
-	return made.GetVolume().GetVolumeId()
+	return created.GetVolume().GetVolumeId()
 }

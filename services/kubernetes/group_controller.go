@@ -39,14 +39,14 @@ func (g *GroupController) CreateVolumeGroupSnapshot(
 		return nil, invalid("name: is missing")
 	}
 
-	if err := noParameters(r.GetParameters(), "VolumeGroupSnapshotClass"); err != nil {
+	if err := rejectParameters(r.GetParameters(), "VolumeGroupSnapshotClass"); err != nil {
 		return nil, err
 	}
 
 	var volumes []volume.Source
 
 	for _, id := range r.GetSourceVolumeIds() {
-		h, err := handleOf("source_volume_ids", id)
+		h, err := parseHandleField("source_volume_ids", id)
 		if err != nil {
 			return nil, err
 		}
@@ -54,20 +54,20 @@ func (g *GroupController) CreateVolumeGroupSnapshot(
 		volumes = append(volumes, volume.Source{Volume: h.Name, ID: h.ID})
 	}
 
-	if err := g.Controller.serving(); err != nil {
+	if err := g.Controller.requireActive(); err != nil {
 		return nil, err
 	}
 
-	taken, err := g.Controller.Volumes.CreateSnapshotGroup(ctx, groupNameFor(r.GetName()), volumes)
+	snapshots, err := g.Controller.Volumes.CreateSnapshotGroup(ctx, safeGroupName(r.GetName()), volumes)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
-	return &csi.CreateVolumeGroupSnapshotResponse{GroupSnapshot: groupOut(taken)}, nil
+	return &csi.CreateVolumeGroupSnapshotResponse{GroupSnapshot: toCSIGroupSnapshot(snapshots)}, nil
 }
 
-// groupNameFor is nameFor with room for what its members have more.
-func groupNameFor(name string) string {
+// safeGroupName is nameFor with room for what its members have more.
+func safeGroupName(name string) string {
 	if len(name) > volume.MaxGroupName {
 		return hashedName(name)
 	}
@@ -75,12 +75,12 @@ func groupNameFor(name string) string {
 	return nameFor(name)
 }
 
-// groupOut is a group, which has at least one snapshot, as CSI sees it.
-func groupOut(snapshots []volume.Snapshot) *csi.VolumeGroupSnapshot {
+// toCSIGroupSnapshot is a group, which has at least one snapshot, as CSI sees it.
+func toCSIGroupSnapshot(snapshots []volume.Snapshot) *csi.VolumeGroupSnapshot {
 	out := &csi.VolumeGroupSnapshot{GroupSnapshotId: groupHandle(snapshots[0]), ReadyToUse: true}
 
 	for _, s := range snapshots {
-		out.Snapshots = append(out.Snapshots, snapshotOut(s))
+		out.Snapshots = append(out.Snapshots, toCSISnapshot(s))
 	}
 
 	out.CreationTime = out.Snapshots[0].GetCreationTime()
@@ -101,40 +101,40 @@ func groupHandle(s volume.Snapshot) string {
 func (g *GroupController) DeleteVolumeGroupSnapshot(
 	ctx context.Context, r *csi.DeleteVolumeGroupSnapshotRequest,
 ) (*csi.DeleteVolumeGroupSnapshotResponse, error) {
-	found, err := g.find(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
+	found, err := g.findGroup(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
 	if err == nil {
-		of := found[0].Group
-		err = failed(g.Controller.Volumes.DeleteSnapshotGroup(ctx, of.Name, of.ID))
+		group := found[0].Group
+		err = toStatus(g.Controller.Volumes.DeleteSnapshotGroup(ctx, group.Name, group.ID))
 	}
 
-	return &csi.DeleteVolumeGroupSnapshotResponse{}, gone(err)
+	return &csi.DeleteVolumeGroupSnapshotResponse{}, ignoreNotFound(err)
 }
 
 // GetVolumeGroupSnapshot implements csi.GroupControllerServer.
 func (g *GroupController) GetVolumeGroupSnapshot(
 	ctx context.Context, r *csi.GetVolumeGroupSnapshotRequest,
 ) (*csi.GetVolumeGroupSnapshotResponse, error) {
-	found, err := g.find(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
+	found, err := g.findGroup(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
 	if err != nil {
 		return nil, err
 	}
 
-	return &csi.GetVolumeGroupSnapshotResponse{GroupSnapshot: groupOut(found)}, nil
+	return &csi.GetVolumeGroupSnapshotResponse{GroupSnapshot: toCSIGroupSnapshot(found)}, nil
 }
 
-// find returns the snapshots of a group. members, where any are named, are all of them.
-func (g *GroupController) find(ctx context.Context, id string, members []string) ([]volume.Snapshot, error) {
-	if _, err := handleOf("group_snapshot_id", id); err != nil {
+// findGroup returns the snapshots of a group. members, where any are named, are all of them.
+func (g *GroupController) findGroup(ctx context.Context, id string, members []string) ([]volume.Snapshot, error) {
+	if _, err := parseHandleField("group_snapshot_id", id); err != nil {
 		return nil, err
 	}
 
-	if err := g.Controller.serving(); err != nil {
+	if err := g.Controller.requireActive(); err != nil {
 		return nil, err
 	}
 
 	all, err := g.Controller.Volumes.ListSnapshots(ctx)
 	if err != nil {
-		return nil, failed(err)
+		return nil, toStatus(err)
 	}
 
 	found := slices.DeleteFunc(all, func(s volume.Snapshot) bool { return groupHandle(s) != id })
@@ -152,14 +152,14 @@ func (g *GroupController) find(ctx context.Context, id string, members []string)
 func sameMembers(found []volume.Snapshot, members []string) bool {
 	var have []string
 	for _, s := range found {
-		have = append(have, snapshotOut(s).GetSnapshotId())
+		have = append(have, toCSISnapshot(s).GetSnapshotId())
 	}
 
 	return slices.Equal(slices.Sorted(slices.Values(have)), slices.Sorted(slices.Values(members)))
 }
 
-// noParameters refuses parameters that a class can't have.
-func noParameters(parameters map[string]string, class string) error {
+// rejectParameters refuses parameters that a class can't have.
+func rejectParameters(parameters map[string]string, class string) error {
 	for key := range parameters {
 		if !strings.HasPrefix(key, reservedPrefix) {
 			return invalid("parameters.%.50s: is unknown: a %s has none", key, class)

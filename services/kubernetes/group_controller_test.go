@@ -10,16 +10,16 @@ import (
 )
 
 func TestGroupOfSnapshots(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	groups := &GroupController{Controller: b.controller}
 	volumes := []string{b.create(t, "pvc-1", nil), b.create(t, "pvc-2", nil)}
 
 	request := &csi.CreateVolumeGroupSnapshotRequest{Name: "groupsnapshot-" + strings.Repeat("x", 100), SourceVolumeIds: volumes}
 
-	made, err := groups.CreateVolumeGroupSnapshot(t.Context(), request)
+	created, err := groups.CreateVolumeGroupSnapshot(t.Context(), request)
 	require.NoError(t, err)
 
-	group := made.GetGroupSnapshot()
+	group := created.GetGroupSnapshot()
 	require.True(t, group.GetReadyToUse())
 	require.Len(t, group.GetSnapshots(), 2)
 
@@ -68,11 +68,11 @@ func TestGroupOfSnapshots(t *testing.T) {
 
 // What names no group is of nothing that exists, whatever path it may be.
 func TestGroupsThatArentThere(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	groups := &GroupController{Controller: b.controller}
 
-	for _, evil := range evilNames(b.root) {
-		for _, id := range []string{evil, evil + ":d5b2f6f2-5d1c-4f5e-8f0e-3a5d1f0e8c11"} {
+	for _, input := range unsafeNames(b.root) {
+		for _, id := range []string{input, input + ":d5b2f6f2-5d1c-4f5e-8f0e-3a5d1f0e8c11"} {
 			_, err := groups.GetVolumeGroupSnapshot(t.Context(), &csi.GetVolumeGroupSnapshotRequest{GroupSnapshotId: id})
 			requireCode(t, codes.NotFound, err, id)
 

@@ -44,16 +44,16 @@ func ParseHandle(text string) (Handle, error) {
 	return Handle{Name: name, ID: id}, nil
 }
 
-// hashed begins the names that nameFor makes of names that a volume can't have.
-const hashed = "csi-"
+// hashPrefix begins the names that nameFor makes of names that a volume can't have.
+const hashPrefix = "csi-"
 
 // hashLength in characters of hex: 160 bits, so that no two names meet.
 const hashLength = 40
 
-// nameFor returns the name of the volume or snapshot that CSI calls name: the
+// safeName returns the name of the volume or snapshot that CSI calls name: the
 // same, unless that can't be one (CSI allows any 128 bytes).
 func nameFor(name string) string {
-	if volume.CheckName(name) == nil && !strings.HasPrefix(name, hashed) {
+	if volume.CheckName(name) == nil && !strings.HasPrefix(name, hashPrefix) {
 		return name
 	}
 
@@ -63,5 +63,5 @@ func nameFor(name string) string {
 func hashedName(name string) string {
 	sum := sha256.Sum256([]byte(name))
 
-	return hashed + hex.EncodeToString(sum[:])[:hashLength]
+	return hashPrefix + hex.EncodeToString(sum[:])[:hashLength]
 }

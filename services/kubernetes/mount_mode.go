@@ -30,8 +30,8 @@ func parseMountMode(value string) (MountMode, error) {
 	}
 }
 
-// context is what a volume's persistent volume keeps of the parameters.
-func (p Parameters) context() map[string]string {
+// volumeContext is what a volume's persistent volume keeps of the parameters.
+func (p Parameters) volumeContext() map[string]string {
 	if p.MountMode == "" {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (p Parameters) context() map[string]string {
 	return map[string]string{paramMountMode: string(p.MountMode)}
 }
 
-// attributes are what a persistent volume says of how it is mounted, in
+// volumeAttributes are what a persistent volume says of how it is mounted, in
 // spec.csi.volumeAttributes.
 type attributes struct {
 	mode MountMode
@@ -47,7 +47,7 @@ type attributes struct {
 	path string
 }
 
-// attributesOf reads a volume's context, which is MountShared where it says nothing. What
+// parseVolumeAttributes reads a volume's context, which is MountShared where it says nothing. What
 // is unknown is refused, unless Kubernetes put it there: its names have a "/".
 func attributesOf(context map[string]string) (attributes, error) {
 	out := attributes{mode: MountShared}

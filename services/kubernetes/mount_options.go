@@ -61,11 +61,11 @@ func oneOf(values ...string) mfsOption {
 	}
 }
 
-func integerIn(least, most uint64) mfsOption {
+func integerIn(minimum, maximum uint64) mfsOption {
 	return func(value string) error {
 		n, err := strconv.ParseUint(value, 10, 64)
-		if err != nil || n < least || n > most {
-			return fmt.Errorf("%.50q is not a whole number in %d..%d", value, least, most)
+		if err != nil || n < minimum || n > maximum {
+			return fmt.Errorf("%.50q is not a whole number in %d..%d", value, minimum, maximum)
 		}
 
 		return nil
@@ -73,11 +73,11 @@ func integerIn(least, most uint64) mfsOption {
 }
 
 // floatIn takes digits and a point only: no sign, no exponent, no "inf".
-func floatIn(least, most float64) mfsOption {
+func floatIn(minimum, maximum float64) mfsOption {
 	return func(value string) error {
 		n, err := strconv.ParseFloat(value, 64)
-		if err != nil || n < least || n > most || strings.Trim(value, "0123456789.") != "" {
-			return fmt.Errorf("%.50q is not a number in %g..%g, such as 0.5", value, least, most)
+		if err != nil || n < minimum || n > maximum || strings.Trim(value, "0123456789.") != "" {
+			return fmt.Errorf("%.50q is not a number in %g..%g, such as 0.5", value, minimum, maximum)
 		}
 
 		return nil
@@ -96,7 +96,7 @@ func noValue(value string) error {
 // mfsmount where the mode has one. Everything else is refused, by its name and
 // with those that may be.
 func parseOptions(field string, options []string, mode MountMode) (attributes uint64, mfs []string, err error) {
-	binds, own, seen := bindOptions(), mfsOptions(), map[string]bool{}
+	binds, checks, seen := bindOptions(), mfsOptions(), map[string]bool{}
 
 	for i, option := range options {
 		if attribute, ok := binds[option]; ok {
@@ -106,16 +106,16 @@ func parseOptions(field string, options []string, mode MountMode) (attributes ui
 		}
 
 		name, value, _ := strings.Cut(option, "=")
-		check, known := own[name]
+		check, known := checks[name]
 
 		switch {
 		case known && mode != MountVolume:
 			return 0, nil, invalid("%s[%d]: %.50q is of mfsmount, and the volume shares the node's: use %s, or the parameter %s: %s",
-				field, i, name, names(binds), paramMountMode, MountVolume)
+				field, i, name, optionNames(binds), paramMountMode, MountVolume)
 		case !known && mode == MountVolume:
-			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s, %s", field, i, option, names(binds), names(own))
+			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s, %s", field, i, option, optionNames(binds), optionNames(checks))
 		case !known:
-			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s", field, i, option, names(binds))
+			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s", field, i, option, optionNames(binds))
 		case seen[name]:
 			return 0, nil, invalid("%s[%d]: %s is there twice: remove one", field, i, name)
 		}
@@ -135,6 +135,6 @@ func parseOptions(field string, options []string, mode MountMode) (attributes ui
 	return attributes, mfs, nil
 }
 
-func names[V any](options map[string]V) string {
+func optionNames[V any](options map[string]V) string {
 	return strings.Join(slices.Sorted(maps.Keys(options)), ", ")
 }

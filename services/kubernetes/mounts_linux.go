@@ -17,35 +17,35 @@ import (
 
 // HostMounts are the mounts of this host.
 type HostMounts struct {
-	// Kubelet is kubelet's directory, Source where the node's mount of MooseFS
+	// KubeletDir is kubelet's directory, Source where the node's mount of MooseFS
 	// is, Volumes what holds the mounts of single volumes.
-	Kubelet, Source, Volumes string
-	calls                    *volume.Calls
+	KubeletDir, SharedMount, VolumeMountDir string
+	calls                                   *volume.Calls
 }
 
 // Deadlines of system calls that may hang. An unmount asks a FUSE file system
 // for nothing, unless it is the last use of it.
 const (
-	mountDeadline = 10 * time.Second
-	mountsStuck   = 16
+	mountTimeout         = 10 * time.Second
+	maxBlockedMountCalls = 16
 )
 
 // NewHostMounts returns the mounts below kubelet's directory.
 func NewHostMounts(kubelet, source, volumes string) *HostMounts {
-	return &HostMounts{Kubelet: kubelet, Source: source, Volumes: volumes, calls: volume.NewCalls(mountsStuck, mountDeadline)}
+	return &HostMounts{KubeletDir: kubelet, SharedMount: source, VolumeMountDir: volumes, calls: volume.NewCalls(maxBlockedMountCalls, mountTimeout)}
 }
 
-// beneath opens path, which must be below kubelet's directory, through no link.
-func (h *HostMounts) beneath(path string, flags uint64) (*os.File, error) {
-	relative, err := filepath.Rel(h.Kubelet, path)
+// openBeneath opens path, which must be below kubelet's directory, through no link.
+func (h *HostMounts) openBeneath(path string, flags uint64) (*os.File, error) {
+	relative, err := filepath.Rel(h.KubeletDir, path)
 	if err != nil {
 		return nil, err
 	}
 
 	// Kubelet's directory itself may be a link, as k3s can make it.
-	top, err := unix.Open(h.Kubelet, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	top, err := unix.Open(h.KubeletDir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: h.Kubelet, Err: err}
+		return nil, &os.PathError{Op: "open", Path: h.KubeletDir, Err: err}
 	}
 	defer func() { _ = unix.Close(top) }()
 
@@ -79,7 +79,7 @@ func (h *HostMounts) Bind(ctx context.Context, source *os.File, target string, a
 }
 
 func (h *HostMounts) bind(source *os.File, target string, attributes uint64) error {
-	parent, err := h.beneath(filepath.Dir(target), unix.O_PATH)
+	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 		return &os.PathError{Op: "mkdir", Path: target, Err: err}
 	}
 
-	at, err := h.beneath(target, unix.O_PATH)
+	mountPoint, err := h.openBeneath(target, unix.O_PATH)
 	if err != nil {
 		return err
 	}
-	defer at.Close()
+	defer mountPoint.Close()
 
 	tree, err := unix.OpenTree(int(source.Fd()), "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
 	if err != nil {
@@ -112,7 +112,7 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 		return fmt.Errorf("mount_setattr of %s: %w", target, err)
 	}
 
-	err = unix.MoveMount(tree, "", int(at.Fd()), "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	err = unix.MoveMount(tree, "", int(mountPoint.Fd()), "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	if err != nil {
 		return fmt.Errorf("move_mount to %s: %w", target, err)
 	}
@@ -120,9 +120,9 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 	return nil
 }
 
-// maxStacked bounds the mounts taken off one path: more means that somebody
+// maxStackedMounts bounds the mounts taken off one path: more means that somebody
 // puts them back.
-const maxStacked = 16
+const maxStackedMounts = 16
 
 // Unmount implements Mounter.
 func (h *HostMounts) Unmount(ctx context.Context, target string) error {
@@ -135,7 +135,7 @@ func (h *HostMounts) Unmount(ctx context.Context, target string) error {
 
 func (h *HostMounts) unmount(target string) error {
 	// That there is no link on the way to it.
-	parent, err := h.beneath(filepath.Dir(target), unix.O_PATH)
+	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -145,29 +145,29 @@ func (h *HostMounts) unmount(target string) error {
 	}
 	defer parent.Close()
 
-	for range maxStacked {
+	for range maxStackedMounts {
 		mounts, err := h.List()
 		if err != nil {
 			return err
 		}
 
-		if !contains(mounts, target) {
+		if !containsMount(mounts, target) {
 			return nil
 		}
 
 		// A plain one: it fails while a program has something open there, and
 		// what still writes must not be let out of sight. By the opened directory:
 		// nobody can put a link into the way meanwhile.
-		at := fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), filepath.Base(target))
-		if err := unix.Unmount(at, unix.UMOUNT_NOFOLLOW); err != nil {
+		path := fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), filepath.Base(target))
+		if err := unix.Unmount(path, unix.UMOUNT_NOFOLLOW); err != nil {
 			return fmt.Errorf("is it still in use? %w", err)
 		}
 	}
 
-	return fmt.Errorf("after %d unmounts something is still mounted", maxStacked)
+	return fmt.Errorf("after %d unmounts something is still mounted", maxStackedMounts)
 }
 
-func contains(mounts []Mount, path string) bool {
+func containsMount(mounts []Mount, path string) bool {
 	for _, m := range mounts {
 		if m.Path == path {
 			return true
@@ -188,7 +188,7 @@ func (h *HostMounts) Remove(ctx context.Context, target string) error {
 }
 
 func (h *HostMounts) remove(target string) error {
-	parent, err := h.beneath(filepath.Dir(target), unix.O_PATH)
+	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -209,21 +209,21 @@ func (h *HostMounts) remove(target string) error {
 // List implements Mounter. It reads /proc/self/mountinfo, which never waits for
 // a file system.
 func (h *HostMounts) List() ([]Mount, error) {
-	kubelet, err := filepath.EvalSymlinks(h.Kubelet)
+	kubelet, err := filepath.EvalSymlinks(h.KubeletDir)
 	if err != nil {
 		return nil, err
 	}
 
 	var (
 		infos []*mountinfo.Info
-		// living are the file systems that mfsmount serves now.
-		living = map[string]bool{}
+		// liveDevices are the file systems that mfsmount serves now.
+		liveDevices = map[string]bool{}
 	)
 
 	_, err = mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
 		switch {
-		case h.isSource(i):
-			living[deviceOf(i)] = true
+		case h.isMooseFSMount(i):
+			liveDevices[deviceNumber(i)] = true
 		case strings.HasPrefix(i.Mountpoint, kubelet+"/"):
 			infos = append(infos, i)
 		}
@@ -238,10 +238,10 @@ func (h *HostMounts) List() ([]Mount, error) {
 
 	for _, i := range infos {
 		// Pods have other mounts there as well: they are nobody's volume.
-		m := Mount{Path: h.Kubelet + strings.TrimPrefix(i.Mountpoint, kubelet), Root: "(" + i.FSType + ")"}
+		m := Mount{Path: h.KubeletDir + strings.TrimPrefix(i.Mountpoint, kubelet), Root: "(" + i.FSType + ")"}
 		if isFuse(i) {
-			m.Root, m.Own = rootWithin(i)
-			m.Stale = !living[deviceOf(i)]
+			m.Root, m.PerVolume = mooseFSRoot(i)
+			m.Stale = !liveDevices[deviceNumber(i)]
 		}
 
 		out = append(out, m)
@@ -250,26 +250,26 @@ func (h *HostMounts) List() ([]Mount, error) {
 	return out, nil
 }
 
-// isSource reports whether it is the node's mount of MooseFS, or one of a single
+// isMooseFSMount reports whether it is the node's mount of MooseFS, or one of a single
 // volume.
-func (h *HostMounts) isSource(i *mountinfo.Info) bool {
-	return isFuse(i) && (i.Mountpoint == h.Source || filepath.Dir(i.Mountpoint) == h.Volumes)
+func (h *HostMounts) isMooseFSMount(i *mountinfo.Info) bool {
+	return isFuse(i) && (i.Mountpoint == h.SharedMount || filepath.Dir(i.Mountpoint) == h.VolumeMountDir)
 }
 
 func isFuse(i *mountinfo.Info) bool { return strings.HasPrefix(i.FSType, "fuse") }
 
-// rootWithin returns what of MooseFS is mounted, and whether its mount shows a
+// mooseFSRoot returns what of MooseFS is mounted, and whether its mount shows a
 // directory of MooseFS only. mfsmount's source is mfs#HOST:PORT, or HOST:PORT where
 // its type is fuse.mfs, with that directory behind it (make_fsname in mfsmount.c).
-func rootWithin(i *mountinfo.Info) (string, bool) {
+func mooseFSRoot(i *mountinfo.Info) (string, bool) {
 	address, named := strings.CutPrefix(i.Source, "mfs#")
 
-	_, below, own := strings.Cut(address, "/")
-	if !own || !named && i.FSType != "fuse.mfs" {
+	_, subdir, perVolume := strings.Cut(address, "/")
+	if !perVolume || !named && i.FSType != "fuse.mfs" {
 		return i.Root, false
 	}
 
-	return filepath.Join("/", below, i.Root), true
+	return filepath.Join("/", subdir, i.Root), true
 }
 
-func deviceOf(i *mountinfo.Info) string { return fmt.Sprintf("%d:%d", i.Major, i.Minor) }
+func deviceNumber(i *mountinfo.Info) string { return fmt.Sprintf("%d:%d", i.Major, i.Minor) }

@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownMounts tells a test that it runs in a mount namespace of its own.
-const ownMounts = "ANTLER_TEST_OWN_MOUNTS"
+// mountNamespaceEnv tells a test that it runs in a mount namespace of its own.
+const mountNamespaceEnv = "ANTLER_TEST_OWN_MOUNTS"
 
-// inOwnMounts runs the test in another process, whose mounts nobody else sees.
+// inMountNamespace runs the test in another process, whose mounts nobody else sees.
 // It returns false in this one.
-func inOwnMounts(t *testing.T) bool {
+func inMountNamespace(t *testing.T) bool {
 	t.Helper()
 
-	if os.Getenv(ownMounts) != "" {
+	if os.Getenv(mountNamespaceEnv) != "" {
 		return true
 	}
 
@@ -30,7 +30,7 @@ func inOwnMounts(t *testing.T) bool {
 	}
 
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	cmd.Env = append(os.Environ(), ownMounts+"=1")
+	cmd.Env = append(os.Environ(), mountNamespaceEnv+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 
 	output, err := cmd.CombinedOutput()
@@ -40,7 +40,7 @@ func inOwnMounts(t *testing.T) bool {
 }
 
 func TestBindsOnThisHost(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !inMountNamespace(t) {
 		return
 	}
 
@@ -59,7 +59,7 @@ func TestBindsOnThisHost(t *testing.T) {
 	mounts, err := h.List()
 	require.NoError(t, err)
 	require.Len(t, mounts, 2)
-	require.True(t, contains(mounts, target))
+	require.True(t, containsMount(mounts, target))
 
 	// What a pod has open keeps it mounted, and that is an error.
 	file := open(t, filepath.Join(target, "f"))
@@ -96,7 +96,7 @@ func TestBindsOnThisHost(t *testing.T) {
 
 // A link below kubelet's directory leads nowhere, at no step.
 func TestLinksOnTheWayToATarget(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !inMountNamespace(t) {
 		return
 	}
 
@@ -125,11 +125,11 @@ func TestLinksOnTheWayToATarget(t *testing.T) {
 
 	require.NoDirExists(t, filepath.Join(outside, "new"))
 
-	var at, of unix.Stat_t
+	var mountStat, sourceStat unix.Stat_t
 
-	require.NoError(t, unix.Stat(filepath.Join(outside, "pod"), &at))
-	require.NoError(t, unix.Stat(source, &of))
-	require.Equal(t, of.Ino, at.Ino, "what is mounted elsewhere stays")
+	require.NoError(t, unix.Stat(filepath.Join(outside, "pod"), &mountStat))
+	require.NoError(t, unix.Stat(source, &sourceStat))
+	require.Equal(t, sourceStat.Ino, mountStat.Ino, "what is mounted elsewhere stays")
 	require.NoError(t, unix.Unmount(filepath.Join(outside, "pod"), 0))
 }
 
@@ -143,34 +143,34 @@ func TestMountsOfMooseFS(t *testing.T) {
 	for line, want := range map[string]Mount{
 		"36 35 0:50 / /var/lib/antler/mnt rw shared:9 - fuse.mfs 10.77.0.100:9421 rw":                         {Root: "/"},
 		"37 35 0:50 /volumes/db/data /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421 rw":                    {Root: "/volumes/db/data"},
-		"38 35 0:51 / /var/lib/antler/mounts/6f1f rw shared:9 - fuse.mfs 10.77.0.100:9421/volumes/db/data rw": {Root: "/volumes/db/data", Own: true},
-		"39 35 0:51 / /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/db/data rw":                   {Root: "/volumes/db/data", Own: true},
-		"40 35 0:51 /sub /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/db/data rw":                {Root: "/volumes/db/data/sub", Own: true},
-		`149 30 0:61 / /var/lib/kubelet/p rw shared:78 - fuse mfs\04310.77.0.10:9421/volumes/own-0/data rw`:   {Root: "/volumes/own-0/data", Own: true},
+		"38 35 0:51 / /var/lib/antler/mounts/6f1f rw shared:9 - fuse.mfs 10.77.0.100:9421/volumes/db/data rw": {Root: "/volumes/db/data", PerVolume: true},
+		"39 35 0:51 / /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/db/data rw":                   {Root: "/volumes/db/data", PerVolume: true},
+		"40 35 0:51 /sub /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/db/data rw":                {Root: "/volumes/db/data/sub", PerVolume: true},
+		`149 30 0:61 / /var/lib/kubelet/p rw shared:78 - fuse mfs\04310.77.0.10:9421/volumes/own-0/data rw`:   {Root: "/volumes/own-0/data", PerVolume: true},
 		`150 30 0:60 /volumes/db/data /var/lib/kubelet/p rw - fuse mfs\04310.77.0.10:9421 rw`:                 {Root: "/volumes/db/data"},
 		"151 30 0:61 / /var/lib/kubelet/p rw - fuse host:9421/volumes/db/data rw":                             {Root: "/"},
 		"41 35 0:52 / /var/lib/kubelet/p rw - fuse.sshfs host:/volumes/db/data rw":                            {Root: "/"},
-		"42 35 0:51 / /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/../db rw":                     {Root: "/db", Own: true},
+		"42 35 0:51 / /var/lib/kubelet/p rw - fuse.mfs 10.77.0.100:9421/volumes/../db rw":                     {Root: "/db", PerVolume: true},
 	} {
 		infos, err := mountinfo.GetMountsFromReader(strings.NewReader(line+"\n"), nil)
 		require.NoError(t, err)
 		require.Len(t, infos, 1)
 
-		root, own := rootWithin(infos[0])
-		require.Equal(t, want, Mount{Root: root, Own: own}, line)
-		require.Equal(t, strings.HasPrefix(infos[0].Mountpoint, "/var/lib/antler"), h.isSource(infos[0]), line)
+		root, own := mooseFSRoot(infos[0])
+		require.Equal(t, want, Mount{Root: root, PerVolume: own}, line)
+		require.Equal(t, strings.HasPrefix(infos[0].Mountpoint, "/var/lib/antler"), h.isMooseFSMount(infos[0]), line)
 	}
 }
 
 // Kubelet's directory itself may be a link.
 func TestKubeletDirectoryIsALink(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !inMountNamespace(t) {
 		return
 	}
 
-	source, behind := t.TempDir(), t.TempDir()
+	source, realDir := t.TempDir(), t.TempDir()
 	kubelet := filepath.Join(t.TempDir(), "kubelet")
-	require.NoError(t, os.Symlink(behind, kubelet))
+	require.NoError(t, os.Symlink(realDir, kubelet))
 
 	h := NewHostMounts(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 	target := filepath.Join(kubelet, "pod")
@@ -178,7 +178,7 @@ func TestKubeletDirectoryIsALink(t *testing.T) {
 
 	mounts, err := h.List()
 	require.NoError(t, err)
-	require.True(t, contains(mounts, target), "%v", mounts)
+	require.True(t, containsMount(mounts, target), "%v", mounts)
 
 	require.NoError(t, h.Unmount(t.Context(), target))
 

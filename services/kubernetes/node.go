@@ -14,8 +14,8 @@ import (
 	"antler/services/volume"
 )
 
-// Data is what a node reads of volumes, through its own mount.
-type Data interface {
+// VolumeReader is what a node reads of volumes, through its own mount.
+type VolumeReader interface {
 	// OpenData opens a volume's directory after checking that it is that, on a
 	// live mount.
 	OpenData(ctx context.Context, name, id string) (*os.File, error)
@@ -45,8 +45,8 @@ type Mounter interface {
 type Mount struct {
 	// Path where it is, Root what of MooseFS is there, from MooseFS's own root.
 	Path, Root string
-	// Own: it is a bind of the volume's own mount, and not of the node-wide one.
-	Own bool
+	// PerVolume: it is a bind of the volume's own mount, and not of the node-wide one.
+	PerVolume bool
 	// Stale: it is of no mount of this node any more, since mfsmount was started
 	// anew.
 	Stale bool
@@ -65,9 +65,9 @@ type VolumeMounts interface {
 	Remove(ctx context.Context, id string) error
 }
 
-// Uses records which node uses a volume, on the node that serves. It is CSI's
+// Attacher records which node uses a volume, on the node that serves. It is CSI's
 // controller client.
-type Uses interface {
+type Attacher interface {
 	ControllerPublishVolume(ctx context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error)
 	ControllerUnpublishVolume(ctx context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error)
 }
@@ -82,14 +82,14 @@ type Node struct {
 	Password string
 	// Kubelet is kubelet's directory; every path must be below it.
 	Kubelet    string
-	Data       Data
+	Data       VolumeReader
 	Mounter    Mounter
 	Own        VolumeMounts
-	Uses       Uses
+	Uses       Attacher
 	MaxVolumes int
 
-	// busy are the volumes that a call works on.
-	busy inFlight
+	// inFlight are the volumes that a call works on.
+	inFlight inFlight
 }
 
 // NodeGetCapabilities implements csi.NodeServer.
@@ -115,16 +115,16 @@ func (n *Node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequ
 // NodeGetInfo implements csi.NodeServer.
 func (n *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
 	return &csi.NodeGetInfoResponse{
-		NodeId: n.Name, MaxVolumesPerNode: int64(n.MaxVolumes), AccessibleTopology: topologyOf(n.Cluster),
+		NodeId: n.Name, MaxVolumesPerNode: int64(n.MaxVolumes), AccessibleTopology: clusterTopology(n.Cluster),
 	}, nil
 }
 
-// rootOf is what a bind of the volume shows of MooseFS. It is also what
+// volumeRoot is what a bind of the volume shows of MooseFS. It is also what
 // /proc/self/mountinfo says of the bind, as long as nobody renames the volume.
-func rootOf(name string) string { return volume.PathOf(name) }
+func volumeRoot(name string) string { return volume.PathOf(name) }
 
-// at returns what is mounted at path.
-func (n *Node) at(path string) (Mount, bool, error) {
+// mountAt returns what is mounted at path.
+func (n *Node) mountAt(path string) (Mount, bool, error) {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return Mount{}, false, status.Errorf(codes.Internal, "look for mounts: %v", err)
@@ -143,22 +143,22 @@ func (n *Node) at(path string) (Mount, bool, error) {
 // NodeGetVolumeStats implements csi.NodeServer. Used is what counts against the
 // quota, without walking the tree.
 func (n *Node) NodeGetVolumeStats(ctx context.Context, r *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
-	q, err := n.mounted(ctx, r.GetVolumeId(), r.GetVolumePath())
+	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
 		return nil, err
 	}
 
-	usage := []*csi.VolumeUsage{usageOf(csi.VolumeUsage_BYTES, q.Used, q.Limit)}
+	usage := []*csi.VolumeUsage{newUsage(csi.VolumeUsage_BYTES, q.Used, q.Limit)}
 
 	// Without a limit there is no number of inodes that could be called the total.
 	if q.InodeLimit > 0 {
-		usage = append(usage, usageOf(csi.VolumeUsage_INODES, q.UsedInodes, q.InodeLimit))
+		usage = append(usage, newUsage(csi.VolumeUsage_INODES, q.UsedInodes, q.InodeLimit))
 	}
 
 	return &csi.NodeGetVolumeStatsResponse{Usage: usage}, nil
 }
 
-func usageOf(unit csi.VolumeUsage_Unit, used, limit uint64) *csi.VolumeUsage {
+func newUsage(unit csi.VolumeUsage_Unit, used, limit uint64) *csi.VolumeUsage {
 	// A directory may have no quota.
 	if limit == 0 {
 		return &csi.VolumeUsage{Unit: unit, Used: int64(used)}
@@ -169,8 +169,8 @@ func usageOf(unit csi.VolumeUsage_Unit, used, limit uint64) *csi.VolumeUsage {
 	return &csi.VolumeUsage{Unit: unit, Total: int64(limit), Used: int64(used), Available: int64(limit - used)}
 }
 
-// mounted returns the quota of the volume or directory, which must be mounted at path.
-func (n *Node) mounted(ctx context.Context, id, path string) (volume.Quota, error) {
+// mountedQuota returns the quota of the volume or directory, which must be mounted at path.
+func (n *Node) mountedQuota(ctx context.Context, id, path string) (volume.Quota, error) {
 	if id == "" {
 		return volume.Quota{}, invalid("volume_id: is missing")
 	}
@@ -179,40 +179,40 @@ func (n *Node) mounted(ctx context.Context, id, path string) (volume.Quota, erro
 		return volume.Quota{}, invalid("volume_path: is missing")
 	}
 
-	m, found, err := n.at(path)
+	m, found, err := n.mountAt(path)
 	if err != nil {
 		return volume.Quota{}, err
 	}
 
-	h, err := handleOf("volume_id", id)
+	h, err := parseHandleField("volume_id", id)
 	if err != nil {
-		return n.ofDirectory(ctx, m, err)
+		return n.directoryQuota(ctx, m, err)
 	}
 
-	if !found || m.Root != rootOf(h.Name) {
+	if !found || m.Root != volumeRoot(h.Name) {
 		return volume.Quota{}, status.Errorf(codes.NotFound, "volume_path: volume %s is not mounted at %.300q", h.Name, path)
 	}
 
 	q, err := n.Data.Quota(ctx, h.Name, h.ID)
 
-	return q, failed(err)
+	return q, toStatus(err)
 }
 
-// ofDirectory returns the quota of what is mounted by a handle that is no volume's, and err
+// directoryQuota returns the quota of what is mounted by a handle that is no volume's, and err
 // where that is no directory either.
-func (n *Node) ofDirectory(ctx context.Context, m Mount, err error) (volume.Quota, error) {
-	q, failure := n.Data.DirectoryQuota(ctx, m.Root)
-	if errors.Is(failure, volume.ErrInvalid) {
+func (n *Node) directoryQuota(ctx context.Context, m Mount, err error) (volume.Quota, error) {
+	q, quotaErr := n.Data.DirectoryQuota(ctx, m.Root)
+	if errors.Is(quotaErr, volume.ErrInvalid) {
 		return volume.Quota{}, err
 	}
 
-	return q, failed(failure)
+	return q, toStatus(quotaErr)
 }
 
 // NodeExpandVolume implements csi.NodeServer: a quota holds at once, so it only
 // looks.
 func (n *Node) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
-	q, err := n.mounted(ctx, r.GetVolumeId(), r.GetVolumePath())
+	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +222,7 @@ func (n *Node) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequ
 
 // NodeGetVolumeHealth implements csi.NodeServer.
 func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
-	h, err := handleOf("volume_id", r.GetVolumeId())
+	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
@@ -240,16 +240,16 @@ func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHeal
 		return nil, status.Errorf(codes.Internal, "look for mounts: %v", err)
 	}
 
-	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Stale && m.Root == rootOf(h.Name) }) {
+	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Stale && m.Root == volumeRoot(h.Name) }) {
 		add("StaleMount", "mfsmount was started anew since the pod was: start the pod anew")
 	}
 
 	mode := MountShared
-	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Own && m.Root == rootOf(h.Name) }) {
+	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.PerVolume && m.Root == volumeRoot(h.Name) }) {
 		mode = MountVolume
 	}
 
-	data, err := n.source(ctx, shown{volume: h}, mode)
+	data, err := n.openSource(ctx, mountSource{volume: h}, mode)
 	if err != nil {
 		add("NotReachable", status.Convert(err).Message())
 	} else {
@@ -259,21 +259,21 @@ func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHeal
 	return &csi.NodeGetVolumeHealthResponse{VolumeHealth: out}, nil
 }
 
-// healthDeadline for the answer of a mount.
-const healthDeadline = 2 * time.Second
+// healthTimeout for the answer of a mount.
+const healthTimeout = 2 * time.Second
 
 // NodeGetStorageHealth implements csi.NodeServer.
 func (n *Node) NodeGetStorageHealth(ctx context.Context, _ *csi.NodeGetStorageHealthRequest) (*csi.NodeGetStorageHealthResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, healthDeadline)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
 	// Any name does: what is asked is whether there is an answer.
 	_, err := n.Data.OpenData(ctx, "none", "")
-	if status.Code(failed(err)) == codes.NotFound {
+	if status.Code(toStatus(err)) == codes.NotFound {
 		return &csi.NodeGetStorageHealthResponse{}, nil
 	}
 
 	return &csi.NodeGetStorageHealthResponse{BackendHealth: []*csi.NodeGetStorageHealthResponse_StorageBackendHealth{{
-		Status: csi.StorageHealthErrorType_STORAGE_UNREACHABLE, Reason: "NotReachable", Message: failed(err).Error(),
+		Status: csi.StorageHealthErrorType_STORAGE_UNREACHABLE, Reason: "NotReachable", Message: toStatus(err).Error(),
 	}}}, nil
 }

@@ -60,7 +60,7 @@ func (n *Node) checkPath(field, path string) error {
 // NodeStageVolume implements csi.NodeServer. It records the use of the volume on
 // this node first, so that a volume for one node is refused to a second one.
 func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
-	of, want, done, err := n.begin("staging_target_path", r.GetStagingTargetPath(), r)
+	src, want, done, err := n.beginMount("staging_target_path", r.GetStagingTargetPath(), r)
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +70,8 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 		return nil, err
 	}
 
-	if of.path != "" {
-		return &csi.NodeStageVolumeResponse{}, n.bind(ctx, of, want.mode, r.GetStagingTargetPath(), 0)
+	if src.path != "" {
+		return &csi.NodeStageVolumeResponse{}, n.bind(ctx, src, want.mode, r.GetStagingTargetPath(), 0)
 	}
 
 	_, err = n.Uses.ControllerPublishVolume(ctx, &csi.ControllerPublishVolumeRequest{
@@ -81,30 +81,30 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 		return nil, err
 	}
 
-	err = n.podsInMode(of, want.mode, r.GetStagingTargetPath())
+	err = n.checkPublishedMode(src, want.mode, r.GetStagingTargetPath())
 	if err == nil {
-		err = n.mountOwn(ctx, of.volume, want)
+		err = n.ensureVolumeMount(ctx, src.volume, want)
 	}
 
 	if err == nil {
 		// The attributes are the pod's, and come with its bind. What is staged is always a part of
 		// the node-wide mount: kubelet doesn't unstage what is mounted outside its directory as
 		// well, as the volume's own mount is.
-		err = n.bind(ctx, of, MountShared, r.GetStagingTargetPath(), 0)
+		err = n.bind(ctx, src, MountShared, r.GetStagingTargetPath(), 0)
 	}
 
 	if err != nil {
-		return nil, n.release(ctx, of.volume, err)
+		return nil, n.rollbackStage(ctx, src.volume, err)
 	}
 
 	return &csi.NodeStageVolumeResponse{}, nil
 }
 
-// release ends the use of a volume that could not be staged, unless it is
+// rollbackStage ends the use of a volume that could not be staged, unless it is
 // mounted somewhere on this node: kubelet need not unstage what was never
 // staged, and a volume for one node would be refused to all others. It returns
 // err. Where trying again may help, kubelet does, or unstages.
-func (n *Node) release(ctx context.Context, h Handle, err error) error {
+func (n *Node) rollbackStage(ctx context.Context, h Handle, err error) error {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Aborted, codes.DeadlineExceeded, codes.Canceled, codes.ResourceExhausted:
 		return err
@@ -112,76 +112,76 @@ func (n *Node) release(ctx context.Context, h Handle, err error) error {
 	}
 
 	mounts, listErr := n.Mounter.List()
-	if listErr != nil || slices.ContainsFunc(mounts, func(m Mount) bool { return m.Root == rootOf(h.Name) }) {
+	if listErr != nil || slices.ContainsFunc(mounts, func(m Mount) bool { return m.Root == volumeRoot(h.Name) }) {
 		return err
 	}
 
-	endErr := n.Own.Remove(ctx, h.ID)
-	if endErr == nil {
-		_, endErr = n.Uses.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: h.String(), NodeId: n.Name})
+	detachErr := n.Own.Remove(ctx, h.ID)
+	if detachErr == nil {
+		_, detachErr = n.Uses.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: h.String(), NodeId: n.Name})
 	}
 
-	if endErr != nil {
-		return status.Errorf(status.Code(err), "%s; and its use on this node could not be ended: %v", status.Convert(err).Message(), endErr)
+	if detachErr != nil {
+		return status.Errorf(status.Code(err), "%s; and its use on this node could not be ended: %v", status.Convert(err).Message(), detachErr)
 	}
 
 	return err
 }
 
-// staging is what NodeStageVolume and NodePublishVolume are both asked.
-type staging interface {
+// volumeRequest is what NodeStageVolume and NodePublishVolume are both asked.
+type volumeRequest interface {
 	GetVolumeId() string
 	GetVolumeCapability() *csi.VolumeCapability
 	GetVolumeContext() map[string]string
 }
 
-// begin checks what stage and publish have in common.
-func (n *Node) begin(field, path string, r staging) (shown, use, func(), error) {
+// beginMount checks what stage and publish have in common.
+func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mountRequest, func(), error) {
 	if r.GetVolumeId() == "" {
-		return shown{}, use{}, nil, invalid("volume_id: is missing")
+		return mountSource{}, mountRequest{}, nil, invalid("volume_id: is missing")
 	}
 
 	if err := n.checkPath(field, path); err != nil {
-		return shown{}, use{}, nil, err
+		return mountSource{}, mountRequest{}, nil, err
 	}
 
 	attributes, err := attributesOf(r.GetVolumeContext())
 	if err != nil {
-		return shown{}, use{}, nil, err
+		return mountSource{}, mountRequest{}, nil, err
 	}
 
 	want, err := checkCapability("volume_capability", r.GetVolumeCapability(), attributes.mode)
 	if err != nil {
-		return shown{}, use{}, nil, err
+		return mountSource{}, mountRequest{}, nil, err
 	}
 
-	of, err := shownBy(r.GetVolumeId(), attributes)
+	src, err := parseMountSource(r.GetVolumeId(), attributes)
 	if err != nil {
-		return shown{}, use{}, nil, err
+		return mountSource{}, mountRequest{}, nil, err
 	}
 
-	done, err := n.busy.begin(r.GetVolumeId())
+	done, err := n.inFlight.begin(r.GetVolumeId())
 
-	return of, want, done, err
+	return src, want, done, err
 }
 
 // bind makes path show the volume or directory, unless it does already.
-func (n *Node) bind(ctx context.Context, of shown, mode MountMode, path string, attributes uint64) error {
+func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path string, attributes uint64) error {
 	// Also where it is mounted already: what is there must be this volume, and
 	// its session must live.
-	source, err := n.source(ctx, of, mode)
+	source, err := n.openSource(ctx, src, mode)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
 
-	m, found, err := n.at(path)
+	m, found, err := n.mountAt(path)
 	if err != nil {
 		return err
 	}
 
-	if found && !m.Stale && m.Root == of.root() {
-		return sameMode(m, of, mode)
+	if found && !m.Stale && m.Root == src.root() {
+		return checkMountMode(m, src, mode)
 	}
 
 	if found && !m.Stale {
@@ -195,7 +195,7 @@ func (n *Node) bind(ctx context.Context, of shown, mode MountMode, path string, 
 	}
 
 	if err := n.Mounter.Bind(ctx, source, path, attributes); err != nil {
-		return status.Errorf(codes.Internal, "bind %s to %s: %v", of, path, err)
+		return status.Errorf(codes.Internal, "bind %s to %s: %v", src, path, err)
 	}
 
 	return nil
@@ -216,7 +216,7 @@ func (n *Node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 		return &csi.NodeUnstageVolumeResponse{}, nil //nolint:nilerr // as said
 	}
 
-	if err := n.unmountOwn(ctx, h); err != nil {
+	if err := n.removeVolumeMount(ctx, h); err != nil {
 		return nil, err
 	}
 
@@ -249,7 +249,7 @@ func (n *Node) unmount(ctx context.Context, id, field, path string) (func(), err
 		return nil, err
 	}
 
-	done, err := n.busy.begin(id)
+	done, err := n.inFlight.begin(id)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +265,7 @@ func (n *Node) unmount(ctx context.Context, id, field, path string) (func(), err
 
 // NodePublishVolume implements csi.NodeServer.
 func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
-	of, want, done, err := n.begin("target_path", r.GetTargetPath(), r)
+	src, want, done, err := n.beginMount("target_path", r.GetTargetPath(), r)
 	if err != nil {
 		return nil, err
 	}
@@ -275,12 +275,12 @@ func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 		return nil, err
 	}
 
-	if err := n.staged(of, r.GetStagingTargetPath()); err != nil {
+	if err := n.checkStaged(src, r.GetStagingTargetPath()); err != nil {
 		return nil, err
 	}
 
-	if want.single {
-		if err := n.single(of, r); err != nil {
+	if want.singlePath {
+		if err := n.checkSinglePath(src, r); err != nil {
 			return nil, err
 		}
 	}
@@ -289,33 +289,33 @@ func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 		want.attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 
-	return &csi.NodePublishVolumeResponse{}, n.bind(ctx, of, want.mode, r.GetTargetPath(), want.attributes)
+	return &csi.NodePublishVolumeResponse{}, n.bind(ctx, src, want.mode, r.GetTargetPath(), want.attributes)
 }
 
-// staged refuses a volume that wasn't: its use is not recorded.
-func (n *Node) staged(of shown, path string) error {
-	m, found, err := n.at(path)
+// checkStaged refuses a volume that wasn't: its use is not recorded.
+func (n *Node) checkStaged(src mountSource, path string) error {
+	m, found, err := n.mountAt(path)
 	if err != nil {
 		return err
 	}
 
-	if !found || m.Root != of.root() {
-		return status.Errorf(codes.FailedPrecondition, "%s is not staged at %s", of, path)
+	if !found || m.Root != src.root() {
+		return status.Errorf(codes.FailedPrecondition, "%s is not staged at %s", src, path)
 	}
 
 	return nil
 }
 
-// single refuses a second path for a volume that may have only one.
-func (n *Node) single(of shown, r *csi.NodePublishVolumeRequest) error {
+// checkSinglePath refuses a second path for a volume that may have only one.
+func (n *Node) checkSinglePath(src mountSource, r *csi.NodePublishVolumeRequest) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return status.Errorf(codes.Internal, "look for mounts: %v", err)
 	}
 
 	for _, m := range mounts {
-		if m.Root == of.root() && m.Path != r.GetStagingTargetPath() && m.Path != r.GetTargetPath() {
-			return status.Errorf(codes.FailedPrecondition, "%s is for one pod, and is mounted at %s", of, m.Path)
+		if m.Root == src.root() && m.Path != r.GetStagingTargetPath() && m.Path != r.GetTargetPath() {
+			return status.Errorf(codes.FailedPrecondition, "%s is for one pod, and is mounted at %s", src, m.Path)
 		}
 	}
 

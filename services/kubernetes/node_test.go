@@ -71,7 +71,7 @@ func TestAccessModesAcrossNodes(t *testing.T) {
 		"RWOP, ROX":              {rwop, rox, codes.FailedPrecondition},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			handle := b.create(t, "pvc-1", nil)
 
 			require.NoError(t, stage(t, b.n1, handle, c.first))
@@ -90,7 +90,7 @@ func TestAccessModesAcrossNodes(t *testing.T) {
 }
 
 func TestSecretOfAVolume(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.n1.Password = "moose"
 	handle := b.create(t, "pvc-1", nil)
 
@@ -107,7 +107,7 @@ func TestSecretOfAVolume(t *testing.T) {
 
 func TestAccessModesOnOneNode(t *testing.T) {
 	for m, want := range map[mode]codes.Code{rwo: codes.OK, rwx: codes.OK, rwop: codes.FailedPrecondition} {
-		b := newBench(t)
+		b := newFixture(t)
 		handle := b.create(t, "pvc-1", nil)
 
 		require.NoError(t, stage(t, b.n1, handle, m))
@@ -122,7 +122,7 @@ func TestAccessModesOnOneNode(t *testing.T) {
 }
 
 func TestReadOnlyModesAreMountedSo(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rox))
 	require.NoError(t, publish(t, b.n1, handle, "pod-1", rox))
@@ -130,11 +130,11 @@ func TestReadOnlyModesAreMountedSo(t *testing.T) {
 }
 
 func TestStatsAreOfTheVolume(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwx))
 	require.NoError(t, publish(t, b.n1, handle, "pod-1", rwx))
-	require.NoError(t, os.WriteFile(filepath.Join(b.at(t, handle), "f"), []byte("12345"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(b.dataDir(t, handle), "f"), []byte("12345"), 0o644))
 
 	_, err := b.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 << 30}})
 	require.NoError(t, err)
@@ -162,7 +162,7 @@ func TestStatsAreOfTheVolume(t *testing.T) {
 }
 
 func TestPublishNeedsStage(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	requireCode(t, codes.FailedPrecondition, publish(t, b.n1, handle, "pod-1", rwo))
 	require.Empty(t, b.mounter.mounts)
@@ -171,13 +171,13 @@ func TestPublishNeedsStage(t *testing.T) {
 // A mount that is missing or doesn't answer is an error, never a bind of what is
 // below it.
 func TestNothingIsBoundWithoutALiveMount(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwo))
 
 	// Both the serving node's mount and this one's are the same directory here.
-	b.verify = volume.VerifyMooseFS(open(t, b.root))
-	require.Error(t, b.verify)
+	b.verifyErr = volume.VerifyMooseFS(open(t, b.root))
+	require.Error(t, b.verifyErr)
 
 	requireCode(t, codes.Unavailable, publish(t, b.n1, handle, "pod-1", rwo))
 	requireCode(t, codes.Unavailable, stage(t, b.n1, handle, rwo))
@@ -192,7 +192,7 @@ func TestNothingIsBoundWithoutALiveMount(t *testing.T) {
 
 // Another volume of the same name, made later, is another one.
 func TestHandleOfAnEarlierVolume(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	old := b.create(t, "pvc-1", nil)
 
 	_, err := b.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: old})
@@ -201,7 +201,7 @@ func TestHandleOfAnEarlierVolume(t *testing.T) {
 	handle := b.create(t, "pvc-1", nil)
 	require.NotEqual(t, old, handle)
 
-	for name, err := range b.everyControllerCall(t, old) {
+	for name, err := range b.callEachControllerRPC(t, old) {
 		switch name {
 		case "delete", "unpublish", "deleteSnapshot":
 			require.NoError(t, err, name)
@@ -219,7 +219,7 @@ func TestHandleOfAnEarlierVolume(t *testing.T) {
 // A volume that could not be staged is free for other nodes: kubelet need not
 // unstage it.
 func TestFailedStageEndsTheUse(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	b.mounter.fail = errors.New("no such mount point")
 
@@ -229,7 +229,7 @@ func TestFailedStageEndsTheUse(t *testing.T) {
 
 // The use ends only when the volume is surely unmounted.
 func TestFailedUnstageKeepsTheUse(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwo))
 
@@ -238,16 +238,16 @@ func TestFailedUnstageKeepsTheUse(t *testing.T) {
 	requireCode(t, codes.FailedPrecondition, stage(t, b.n2, handle, rwo))
 
 	b.mounter.fail = nil
-	b.serving = errors.New("nobody serves")
+	b.leaseErr = errors.New("nobody serves")
 	requireCode(t, codes.Unavailable, unstage(t, b.n1, handle))
 
-	b.serving = nil
+	b.leaseErr = nil
 	require.NoError(t, unstage(t, b.n1, handle), "kubelet tries again")
 	require.NoError(t, stage(t, b.n2, handle, rwo))
 }
 
 func TestUsedVolumeIsNotDeleted(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwx))
 
@@ -258,7 +258,7 @@ func TestUsedVolumeIsNotDeleted(t *testing.T) {
 
 // A bind of a mount that mfsmount has left is replaced by one of the new mount.
 func TestStaleBindIsReplaced(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwo))
 
@@ -270,13 +270,13 @@ func TestStaleBindIsReplaced(t *testing.T) {
 }
 
 func TestSomethingElseAtThePathIsLeftAlone(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
-	theirs := Mount{Path: filepath.Join(b.n1.Kubelet, "staging"), Root: "(tmpfs)"}
-	b.mounter.mounts = []Mount{theirs}
+	foreign := Mount{Path: filepath.Join(b.n1.Kubelet, "staging"), Root: "(tmpfs)"}
+	b.mounter.mounts = []Mount{foreign}
 
 	requireCode(t, codes.AlreadyExists, stage(t, b.n1, handle, rwo))
-	require.Equal(t, []Mount{theirs}, b.mounter.mounts)
+	require.Equal(t, []Mount{foreign}, b.mounter.mounts)
 	require.NoError(t, stage(t, b.n2, handle, rwo), "and the volume is free")
 }
 

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// Lister lists the volumes on the node that serves.
-type Lister interface {
+// VolumeLister lists the volumes on the node that serves.
+type VolumeLister interface {
 	ListVolumes(ctx context.Context, r *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error)
 }
 
@@ -20,11 +20,11 @@ type Lister interface {
 // all others.
 type Orphans struct {
 	Node    *Node
-	Volumes Lister
+	Volumes VolumeLister
 	Logger  *zap.Logger
 
-	// suspects were without a mount in the last pass.
-	suspects map[string]bool
+	// candidates were without a mount in the last pass.
+	candidates map[string]bool
 }
 
 // orphanInterval is between two passes. A use ends after the second that finds
@@ -37,7 +37,7 @@ func (o *Orphans) Run(ctx context.Context) error {
 	defer ticker.Stop()
 
 	for {
-		if err := o.Pass(ctx); err != nil {
+		if err := o.Collect(ctx); err != nil {
 			o.Logger.Info("look for uses of volumes that nothing stands behind", zap.Error(err))
 		}
 
@@ -49,14 +49,14 @@ func (o *Orphans) Run(ctx context.Context) error {
 	}
 }
 
-// Pass ends the uses that were without a mount in this pass and in the last.
-func (o *Orphans) Pass(ctx context.Context) error {
+// Collect ends the uses that were without a mount in this pass and in the last.
+func (o *Orphans) Collect(ctx context.Context) error {
 	all, err := o.Volumes.ListVolumes(ctx, &csi.ListVolumesRequest{})
 	if err != nil {
 		return err
 	}
 
-	suspects := map[string]bool{}
+	candidates := map[string]bool{}
 
 	for _, entry := range all.GetEntries() {
 		id := entry.GetVolume().GetVolumeId()
@@ -64,31 +64,31 @@ func (o *Orphans) Pass(ctx context.Context) error {
 			continue
 		}
 
-		ended, err := o.Node.endUnlessMounted(ctx, id, o.suspects[id])
+		unmounted, err := o.Node.detachIfUnmounted(ctx, id, o.candidates[id])
 		if err != nil {
 			return err
 		}
 
-		if ended {
-			suspects[id] = true
+		if unmounted {
+			candidates[id] = true
 		}
 	}
 
-	o.suspects = suspects
+	o.candidates = candidates
 
 	return nil
 }
 
-// endUnlessMounted reports whether nothing of the volume is mounted on this
+// detachIfUnmounted reports whether nothing of the volume is mounted on this
 // node, and ends its use then if sure is set. A call that works on the volume
 // may be about to mount it: then it counts as mounted.
-func (n *Node) endUnlessMounted(ctx context.Context, id string, sure bool) (bool, error) {
+func (n *Node) detachIfUnmounted(ctx context.Context, id string, confirmed bool) (bool, error) {
 	h, err := ParseHandle(id)
 	if err != nil {
 		return false, err
 	}
 
-	done, err := n.busy.begin(id)
+	done, err := n.inFlight.begin(id)
 	if err != nil {
 		return false, nil //nolint:nilerr // another call works on it
 	}
@@ -99,11 +99,11 @@ func (n *Node) endUnlessMounted(ctx context.Context, id string, sure bool) (bool
 		return false, err
 	}
 
-	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Root == rootOf(h.Name) }) {
+	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Root == volumeRoot(h.Name) }) {
 		return false, nil
 	}
 
-	if !sure {
+	if !confirmed {
 		return true, nil
 	}
 

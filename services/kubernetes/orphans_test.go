@@ -9,14 +9,14 @@ import (
 )
 
 func TestUsesWithoutAMountEnd(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	handle := b.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, b.n1, handle, rwo))
 
 	orphans := &Orphans{Node: b.n1, Volumes: b.controller, Logger: zap.NewNop()}
 	pass := func() {
 		t.Helper()
-		require.NoError(t, orphans.Pass(t.Context()))
+		require.NoError(t, orphans.Collect(t.Context()))
 	}
 	users := func() []string {
 		v, err := b.store.Get(t.Context(), "pvc-1")
@@ -34,7 +34,7 @@ func TestUsesWithoutAMountEnd(t *testing.T) {
 	// The power goes; a call that works on the volume may be about to mount it.
 	b.mounter.mounts = nil
 
-	done, err := b.n1.busy.begin(handle)
+	done, err := b.n1.inFlight.begin(handle)
 	require.NoError(t, err)
 
 	for range 3 {
@@ -48,9 +48,9 @@ func TestUsesWithoutAMountEnd(t *testing.T) {
 	require.Equal(t, []string{"n1"}, users(), "once may be by chance")
 
 	// Neither the mounts nor the serving node can be asked: nothing is concluded.
-	b.serving = errors.New("nobody serves")
-	require.Error(t, orphans.Pass(t.Context()))
-	b.serving = nil
+	b.leaseErr = errors.New("nobody serves")
+	require.Error(t, orphans.Collect(t.Context()))
+	b.leaseErr = nil
 
 	pass()
 	require.Empty(t, users())

@@ -37,15 +37,15 @@ const (
 	labelArchive = "csi/archive-time"
 )
 
-// Problem is one thing that is wrong with parameters.
-type Problem struct{ Path, Reason string }
+// FieldError is one thing that is wrong with parameters.
+type FieldError struct{ Path, Reason string }
 
-// Problems is everything that is wrong with parameters; an error if there is
+// FieldErrors is everything that is wrong with parameters; an error if there is
 // anything.
-type Problems []Problem
+type FieldErrors []FieldError
 
 // Error lists all problems.
-func (p Problems) Error() string {
+func (p FieldErrors) Error() string {
 	texts := make([]string, len(p))
 	for i, problem := range p {
 		texts[i] = problem.Path + ": " + problem.Reason
@@ -75,10 +75,10 @@ type Parameters struct {
 
 // ParseParameters reads parameters and reports all that is wrong with them at
 // once (Problems). at is where they stand, for the message.
-func ParseParameters(at string, parameters map[string]string) (Parameters, error) {
+func ParseParameters(field string, parameters map[string]string) (Parameters, error) {
 	var (
 		out      Parameters
-		problems Problems
+		problems FieldErrors
 	)
 
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
@@ -87,12 +87,12 @@ func ParseParameters(at string, parameters map[string]string) (Parameters, error
 		}
 
 		if err := out.set(key, parameters[key]); err != nil {
-			problems = append(problems, Problem{at + "." + key, err.Error()})
+			problems = append(problems, FieldError{field + "." + key, err.Error()})
 		}
 	}
 
 	if out.Copies != 0 && out.StorageClass != "" {
-		problems = append(problems, Problem{at + "." + paramCopies, "can't be together with " + paramStorageClass + ": remove one"})
+		problems = append(problems, FieldError{field + "." + paramCopies, "can't be together with " + paramStorageClass + ": remove one"})
 	}
 
 	if len(problems) > 0 {
@@ -114,12 +114,12 @@ func (p *Parameters) set(key, value string) (err error) {
 
 		return volume.CheckClass(value)
 	case paramTrashTime:
-		d, err := parseTime(value, 0, volume.MaxTrashTime)
+		d, err := parseDuration(value, 0, volume.MaxTrashTime)
 		p.TrashTime = &d
 
 		return err
 	case paramArchiveTime:
-		p.ArchiveTime, err = parseTime(value, time.Second, volume.MaxKeep)
+		p.ArchiveTime, err = parseDuration(value, time.Second, volume.MaxKeep)
 
 		return err
 	case paramInodeLimit:
@@ -143,38 +143,38 @@ func (p *Parameters) set(key, value string) (err error) {
 	return nil
 }
 
-// parseTime reads a duration, with "d" for days.
-func parseTime(value string, least, most time.Duration) (time.Duration, error) {
+// parseDuration reads a duration, with "d" for days.
+func parseDuration(value string, minimum, maximum time.Duration) (time.Duration, error) {
 	d, err := time.ParseDuration(value)
 
 	if days, found := strings.CutSuffix(value, "d"); found {
 		var n int
 
 		n, err = strconv.Atoi(days)
-		if err == nil && (n < 0 || n > int(most/(24*time.Hour))) {
+		if err == nil && (n < 0 || n > int(maximum/(24*time.Hour))) {
 			err = strconv.ErrRange
 		}
 
 		d = time.Duration(n) * 24 * time.Hour
 	}
 
-	if err != nil || d < least || d > most {
-		return 0, fmt.Errorf("%.50q is not a time from %s to %s: write for example 36h or 7d", value, least, most)
+	if err != nil || d < minimum || d > maximum {
+		return 0, fmt.Errorf("%.50q is not a time from %s to %s: write for example 36h or 7d", value, minimum, maximum)
 	}
 
 	return d, nil
 }
 
 // Mutable checks that only what may change later is set.
-func (p Parameters) mutable(at string) error {
-	var problems Problems
+func (p Parameters) checkMutable(field string) error {
+	var problems FieldErrors
 
 	if len(p.Template) > 0 {
-		problems = append(problems, Problem{at + "." + paramNameTemplate, "can't be changed: a volume keeps its name"})
+		problems = append(problems, FieldError{field + "." + paramNameTemplate, "can't be changed: a volume keeps its name"})
 	}
 
 	if p.MountMode != "" {
-		problems = append(problems, Problem{at + "." + paramMountMode, "can't be changed: set it in the StorageClass"})
+		problems = append(problems, FieldError{field + "." + paramMountMode, "can't be changed: set it in the StorageClass"})
 	}
 
 	if len(problems) > 0 {

@@ -18,10 +18,10 @@ type Registration struct {
 	Kubelet string
 	Logger  *zap.Logger
 
-	// refused: kubelet has failed to take the driver, and will not try again before
+	// rejected: kubelet has failed to take the driver, and will not try again before
 	// it sees a new socket. One that has just started does: its node isn't known to
 	// it yet.
-	refused atomic.Bool
+	rejected atomic.Bool
 }
 
 // SocketPath is where the driver listens for kubelet.
@@ -46,7 +46,7 @@ func (r *Registration) NotifyRegistrationStatus(_ context.Context, s *registerap
 	if s.GetPluginRegistered() {
 		r.Logger.Info("kubelet knows the driver", zap.String("driver", DriverName))
 	} else {
-		r.refused.Store(true)
+		r.rejected.Store(true)
 		r.Logger.Error("kubelet refused the driver, it is asked again", zap.String("driver", DriverName), zap.String("reason", s.GetError()))
 	}
 

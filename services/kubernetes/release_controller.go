@@ -16,8 +16,8 @@ import (
 	"antler/services/volume"
 )
 
-// Releasable are volumes whose uses can be ended.
-type Releasable interface {
+// AttachmentStore are volumes whose uses can be ended.
+type AttachmentStore interface {
 	List(ctx context.Context) ([]volume.Volume, error)
 	ReleaseUse(ctx context.Context, name, id, node string, dead func() bool) (bool, error)
 }
@@ -26,7 +26,7 @@ type Releasable interface {
 // to others, and the file locks that their programs had. It works where the master
 // serves, and nowhere else.
 type ReleaseController struct {
-	Volumes Releasable
+	Volumes AttachmentStore
 	// EndSessions has the master forget the node's clients, and with them their locks.
 	// Those that it thinks are connected stay, and are counted.
 	EndSessions func(ctx context.Context, node string) (ended, connected int, err error)
@@ -58,8 +58,8 @@ func (*ReleaseController) Outputs() []controller.Output { return nil }
 // Run implements controller.Controller.
 func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
 	var (
-		done []string
-		in   uint64
+		handled      []string
+		handledEpoch uint64
 	)
 
 	ticker := time.NewTicker(releaseInterval)
@@ -71,7 +71,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 			return nil
 		case <-r.EventCh():
 		case <-ticker.C:
-			done = nil
+			handled = nil
 		}
 
 		master, err := resources.ServingMaster(ctx, r)
@@ -84,7 +84,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 		}
 
 		dead := slices.DeleteFunc(slices.Clone(c.Nodes), func(node string) bool { return !c.Dead(node) })
-		if len(dead) == 0 || slices.Equal(dead, done) && in == master.Epoch {
+		if len(dead) == 0 || slices.Equal(dead, handled) && handledEpoch == master.Epoch {
 			continue
 		}
 
@@ -95,7 +95,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 			continue // the ticker comes back to it
 		}
 
-		done, in = dead, master.Epoch
+		handled, handledEpoch = dead, master.Epoch
 
 		r.ResetRestartBackoff()
 	}

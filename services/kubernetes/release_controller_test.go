@@ -24,15 +24,15 @@ import (
 	"antler/services/volume"
 )
 
-// record is the quorum's, the event log, and the master's of how many sessions nodes have.
-type record struct {
+// fakeCluster is the quorum's, the event log, and the master's of how many sessions nodes have.
+type fakeCluster struct {
 	mu       sync.Mutex
 	dead     string
-	told     chan string
+	events   chan string
 	sessions map[string]int
 }
 
-func (r *record) endSessions(_ context.Context, node string) (ended, connected int, err error) {
+func (r *fakeCluster) endSessions(_ context.Context, node string) (ended, connected int, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -42,14 +42,14 @@ func (r *record) endSessions(_ context.Context, node string) (ended, connected i
 	return ended, 0, nil
 }
 
-func (r *record) isDead(node string) bool {
+func (r *fakeCluster) isDead(node string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	return r.dead == node
 }
 
-func (r *record) set(dead string) {
+func (r *fakeCluster) setDead(dead string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -57,19 +57,19 @@ func (r *record) set(dead string) {
 }
 
 // Emit implements Events.
-func (r *record) Emit(kind events.Kind, epoch uint64, message string) {
-	r.told <- fmt.Sprintf("%s@%d: %s", kind, epoch, message)
+func (r *fakeCluster) Emit(kind events.Kind, epoch uint64, message string) {
+	r.events <- fmt.Sprintf("%s@%d: %s", kind, epoch, message)
 }
 
 func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
-		quorum := &record{told: make(chan string, 9)}
+		b := newFixture(t)
+		quorum := &fakeCluster{events: make(chan string, 9)}
 		b.controller.Dead = quorum.isDead
-		mine := b.create(t, "pvc-1", nil)
+		handle := b.create(t, "pvc-1", nil)
 
-		require.NoError(t, stage(t, b.n1, mine, rwo))
-		require.Equal(t, codes.FailedPrecondition, status.Code(stage(t, b.n2, mine, rwo)), "n1 is only not heard of")
+		require.NoError(t, stage(t, b.n1, handle, rwo))
+		require.Equal(t, codes.FailedPrecondition, status.Code(stage(t, b.n2, handle, rwo)), "n1 is only not heard of")
 
 		st := state.WrapCore(namespaced.NewState(inmem.Build))
 		rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
@@ -85,10 +85,10 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 		master.TypedSpec().Phase, master.TypedSpec().Epoch = resources.MasterPhaseServing, 5
 		require.NoError(t, st.Create(t.Context(), master))
 
-		quorum.set("n1")
+		quorum.setDead("n1")
 		require.NoError(t, st.Create(t.Context(), resources.NewAuthorityStatus()))
 		synctest.Wait()
-		require.Empty(t, quorum.told, "mfsmaster doesn't answer yet")
+		require.Empty(t, quorum.events, "mfsmaster doesn't answer yet")
 
 		_, err = safe.StateUpdateWithConflicts(t.Context(), st, master.Metadata(), func(m *resources.MasterStatus) error {
 			m.TypedSpec().Answering = true
@@ -96,15 +96,15 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 			return nil
 		})
 		require.NoError(t, err)
-		require.Equal(t, "sessions.ended@5: ended 2 sessions of n1, which is dead: its file locks are free", <-quorum.told)
-		require.Equal(t, "volume.released@5: volume pvc-1 is free for other nodes: n1, which used it, is dead", <-quorum.told)
+		require.Equal(t, "sessions.ended@5: ended 2 sessions of n1, which is dead: its file locks are free", <-quorum.events)
+		require.Equal(t, "volume.released@5: volume pvc-1 is free for other nodes: n1, which used it, is dead", <-quorum.events)
 
-		require.NoError(t, stage(t, b.n2, mine, rwo))
+		require.NoError(t, stage(t, b.n2, handle, rwo))
 
-		_, err = b.controller.ControllerPublishVolume(t.Context(), &csi.ControllerPublishVolumeRequest{VolumeId: mine, NodeId: "n1", VolumeCapability: capability(rwo)})
+		_, err = b.controller.ControllerPublishVolume(t.Context(), &csi.ControllerPublishVolumeRequest{VolumeId: handle, NodeId: "n1", VolumeCapability: capability(rwo)})
 		require.Equal(t, codes.Unavailable, status.Code(err), "it has to be heard of first")
 		synctest.Wait()
-		require.Empty(t, quorum.told, "n2's use is its own")
+		require.Empty(t, quorum.events, "n2's use is its own")
 
 		left, _, err := quorum.endSessions(t.Context(), "n2")
 		require.NoError(t, err)
@@ -118,14 +118,14 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 
 		time.Sleep(releaseInterval)
 		synctest.Wait()
-		require.Len(t, quorum.told, 1)
-		require.Equal(t, "volume.released@5: volume pvc-2 is free for other nodes: n1, which used it, is dead", <-quorum.told)
+		require.Len(t, quorum.events, 1)
+		require.Equal(t, "volume.released@5: volume pvc-2 is free for other nodes: n1, which used it, is dead", <-quorum.events)
 	})
 }
 
 // A node that is back while its uses are being ended keeps what it began since.
 func TestANodeThatIsBackKeepsItsVolumes(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, stage(t, b.n1, b.create(t, "pvc-1", nil), rwo))
 
 	v, err := b.store.Get(t.Context(), "pvc-1")

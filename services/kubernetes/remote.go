@@ -10,12 +10,12 @@ import (
 // Remote is the controller on the node that serves, wherever that is.
 type Remote struct{ Controller csi.ControllerClient }
 
-// remoteDeadline for an answer. Kubelet asks again after an error.
-const remoteDeadline = 30 * time.Second
+// remoteTimeout for an answer. Kubelet asks again after an error.
+const remoteTimeout = 30 * time.Second
 
 // ControllerPublishVolume implements Uses.
 func (r Remote) ControllerPublishVolume(ctx context.Context, in *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, remoteDeadline)
+	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
 	return r.Controller.ControllerPublishVolume(ctx, in)
@@ -23,7 +23,7 @@ func (r Remote) ControllerPublishVolume(ctx context.Context, in *csi.ControllerP
 
 // ListVolumes implements Lister.
 func (r Remote) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, remoteDeadline)
+	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
 	return r.Controller.ListVolumes(ctx, in)
@@ -31,7 +31,7 @@ func (r Remote) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*c
 
 // ControllerUnpublishVolume implements Uses.
 func (r Remote) ControllerUnpublishVolume(ctx context.Context, in *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, remoteDeadline)
+	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
 	return r.Controller.ControllerUnpublishVolume(ctx, in)

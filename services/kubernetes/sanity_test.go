@@ -12,7 +12,7 @@ import (
 
 // TestSanity runs the whole of csi-sanity. None of it may be skipped.
 func TestSanity(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.controller.MaxVolumes, b.n1.MaxVolumes = 3, 3
 
 	config := sanity.NewTestConfig()

@@ -43,7 +43,7 @@ func (s *Sockets) Run(ctx context.Context) error {
 	defer server.Stop()
 
 	// Kubelet calls the driver as soon as it knows of it, so that one comes first.
-	all := []*socket{
+	sockets := []*socket{
 		{path: SocketPath(s.Registration.Kubelet), serve: s.Serve},
 		{path: RegistrationPath(s.Registration.Kubelet), serve: server.Serve},
 	}
@@ -53,20 +53,20 @@ func (s *Sockets) Run(ctx context.Context) error {
 
 	for {
 		// A new socket is what kubelet registers anew.
-		if s.Registration.refused.Swap(false) {
-			all[1].close()
+		if s.Registration.rejected.Swap(false) {
+			sockets[1].close()
 		}
 
-		for _, one := range all {
-			if err := one.ensure(ctx); err != nil {
-				s.Registration.Logger.Warn("listen for kubelet", zap.String("socket", one.path), zap.Error(err))
+		for _, sock := range sockets {
+			if err := sock.ensure(ctx); err != nil {
+				s.Registration.Logger.Warn("listen for kubelet", zap.String("socket", sock.path), zap.Error(err))
 			}
 		}
 
 		select {
 		case <-ctx.Done():
-			for _, one := range all {
-				one.close()
+			for _, sock := range sockets {
+				sock.close()
 			}
 
 			return nil
@@ -80,13 +80,13 @@ type socket struct {
 	path     string
 	serve    func(net.Listener) error
 	listener net.Listener
-	made     os.FileInfo
-	ended    chan error
+	fileInfo os.FileInfo
+	done     chan error
 }
 
 // ensure listens, unless it does already.
 func (s *socket) ensure(ctx context.Context) error {
-	if s.listens() {
+	if s.isListening() {
 		return nil
 	}
 
@@ -109,7 +109,7 @@ func (s *socket) ensure(ctx context.Context) error {
 	// Who connects before this is turned away by the directory's mode.
 	err = os.Chmod(s.path, 0o600)
 	if err == nil {
-		s.made, err = os.Lstat(s.path)
+		s.fileInfo, err = os.Lstat(s.path)
 	}
 
 	if err != nil {
@@ -118,30 +118,30 @@ func (s *socket) ensure(ctx context.Context) error {
 		return err
 	}
 
-	s.listener, s.ended = listener, make(chan error, 1)
+	s.listener, s.done = listener, make(chan error, 1)
 
-	go func(ended chan<- error) { ended <- s.serve(listener) }(s.ended)
+	go func(done chan<- error) { done <- s.serve(listener) }(s.done)
 
 	return nil
 }
 
-// listens reports whether the socket is served and is the one at its path.
-func (s *socket) listens() bool {
+// isListening reports whether the socket is served and is the one at its path.
+func (s *socket) isListening() bool {
 	if s.listener == nil {
 		return false
 	}
 
 	select {
-	case <-s.ended:
+	case <-s.done:
 		s.listener = nil
 
 		return false
 	default:
 	}
 
-	now, err := os.Lstat(s.path)
+	current, err := os.Lstat(s.path)
 
-	return err == nil && os.SameFile(now, s.made)
+	return err == nil && os.SameFile(current, s.fileInfo)
 }
 
 // close stops listening. Calls under way go on.
@@ -152,13 +152,13 @@ func (s *socket) close() {
 
 	// Closing removes whatever is at the path, which may be somebody else's by
 	// now.
-	if now, err := os.Lstat(s.path); err != nil || !os.SameFile(now, s.made) {
+	if current, err := os.Lstat(s.path); err != nil || !os.SameFile(current, s.fileInfo) {
 		if local, ok := s.listener.(*net.UnixListener); ok {
 			local.SetUnlinkOnClose(false)
 		}
 	}
 
 	_ = s.listener.Close()
-	<-s.ended
+	<-s.done
 	s.listener = nil
 }

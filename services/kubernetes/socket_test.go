@@ -53,8 +53,8 @@ func serveSockets(t *testing.T) (kubelet string) {
 	return kubelet
 }
 
-// learn does what kubelet does when it finds a socket.
-func learn(t *testing.T, kubelet string) {
+// discover does what kubelet does when it finds a socket.
+func discover(t *testing.T, kubelet string) {
 	t.Helper()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -67,11 +67,11 @@ func learn(t *testing.T, kubelet string) {
 	require.Equal(t, DriverName, info.GetName())
 	require.Equal(t, []string{"1.0.0"}, info.GetSupportedVersions())
 
-	answer, err := csi.NewIdentityClient(dial(t, "unix://"+info.GetEndpoint())).
+	response, err := csi.NewIdentityClient(dial(t, "unix://"+info.GetEndpoint())).
 		GetPluginInfo(ctx, &csi.GetPluginInfoRequest{}, grpc.WaitForReady(true))
 	require.NoError(t, err)
-	require.Equal(t, DriverName, answer.GetName())
-	require.Equal(t, "1.2.3", answer.GetVendorVersion())
+	require.Equal(t, DriverName, response.GetName())
+	require.Equal(t, "1.2.3", response.GetVendorVersion())
 
 	for _, path := range []string{RegistrationPath(kubelet), SocketPath(kubelet)} {
 		st, err := os.Stat(path)
@@ -82,7 +82,7 @@ func learn(t *testing.T, kubelet string) {
 
 func TestKubeletLearnsOfTheDriver(t *testing.T) {
 	kubelet := serveSockets(t)
-	learn(t, kubelet)
+	discover(t, kubelet)
 
 	_, err := registerapi.NewRegistrationClient(dial(t, "unix://"+RegistrationPath(kubelet))).
 		NotifyRegistrationStatus(t.Context(), &registerapi.RegistrationStatus{PluginRegistered: true})
@@ -100,23 +100,23 @@ func TestSocketPathsAreShortEnough(t *testing.T) {
 // has left.
 func TestSocketsComeBack(t *testing.T) {
 	kubelet := serveSockets(t)
-	learn(t, kubelet)
+	discover(t, kubelet)
 
 	for _, dir := range []string{"plugins", "plugins_registry"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(kubelet, dir)))
 	}
 
-	learn(t, kubelet)
+	discover(t, kubelet)
 
 	require.NoError(t, os.Remove(RegistrationPath(kubelet)))
 	require.NoError(t, os.WriteFile(RegistrationPath(kubelet), []byte("left behind"), 0o600))
-	learn(t, kubelet)
+	discover(t, kubelet)
 }
 
 // Kubelet doesn't come back by itself to a driver that it failed to take.
 func TestKubeletThatRefusedFindsANewSocket(t *testing.T) {
 	kubelet := serveSockets(t)
-	learn(t, kubelet)
+	discover(t, kubelet)
 
 	before, err := os.Stat(RegistrationPath(kubelet))
 	require.NoError(t, err)
@@ -130,5 +130,5 @@ func TestKubeletThatRefusedFindsANewSocket(t *testing.T) {
 
 		return err == nil && !now.ModTime().Equal(before.ModTime())
 	}, 10*time.Second, time.Millisecond)
-	learn(t, kubelet)
+	discover(t, kubelet)
 }

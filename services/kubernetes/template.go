@@ -12,10 +12,10 @@ import (
 // Template makes the name of a volume of the names of what it is for, for
 // example "${pvc.namespace}-${pvc.name}-${pv.name}". The zero value has no
 // parts.
-type Template []part
+type Template []templatePart
 
-// part is text, or the name of a variable.
-type part struct{ text, variable string }
+// templatePart is text, or the name of a variable.
+type templatePart struct{ text, variable string }
 
 // The variables of a template.
 const (
@@ -24,14 +24,14 @@ const (
 	varPV        = "pv.name"
 )
 
-// MaxTemplate is the longest template in bytes.
-const MaxTemplate = 256
+// MaxTemplateLength is the longest template in bytes.
+const MaxTemplateLength = 256
 
 // ParseTemplate reads a template. It must tell any two volumes apart: by the
 // persistent volume's name, which no two have.
 func ParseTemplate(text string) (Template, error) {
-	if len(text) > MaxTemplate {
-		return nil, fmt.Errorf("has %d bytes: write at most %d", len(text), MaxTemplate)
+	if len(text) > MaxTemplateLength {
+		return nil, fmt.Errorf("has %d bytes: write at most %d", len(text), MaxTemplateLength)
 	}
 
 	var (
@@ -43,7 +43,7 @@ func ParseTemplate(text string) (Template, error) {
 	for rest != "" {
 		before, after, found := strings.Cut(rest, "${")
 		if before != "" {
-			out = append(out, part{text: before})
+			out = append(out, templatePart{text: before})
 		}
 
 		if !found {
@@ -60,7 +60,7 @@ func ParseTemplate(text string) (Template, error) {
 		}
 
 		pv = pv || name == varPV
-		out, rest = append(out, part{variable: name}), tail
+		out, rest = append(out, templatePart{variable: name}), tail
 	}
 
 	if !pv {
@@ -68,17 +68,17 @@ func ParseTemplate(text string) (Template, error) {
 	}
 
 	// What it can't be with harmless values it can never be.
-	if _, err := out.name(map[string]string{paramPV: "pvc-" + uuid.Nil.String(), paramClaim: "a", paramNamespace: "a"}); err != nil {
+	if _, err := out.render(map[string]string{paramPV: "pvc-" + uuid.Nil.String(), paramClaim: "a", paramNamespace: "a"}); err != nil {
 		return nil, fmt.Errorf("%q makes no name that a volume can have: %w", text, err)
 	}
 
 	return out, nil
 }
 
-// name returns the volume's name for the parameters that the provisioner sets. Of a name
+// render returns the volume's name for the parameters that the provisioner sets. Of a name
 // that would be too long the beginning of the claim's is left out, and then that of its
 // namespace: ${pv.name} alone tells volumes apart.
-func (t Template) name(parameters map[string]string) (string, error) {
+func (t Template) render(parameters map[string]string) (string, error) {
 	values := map[string]string{varClaim: parameters[paramClaim], varNamespace: parameters[paramNamespace], varPV: parameters[paramPV]}
 
 	for _, p := range t {
@@ -87,25 +87,25 @@ func (t Template) name(parameters map[string]string) (string, error) {
 		}
 	}
 
-	name := t.filled(values)
+	name := t.substitute(values)
 
 	for _, variable := range []string{varClaim, varNamespace} {
 		if over := len(name) - volume.MaxName; over > 0 {
-			values[variable] = endOf(values[variable], len(values[variable])-over)
-			name = t.filled(values)
+			values[variable] = truncateLeft(values[variable], len(values[variable])-over)
+			name = t.substitute(values)
 		}
 	}
 
 	// A name with this beginning stands for another one.
-	if strings.HasPrefix(name, hashed) {
-		return "", fmt.Errorf("volume name %q must not begin with %q", name, hashed)
+	if strings.HasPrefix(name, hashPrefix) {
+		return "", fmt.Errorf("volume name %q must not begin with %q", name, hashPrefix)
 	}
 
 	return name, volume.CheckName(name)
 }
 
-// filled is the template with its variables' values.
-func (t Template) filled(values map[string]string) string {
+// substitute is the template with its variables' values.
+func (t Template) substitute(values map[string]string) string {
 	var b strings.Builder
 
 	for _, p := range t {
@@ -115,8 +115,8 @@ func (t Template) filled(values map[string]string) string {
 	return b.String()
 }
 
-// endOf returns at most the last length bytes of a value, at least one, and begins them as a
+// truncateLeft returns at most the last length bytes of a value, at least one, and begins them as a
 // name may begin.
-func endOf(value string, length int) string {
+func truncateLeft(value string, length int) string {
 	return strings.TrimLeft(value[max(0, len(value)-max(length, 1)):], "-.")
 }

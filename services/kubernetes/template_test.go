@@ -24,7 +24,7 @@ func TestTemplateOfOrdinaryNames(t *testing.T) {
 		template, err := ParseTemplate(c.template)
 		require.NoError(t, err)
 
-		name, err := template.name(map[string]string{paramNamespace: c.namespace, paramClaim: c.claim, paramPV: pv})
+		name, err := template.render(map[string]string{paramNamespace: c.namespace, paramClaim: c.claim, paramPV: pv})
 		require.NoError(t, err)
 		require.Equal(t, c.want, name)
 		require.LessOrEqual(t, len(Handle{Name: name, ID: "4f0b6e0a-7a3b-4a44-9d1e-0f8d5a3f6a11"}.String()), 128, "CSI allows no more")

@@ -27,37 +27,37 @@ const (
 // volume doesn't.
 const claimFinalizer = kubernetes.DriverName + "/provisioning"
 
-// nameOf is the name of a claim's persistent volume, and what CSI calls the
+// pvName is the name of a claim's persistent volume, and what CSI calls the
 // volume: the same whoever asks, and no other claim's, ever.
-func nameOf(claim *corev1.PersistentVolumeClaim) string { return "pvc-" + string(claim.UID) }
+func pvName(claim *corev1.PersistentVolumeClaim) string { return "pvc-" + string(claim.UID) }
 
-// ours reports whether a claim is for this driver to provision.
-func ours(claim *corev1.PersistentVolumeClaim) bool {
+// isOurClaim reports whether a claim is for this driver to provision.
+func isOurClaim(claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Annotations[annotationProvisioner] == kubernetes.DriverName ||
 		claim.Annotations[annotationProvisionerBeta] == kubernetes.DriverName
 }
 
-func has(meta metav1.ObjectMeta, finalizer string) bool {
+func hasFinalizer(meta metav1.ObjectMeta, finalizer string) bool {
 	return slices.Contains(meta.Finalizers, finalizer)
 }
 
-// claimMatters reports whether there may be something to do about a claim.
-func claimMatters(claim *corev1.PersistentVolumeClaim) bool {
-	return has(claim.ObjectMeta, claimFinalizer) || claim.DeletionTimestamp == nil && (claim.Spec.VolumeName == "" && ours(claim) || wantsMore(claim) || wantsOtherAttributes(claim))
+// claimNeedsSync reports whether there may be something to do about a claim.
+func claimNeedsSync(claim *corev1.PersistentVolumeClaim) bool {
+	return hasFinalizer(claim.ObjectMeta, claimFinalizer) || claim.DeletionTimestamp == nil && (claim.Spec.VolumeName == "" && isOurClaim(claim) || needsExpansion(claim) || needsModification(claim))
 }
 
 // syncClaim does what is to be done about a claim.
 func (p *Provisioner) syncClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	if claim.DeletionTimestamp == nil && claim.Spec.VolumeName == "" {
-		if !ours(claim) {
+		if !isOurClaim(claim) {
 			return nil
 		}
 
 		return p.provision(ctx, claim)
 	}
 
-	if has(claim.ObjectMeta, claimFinalizer) {
-		if err := p.settle(ctx, claim); err != nil {
+	if hasFinalizer(claim.ObjectMeta, claimFinalizer) {
+		if err := p.finalizeClaim(ctx, claim); err != nil {
 			return err
 		}
 	}
@@ -66,44 +66,44 @@ func (p *Provisioner) syncClaim(ctx context.Context, claim *corev1.PersistentVol
 		return nil
 	}
 
-	return p.change(ctx, claim)
+	return p.updateVolume(ctx, claim)
 }
 
-// change gives a bound claim what it asks for by now. What can't be had of one
+// updateVolume gives a bound claim what it asks for by now. What can't be had of one
 // kind doesn't keep the other waiting.
-func (p *Provisioner) change(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	var failed failures
+func (p *Provisioner) updateVolume(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	var errs eventErrors
 
-	if wantsMore(claim) {
+	if needsExpansion(claim) {
 		if err := p.expand(ctx, claim); err != nil {
-			failed = append(failed, failure{reasonExpand, err})
+			errs = append(errs, eventError{reasonExpand, err})
 		}
 	}
 
-	if wantsOtherAttributes(claim) {
+	if needsModification(claim) {
 		if err := p.modify(ctx, claim); err != nil {
-			failed = append(failed, failure{reasonModify, err})
+			errs = append(errs, eventError{reasonModify, err})
 		}
 	}
 
-	if len(failed) == 0 {
+	if len(errs) == 0 {
 		return nil
 	}
 
-	return failed
+	return errs
 }
 
-// settle ends the provisioning of a claim that is bound or deleted. A volume
+// finalizeClaim ends the provisioning of a claim that is bound or deleted. A volume
 // that no persistent volume tells of would be forgotten, so it goes first. A
 // claim that was bound to another persistent volume meanwhile has one, too.
-func (p *Provisioner) settle(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	_, err := p.Volumes.Get(ctx, nameOf(claim), metav1.GetOptions{})
+func (p *Provisioner) finalizeClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	_, err := p.Volumes.Get(ctx, pvName(claim), metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("look for persistent volume %s: %w", nameOf(claim), err)
+		return fmt.Errorf("look for persistent volume %s: %w", pvName(claim), err)
 	}
 
 	if apierrors.IsNotFound(err) {
-		handle, err := p.Driver.HandleOf(ctx, nameOf(claim))
+		handle, err := p.Driver.FindVolumeHandle(ctx, pvName(claim))
 		if err != nil {
 			return err
 		}
@@ -115,12 +115,12 @@ func (p *Provisioner) settle(ctx context.Context, claim *corev1.PersistentVolume
 		}
 	}
 
-	return p.dropClaimFinalizer(ctx, claim)
+	return p.removeClaimFinalizer(ctx, claim)
 }
 
-// keepClaim puts the finalizer on and returns the claim as it is now. A claim of
+// addClaimFinalizer puts the finalizer on and returns the claim as it is now. A claim of
 // the same name that is another one is refused by the API server.
-func (p *Provisioner) keepClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolumeClaim, error) {
+func (p *Provisioner) addClaimFinalizer(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolumeClaim, error) {
 	patched, err := p.patchClaim(ctx, claim, finalizerPatch(claim.UID, claimFinalizer, true))
 	if err != nil {
 		return nil, fmt.Errorf("put the finalizer on claim %s/%s: %w", claim.Namespace, claim.Name, err)
@@ -129,7 +129,7 @@ func (p *Provisioner) keepClaim(ctx context.Context, claim *corev1.PersistentVol
 	return patched, nil
 }
 
-func (p *Provisioner) dropClaimFinalizer(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+func (p *Provisioner) removeClaimFinalizer(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	_, err := p.patchClaim(ctx, claim, finalizerPatch(claim.UID, claimFinalizer, false))
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("take the finalizer off claim %s/%s: %w", claim.Namespace, claim.Name, err)
@@ -138,8 +138,8 @@ func (p *Provisioner) dropClaimFinalizer(ctx context.Context, claim *corev1.Pers
 	return nil
 }
 
-// classOf is the name of a claim's StorageClass.
-func classOf(claim *corev1.PersistentVolumeClaim) string {
+// storageClassName is the name of a claim's StorageClass.
+func storageClassName(claim *corev1.PersistentVolumeClaim) string {
 	if name, set := claim.Annotations[annotationClassBeta]; set {
 		return name
 	}

@@ -19,8 +19,8 @@ import (
 )
 
 func TestClaimBecomesAPersistentVolume(t *testing.T) {
-	claim := claimed(nil)
-	b := newBench(claim, storageClass(nil))
+	claim := newClaim(nil)
+	b := newFixture(claim, newStorageClass(nil))
 
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 
@@ -59,20 +59,20 @@ func TestPodsGetTheWidestAccessModeOfAClaim(t *testing.T) {
 		{corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadOnlyMany},
 		{corev1.ReadWriteOncePod},
 	} {
-		claim := claimed(func(c *corev1.PersistentVolumeClaim) {
+		claim := newClaim(func(c *corev1.PersistentVolumeClaim) {
 			c.Spec.AccessModes = slices.Clone(modes)
 			slices.Reverse(c.Spec.AccessModes)
 		})
 		asked := slices.Clone(claim.Spec.AccessModes)
 
-		require.Equal(t, modes, volumeOf(claim, storageClass(nil), corev1.VolumeBound).Spec.AccessModes)
+		require.Equal(t, modes, newTestPV(claim, newStorageClass(nil), corev1.VolumeBound).Spec.AccessModes)
 		require.Equal(t, asked, claim.Spec.AccessModes, "the claim is a cache's")
 	}
 }
 
 func TestProvisioningAgainFindsWhatIsThere(t *testing.T) {
-	claim := claimed(nil)
-	b := newBench(claim, storageClass(nil))
+	claim := newClaim(nil)
+	b := newFixture(claim, newStorageClass(nil))
 
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.NoError(t, b.syncClaim(t.Context(), claim))
@@ -86,14 +86,14 @@ func TestProvisioningAgainFindsWhatIsThere(t *testing.T) {
 func TestWhatIsNotOursIsLeftAlone(t *testing.T) {
 	for name, change := range map[string]func(*corev1.PersistentVolumeClaim){
 		"of another provisioner": func(c *corev1.PersistentVolumeClaim) { c.Annotations[annotationProvisioner] = "other" },
-		"bound":                  bound,
+		"bound":                  markBound,
 		"being deleted": func(c *corev1.PersistentVolumeClaim) {
 			c.DeletionTimestamp = &metav1.Time{}
 			c.Finalizers = []string{"other"}
 		},
 	} {
-		claim := claimed(change)
-		b := newBench(claim, storageClass(nil))
+		claim := newClaim(change)
+		b := newFixture(claim, newStorageClass(nil))
 
 		require.NoError(t, b.syncClaim(t.Context(), claim), name)
 		require.Empty(t, b.driver.requests, name)
@@ -110,25 +110,25 @@ func TestWrongRequestsAreRefusedAndLeaveNothing(t *testing.T) {
 		claim func(*corev1.PersistentVolumeClaim)
 		fail  error
 	}{
-		"copies in 1..9":           {class: storageClass(nil), fail: errWrong},
+		"copies in 1..9":           {class: newStorageClass(nil), fail: errBadParameter},
 		`StorageClass "moosefs"`:   {},
-		"its provisioner is other": {class: storageClass(func(c *storagev1.StorageClass) { c.Provisioner = "other" })},
-		"claim.spec.selector":      {class: storageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) { c.Spec.Selector = &metav1.LabelSelector{} }},
-		"a Backup can't": {class: storageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
+		"its provisioner is other": {class: newStorageClass(func(c *storagev1.StorageClass) { c.Provisioner = "other" })},
+		"claim.spec.selector":      {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) { c.Spec.Selector = &metav1.LabelSelector{} }},
+		"a Backup can't": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
 			c.Spec.DataSource = &corev1.TypedLocalObjectReference{APIGroup: &group, Kind: "Backup", Name: "s"}
 		}},
-		"volumes of other namespaces": {class: storageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
+		"volumes of other namespaces": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
 			c.Spec.DataSourceRef = &corev1.TypedObjectReference{Kind: "PersistentVolumeClaim", Name: "s", Namespace: &other}
 		}},
 	} {
-		claim := claimed(c.claim)
+		claim := newClaim(c.claim)
 		objects := []runtime.Object{claim}
 
 		if c.class != nil {
 			objects = append(objects, c.class)
 		}
 
-		b := newBench(objects...)
+		b := newFixture(objects...)
 		b.driver.fail = c.fail
 
 		require.ErrorContains(t, b.syncClaim(t.Context(), claim), want)
@@ -140,8 +140,8 @@ func TestWrongRequestsAreRefusedAndLeaveNothing(t *testing.T) {
 // When MooseFS doesn't answer it may have made the volume all the same, so the
 // claim keeps its finalizer.
 func TestInterruptedProvisioningIsNotForgotten(t *testing.T) {
-	claim := claimed(nil)
-	b := newBench(claim, storageClass(nil))
+	claim := newClaim(nil)
+	b := newFixture(claim, newStorageClass(nil))
 	b.driver.fail = status.Error(codes.Unavailable, "MooseFS does not answer")
 
 	require.Error(t, b.syncClaim(t.Context(), claim))
@@ -167,8 +167,8 @@ func TestInterruptedProvisioningIsNotForgotten(t *testing.T) {
 // A claim that is deleted once its persistent volume is there has its volume
 // deleted by way of that, or kept.
 func TestSettlingLeavesAPersistentVolumeAlone(t *testing.T) {
-	claim := claimed(func(c *corev1.PersistentVolumeClaim) { bound(c); c.Finalizers = []string{claimFinalizer} })
-	b := newBench(claim, storageClass(nil), volumeOf(claim, storageClass(nil), corev1.VolumeBound))
+	claim := newClaim(func(c *corev1.PersistentVolumeClaim) { markBound(c); c.Finalizers = []string{claimFinalizer} })
+	b := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
 	b.driver.volumes["pvc-u1"] = &csi.Volume{VolumeId: "pvc-u1:id"}
 
 	require.NoError(t, b.syncClaim(t.Context(), claim))
@@ -177,65 +177,65 @@ func TestSettlingLeavesAPersistentVolumeAlone(t *testing.T) {
 }
 
 func TestPersistentVolumeOfSomebodyElseIsNoSuccess(t *testing.T) {
-	claim := claimed(nil)
-	b := newBench(claim, storageClass(nil), &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pvc-u1"}})
+	claim := newClaim(nil)
+	b := newFixture(claim, newStorageClass(nil), &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pvc-u1"}})
 
 	require.ErrorContains(t, b.syncClaim(t.Context(), claim), "somebody else")
 	require.Equal(t, []string{claimFinalizer}, b.claim(t).Finalizers)
 }
 
 func TestWaitForFirstConsumer(t *testing.T) {
-	class := storageClass(func(c *storagev1.StorageClass) { *c.VolumeBindingMode = storagev1.VolumeBindingWaitForFirstConsumer })
+	class := newStorageClass(func(c *storagev1.StorageClass) { *c.VolumeBindingMode = storagev1.VolumeBindingWaitForFirstConsumer })
 	chosen := func(node string) func(*corev1.PersistentVolumeClaim) {
 		return func(c *corev1.PersistentVolumeClaim) { c.Annotations[annotationSelectedNode] = node }
 	}
-	mine := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}}}
+	member := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}}}
 	foreign := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "x1"}}
 
-	claim := claimed(nil)
-	b := newBench(claim, class, mine, foreign)
+	claim := newClaim(nil)
+	b := newFixture(claim, class, member, foreign)
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.Empty(t, b.volumes(t), "nobody needs it yet")
 
 	for _, node := range []string{"x1", "gone"} {
-		claim = claimed(chosen(node))
-		b = newBench(claim, class, mine, foreign)
+		claim = newClaim(chosen(node))
+		b = newFixture(claim, class, member, foreign)
 		require.ErrorContains(t, b.syncClaim(t.Context(), claim), "the scheduler is asked for another one")
 		require.NotContains(t, b.claim(t).Annotations, annotationSelectedNode)
 	}
 
-	claim = claimed(chosen("n1"))
-	b = newBench(claim, class, mine, foreign)
+	claim = newClaim(chosen("n1"))
+	b = newFixture(claim, class, member, foreign)
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.Len(t, b.volumes(t), 1)
 }
 
 func TestClone(t *testing.T) {
-	from := claimed(func(c *corev1.PersistentVolumeClaim) { c.Name, c.UID = "old", "u0"; bound(c) })
-	claim := claimed(func(c *corev1.PersistentVolumeClaim) {
+	from := newClaim(func(c *corev1.PersistentVolumeClaim) { c.Name, c.UID = "old", "u0"; markBound(c) })
+	claim := newClaim(func(c *corev1.PersistentVolumeClaim) {
 		c.Spec.DataSourceRef = &corev1.TypedObjectReference{Kind: "PersistentVolumeClaim", Name: "old"}
 	})
 
-	b := newBench(claim, from, storageClass(nil), volumeOf(from, storageClass(nil), corev1.VolumeBound))
+	b := newFixture(claim, from, newStorageClass(nil), newTestPV(from, newStorageClass(nil), corev1.VolumeBound))
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.Equal(t, "pvc-u0:id", b.driver.requests[0].GetVolumeContentSource().GetVolume().GetVolumeId())
 
 	// A claim that says it is bound to somebody else's volume gets no copy of it.
-	pv := volumeOf(from, storageClass(nil), corev1.VolumeBound)
+	pv := newTestPV(from, newStorageClass(nil), corev1.VolumeBound)
 	pv.Spec.ClaimRef.UID = "u9"
-	b = newBench(claim, from, storageClass(nil), pv)
+	b = newFixture(claim, from, newStorageClass(nil), pv)
 	require.ErrorContains(t, b.syncClaim(t.Context(), claim), "is not bound to claim shop/old")
 	require.Empty(t, b.driver.requests)
 }
 
 func TestAttributesClass(t *testing.T) {
 	name := "fast"
-	claim := claimed(func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeAttributesClassName = &name })
+	claim := newClaim(func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeAttributesClassName = &name })
 	attributes := &storagev1.VolumeAttributesClass{
 		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: kubernetes.DriverName, Parameters: map[string]string{"trashTime": "2h"},
 	}
 
-	b := newBench(claim, storageClass(nil), attributes)
+	b := newFixture(claim, newStorageClass(nil), attributes)
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.Equal(t, map[string]string{"trashTime": "2h"}, b.driver.requests[0].GetMutableParameters())
 	require.Equal(t, &name, b.volumes(t)[0].Spec.VolumeAttributesClassName)

@@ -80,8 +80,8 @@ type MetadataList interface {
 	Watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error)
 }
 
-// knownTypes are the kinds that are read or written, and no others.
-func knownTypes() *runtime.Scheme {
+// newScheme are the kinds that are read or written, and no others.
+func newScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
 
 	scheme.AddKnownTypes(corev1.SchemeGroupVersion,
@@ -100,7 +100,7 @@ func knownTypes() *runtime.Scheme {
 
 // newClients returns the clients that speak to the API server by config.
 func newClients(config *rest.Config) (Clients, error) {
-	scheme := knownTypes()
+	scheme := newScheme()
 	parameters := runtime.NewParameterCodec(scheme)
 
 	client, err := rest.HTTPClientFor(config)
@@ -139,56 +139,56 @@ func newClients(config *rest.Config) (Clients, error) {
 	return Clients{
 		Claims: func(namespace string) Claims {
 			return gentype.NewClientWithList("persistentvolumeclaims", core, parameters, namespace,
-				empty[corev1.PersistentVolumeClaim], empty[corev1.PersistentVolumeClaimList])
+				newObject[corev1.PersistentVolumeClaim], newObject[corev1.PersistentVolumeClaimList])
 		},
 		Volumes: gentype.NewClientWithList("persistentvolumes", core, parameters, "",
-			empty[corev1.PersistentVolume], empty[corev1.PersistentVolumeList]),
+			newObject[corev1.PersistentVolume], newObject[corev1.PersistentVolumeList]),
 		Classes: gentype.NewClientWithList("storageclasses", storage, parameters, "",
-			empty[storagev1.StorageClass], empty[storagev1.StorageClassList]),
-		AttributesClasses: gentype.NewClient("volumeattributesclasses", storage, parameters, "", empty[storagev1.VolumeAttributesClass]),
+			newObject[storagev1.StorageClass], newObject[storagev1.StorageClassList]),
+		AttributesClasses: gentype.NewClient("volumeattributesclasses", storage, parameters, "", newObject[storagev1.VolumeAttributesClass]),
 		Nodes: gentype.NewClientWithList("nodes", core, parameters, "",
-			empty[corev1.Node], empty[corev1.NodeList]),
+			newObject[corev1.Node], newObject[corev1.NodeList]),
 		CSINodes: gentype.NewClientWithList("csinodes", storage, parameters, "",
-			empty[storagev1.CSINode], empty[storagev1.CSINodeList]),
-		Snapshots:    snapshots{snapshot},
+			newObject[storagev1.CSINode], newObject[storagev1.CSINodeList]),
+		Snapshots:    snapshotClient{snapshot},
 		SnapshotList: list.Resource(snapshotVersion().WithResource(resourceSnapshots)),
 		ContentList:  list.Resource(snapshotVersion().WithResource(resourceContents)),
-		Events:       events{core, parameters},
+		Events:       eventSink{core, parameters},
 	}, nil
 }
 
-func empty[T any]() *T { return new(T) }
+func newObject[T any]() *T { return new(T) }
 
-// events writes events where their objects are.
-type events struct {
+// eventSink writes events where their objects are.
+type eventSink struct {
 	core       rest.Interface
 	parameters runtime.ParameterCodec
 }
 
-func (e events) of(event *corev1.Event) *gentype.Client[*corev1.Event] {
-	return gentype.NewClient("events", e.core, e.parameters, event.Namespace, empty[corev1.Event])
+func (e eventSink) client(event *corev1.Event) *gentype.Client[*corev1.Event] {
+	return gentype.NewClient("events", e.core, e.parameters, event.Namespace, newObject[corev1.Event])
 }
 
 // Create implements record.EventSink, whose methods have no context.
-func (e events) Create(event *corev1.Event) (*corev1.Event, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+func (e eventSink) Create(event *corev1.Event) (*corev1.Event, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 
-	return e.of(event).Create(ctx, event, metav1.CreateOptions{})
+	return e.client(event).Create(ctx, event, metav1.CreateOptions{})
 }
 
 // Update implements record.EventSink.
-func (e events) Update(event *corev1.Event) (*corev1.Event, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+func (e eventSink) Update(event *corev1.Event) (*corev1.Event, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 
-	return e.of(event).Update(ctx, event, metav1.UpdateOptions{})
+	return e.client(event).Update(ctx, event, metav1.UpdateOptions{})
 }
 
 // Patch implements record.EventSink.
-func (e events) Patch(event *corev1.Event, data []byte) (*corev1.Event, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+func (e eventSink) Patch(event *corev1.Event, data []byte) (*corev1.Event, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 
-	return e.of(event).Patch(ctx, event.Name, types.StrategicMergePatchType, data, metav1.PatchOptions{})
+	return e.client(event).Patch(ctx, event.Name, types.StrategicMergePatchType, data, metav1.PatchOptions{})
 }

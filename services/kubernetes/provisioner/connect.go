@@ -19,15 +19,15 @@ import (
 // for a fault of ours.
 const (
 	requestsPerSecond = 300
-	requestsAtOnce    = 500
+	requestBurst      = 500
 )
 
-// protobuf costs a small node less than JSON.
-const protobuf = "application/vnd.kubernetes.protobuf"
+// contentTypeProtobuf costs a small node less than JSON.
+const contentTypeProtobuf = "application/vnd.kubernetes.protobuf"
 
-// Load reads a kubeconfig. What would run a program on the node, or send
+// LoadKubeconfig reads a kubeconfig. What would run a program on the node, or send
 // credentials to somebody unknown, is refused.
-func Load(path string) (*rest.Config, error) {
+func LoadKubeconfig(path string) (*rest.Config, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("kubeconfig %s: is not there: `antlerctl kubeconfig set` gives the node one, with the rights in deploy/kubernetes", path)
 	}
@@ -38,18 +38,18 @@ func Load(path string) (*rest.Config, error) {
 		return nil, fmt.Errorf("kubeconfig %s: %w: write a new one", path, err)
 	}
 
-	if err := refuse(config); err != nil {
+	if err := rejectUnsafeConfig(config); err != nil {
 		return nil, fmt.Errorf("kubeconfig %s: %w", path, err)
 	}
 
-	config.QPS, config.Burst = requestsPerSecond, requestsAtOnce
-	config.ContentType, config.AcceptContentTypes = protobuf, protobuf+",application/json"
+	config.QPS, config.Burst = requestsPerSecond, requestBurst
+	config.ContentType, config.AcceptContentTypes = contentTypeProtobuf, contentTypeProtobuf+",application/json"
 
 	return config, nil
 }
 
-// refuse what would run a program on the node, or send credentials to somebody unknown.
-func refuse(config *rest.Config) error {
+// rejectUnsafeConfig what would run a program on the node, or send credentials to somebody unknown.
+func rejectUnsafeConfig(config *rest.Config) error {
 	switch {
 	case config.ExecProvider != nil:
 		return fmt.Errorf("users[].user.exec: would run %.100q on this node: use a client certificate or a token", config.ExecProvider.Command)
@@ -63,24 +63,24 @@ func refuse(config *rest.Config) error {
 }
 
 // Connect returns clients that change nothing once serving returns an error.
-func Connect(config *rest.Config, serving func() error) (Clients, error) {
+func Connect(config *rest.Config, checkLease func() error) (Clients, error) {
 	fenced := rest.CopyConfig(config)
-	fenced.Wrap(func(next http.RoundTripper) http.RoundTripper { return fence{next, serving} })
+	fenced.Wrap(func(next http.RoundTripper) http.RoundTripper { return fencingTransport{next, checkLease} })
 
 	return newClients(fenced)
 }
 
-// fence keeps a request that would change something from leaving this node when
+// fencingTransport keeps a request that would change something from leaving this node when
 // another one may be serving.
-type fence struct {
-	next    http.RoundTripper
-	serving func() error
+type fencingTransport struct {
+	next       http.RoundTripper
+	checkLease func() error
 }
 
 // RoundTrip implements http.RoundTripper.
-func (f fence) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f fencingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Method != http.MethodGet {
-		if err := f.serving(); err != nil {
+		if err := f.checkLease(); err != nil {
 			if r.Body != nil {
 				_ = r.Body.Close()
 			}
@@ -92,24 +92,24 @@ func (f fence) RoundTrip(r *http.Request) (*http.Response, error) {
 	return f.next.RoundTrip(r)
 }
 
-// answerTime is how long the API server may take for a single answer.
-const answerTime = 10 * time.Second
+// requestTimeout is how long the API server may take for a single answer.
+const requestTimeout = 10 * time.Second
 
 // Check asks whether the API server answers and lets the provisioner see what it
 // has to: one entry of each kind is enough.
 func (c Clients) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	one := metav1.ListOptions{Limit: 1}
+	firstOnly := metav1.ListOptions{Limit: 1}
 
-	_, err := c.Claims(metav1.NamespaceAll).List(ctx, one)
+	_, err := c.Claims(metav1.NamespaceAll).List(ctx, firstOnly)
 	if err == nil {
-		_, err = c.Volumes.List(ctx, one)
+		_, err = c.Volumes.List(ctx, firstOnly)
 	}
 
 	if err == nil {
-		_, err = c.Classes.List(ctx, one)
+		_, err = c.Classes.List(ctx, firstOnly)
 	}
 
 	return err

@@ -18,79 +18,79 @@ const (
 	reasonSnapshot  = "SnapshotFailed"
 )
 
-// failure is an error with another reason than its queue's.
-type failure struct {
+// eventError is an error with another reason than its queue's.
+type eventError struct {
 	reason string
 	err    error
 }
 
-func (f failure) Error() string { return f.err.Error() }
+func (f eventError) Error() string { return f.err.Error() }
 
-func (f failure) Unwrap() error { return f.err }
+func (f eventError) Unwrap() error { return f.err }
 
-// failures are several at once.
-type failures []failure
+// eventErrors are several at once.
+type eventErrors []eventError
 
-func (f failures) Error() string { return errors.Join(f.Unwrap()...).Error() }
+func (f eventErrors) Error() string { return errors.Join(f.Unwrap()...).Error() }
 
-func (f failures) Unwrap() []error {
+func (f eventErrors) Unwrap() []error {
 	out := make([]error, len(f))
-	for i, one := range f {
-		out[i] = one
+	for i, err := range f {
+		out[i] = err
 	}
 
 	return out
 }
 
-// failuresOf returns what there is to tell about err, with reason where it has no
+// toEventErrors returns what there is to tell about err, with reason where it has no
 // other one.
-func failuresOf(err error, reason string) failures {
+func toEventErrors(err error, reason string) eventErrors {
 	var (
-		several failures
-		one     failure
+		multiple eventErrors
+		single   eventError
 	)
 
 	switch {
-	case errors.As(err, &several):
-		return several
-	case errors.As(err, &one):
-		return failures{one}
+	case errors.As(err, &multiple):
+		return multiple
+	case errors.As(err, &single):
+		return eventErrors{single}
 	default:
-		return failures{{reason, err}}
+		return eventErrors{{reason, err}}
 	}
 }
 
-// both returns err, which is not nil, with what else went wrong if anything did.
-func both(err, then error) error {
-	if then == nil {
+// withFollowUp returns err, which is not nil, with what else went wrong if anything did.
+func withFollowUp(err, followUp error) error {
+	if followUp == nil {
 		return err
 	}
 
-	return fmt.Errorf("%w (and then: %w)", err, then)
+	return fmt.Errorf("%w (and then: %w)", err, followUp)
 }
 
-func described(err error, doing, what string) error {
+func wrapError(err error, operation, object string) error {
 	if err == nil {
 		return nil
 	}
 
-	return fmt.Errorf("%s %s: %w", doing, what, err)
+	return fmt.Errorf("%s %s: %w", operation, object, err)
 }
 
-// text is an error as people should read it: of a call's the message alone.
-func text(err error) string {
-	if s, is := status.FromError(err); is {
+// errorMessage is an error as people should read it: of a call's the message alone.
+func errorMessage(err error) string {
+	if s, ok := status.FromError(err); ok {
 		return s.Message()
 	}
 
 	return err.Error()
 }
 
-// errGoing is for what waits until another object is gone.
-var errGoing = errors.New("another object is being deleted first")
+// errAwaitingDeletion is for what waits until another object is gone.
+var errAwaitingDeletion = errors.New("another object is being deleted first")
 
-// passing reports whether an error is no news to anybody: somebody else has
+// isTransient reports whether an error is no news to anybody: somebody else has
 // changed the object, or another one is just going, or this node's time is over.
-func passing(err error) bool {
-	return apierrors.IsConflict(err) || errors.Is(err, context.Canceled) || errors.Is(err, errGoing)
+func isTransient(err error) bool {
+	return apierrors.IsConflict(err) || errors.Is(err, context.Canceled) || errors.Is(err, errAwaitingDeletion)
 }

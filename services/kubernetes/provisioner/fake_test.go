@@ -144,27 +144,27 @@ func (d *fakeDriver) ListSnapshots(_ context.Context, r *csi.ListSnapshotsReques
 	return out, d.fail
 }
 
-func (d *fakeDriver) SnapshotHandleOf(_ context.Context, name string) (string, error) {
+func (d *fakeDriver) FindSnapshotHandle(_ context.Context, name string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	return d.snapshots[name], nil
 }
 
-func (d *fakeDriver) HandleOf(_ context.Context, name string) (string, error) {
+func (d *fakeDriver) FindVolumeHandle(_ context.Context, name string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	return d.volumes[name].GetVolumeId(), nil
 }
 
-// oldClaims are client-go's fake: it can't stream a list.
-type oldClaims struct{ Claims }
+// noWatchListClaims are client-go's fake: it can't stream a list.
+type noWatchListClaims struct{ Claims }
 
-func (oldClaims) IsWatchListSemanticsUnSupported() bool { return true }
+func (noWatchListClaims) IsWatchListSemanticsUnSupported() bool { return true }
 
-// bench is a provisioner on client-go's fake API server.
-type bench struct {
+// fixture is a provisioner on client-go's fake API server.
+type fixture struct {
 	*Provisioner
 
 	api    *fake.Clientset
@@ -172,24 +172,24 @@ type bench struct {
 	events *record.FakeRecorder
 }
 
-func newBench(objects ...runtime.Object) *bench {
-	b := &bench{api: fake.NewClientset(objects...), driver: &fakeDriver{volumes: map[string]*csi.Volume{}, snapshots: map[string]string{}}, events: record.NewFakeRecorder(100)}
+func newFixture(objects ...runtime.Object) *fixture {
+	b := &fixture{api: fake.NewClientset(objects...), driver: &fakeDriver{volumes: map[string]*csi.Volume{}, snapshots: map[string]string{}}, events: record.NewFakeRecorder(100)}
 	core, storage := b.api.CoreV1(), b.api.StorageV1()
 
 	b.Provisioner = &Provisioner{
 		Clients: Clients{
-			Claims:  func(namespace string) Claims { return oldClaims{core.PersistentVolumeClaims(namespace)} },
+			Claims:  func(namespace string) Claims { return noWatchListClaims{core.PersistentVolumeClaims(namespace)} },
 			Volumes: core.PersistentVolumes(), Classes: storage.StorageClasses(),
 			AttributesClasses: storage.VolumeAttributesClasses(), Nodes: core.Nodes(), CSINodes: storage.CSINodes(),
 		},
 		Driver: b.driver, Cluster: "cluster-1", Recorder: b.events, Counts: &Counts{}, Backoff: DefaultBackoff(),
-		Now: func() time.Time { return time.Unix(1000, 0) }, Watching: func(error) {},
+		Now: func() time.Time { return time.Unix(1000, 0) }, OnWatchError: func(error) {},
 	}
 
 	return b
 }
 
-func storageClass(change func(*storagev1.StorageClass)) *storagev1.StorageClass {
+func newStorageClass(change func(*storagev1.StorageClass)) *storagev1.StorageClass {
 	policy, mode := corev1.PersistentVolumeReclaimDelete, storagev1.VolumeBindingImmediate
 	class := &storagev1.StorageClass{
 		ObjectMeta: metav1.ObjectMeta{Name: "moosefs"}, Provisioner: kubernetes.DriverName, ReclaimPolicy: &policy,
@@ -203,8 +203,8 @@ func storageClass(change func(*storagev1.StorageClass)) *storagev1.StorageClass 
 	return class
 }
 
-// claimed is a claim as the controller manager leaves it for a provisioner.
-func claimed(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolumeClaim {
+// newClaim is a claim as the controller manager leaves it for a provisioner.
+func newClaim(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolumeClaim {
 	class := "moosefs"
 	claim := &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{
@@ -212,7 +212,7 @@ func claimed(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolum
 		},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany, corev1.ReadWriteOnce},
-			Resources: corev1.VolumeResourceRequirements{Requests: sized("1Gi")},
+			Resources: corev1.VolumeResourceRequirements{Requests: storageSize("1Gi")},
 		},
 	}
 
@@ -223,20 +223,20 @@ func claimed(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolum
 	return claim
 }
 
-func sized(size string) corev1.ResourceList {
+func storageSize(size string) corev1.ResourceList {
 	return corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)}
 }
 
-// bound makes a claim one that is bound to its persistent volume.
-func bound(claim *corev1.PersistentVolumeClaim) {
-	claim.Spec.VolumeName = nameOf(claim)
+// markBound makes a claim one that is bound to its persistent volume.
+func markBound(claim *corev1.PersistentVolumeClaim) {
+	claim.Spec.VolumeName = pvName(claim)
 	claim.Status.Phase = corev1.ClaimBound
 	claim.Status.Capacity = claim.Spec.Resources.Requests.DeepCopy()
 }
 
-// volumeOf is the persistent volume of a claim, in a phase.
-func volumeOf(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
-	pv := persistentVolume(claim, class, &csi.Volume{VolumeId: nameOf(claim) + ":id", CapacityBytes: 1 << 30}, &csi.CreateVolumeRequest{
+// newTestPV is the persistent volume of a claim, in a phase.
+func newTestPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
+	pv := newPV(claim, class, &csi.Volume{VolumeId: pvName(claim) + ":id", CapacityBytes: 1 << 30}, &csi.CreateVolumeRequest{
 		VolumeCapabilities: []*csi.VolumeCapability{{}},
 	})
 	pv.UID, pv.Status.Phase = types.UID("of-"+string(claim.UID)), phase
@@ -244,7 +244,7 @@ func volumeOf(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass
 	return pv
 }
 
-func (b *bench) claim(t *testing.T) *corev1.PersistentVolumeClaim {
+func (b *fixture) claim(t *testing.T) *corev1.PersistentVolumeClaim {
 	t.Helper()
 
 	claim, err := b.api.CoreV1().PersistentVolumeClaims("shop").Get(t.Context(), "db", metav1.GetOptions{})
@@ -253,7 +253,7 @@ func (b *bench) claim(t *testing.T) *corev1.PersistentVolumeClaim {
 	return claim
 }
 
-func (b *bench) volumes(t *testing.T) []corev1.PersistentVolume {
+func (b *fixture) volumes(t *testing.T) []corev1.PersistentVolume {
 	t.Helper()
 
 	list, err := b.api.CoreV1().PersistentVolumes().List(t.Context(), metav1.ListOptions{})
@@ -263,6 +263,6 @@ func (b *bench) volumes(t *testing.T) []corev1.PersistentVolume {
 }
 
 var (
-	errWrong   = status.Error(codes.InvalidArgument, "parameters.copies: \"12\" is not a number of copies in 1..9")
-	errNoLease = errors.New("it has no lease with the quorum")
+	errBadParameter = status.Error(codes.InvalidArgument, "parameters.copies: \"12\" is not a number of copies in 1..9")
+	errNoLease      = errors.New("it has no lease with the quorum")
 )

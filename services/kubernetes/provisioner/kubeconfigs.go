@@ -40,7 +40,7 @@ func (k Kubeconfigs) Server() ([]byte, error) {
 	}
 
 	for _, cluster := range config.Clusters {
-		cluster.Server, err = k.from(cluster.Server)
+		cluster.Server, err = k.externalURL(cluster.Server)
 		if err != nil {
 			return nil, err
 		}
@@ -49,18 +49,18 @@ func (k Kubeconfigs) Server() ([]byte, error) {
 	return clientcmd.Write(*config)
 }
 
-// from another machine a server that calls itself 127.0.0.1 is at this node's address.
-func (k Kubeconfigs) from(server string) (string, error) {
-	at, err := url.Parse(server)
+// externalURL another machine a server that calls itself 127.0.0.1 is at this node's address.
+func (k Kubeconfigs) externalURL(server string) (string, error) {
+	u, err := url.Parse(server)
 	if err != nil {
 		return "", fmt.Errorf("k3s's kubeconfig: %w", err)
 	}
 
-	if ip, err := netip.ParseAddr(at.Hostname()); err == nil && ip.IsLoopback() {
-		at.Host = net.JoinHostPort(k.Address.String(), at.Port())
+	if ip, err := netip.ParseAddr(u.Hostname()); err == nil && ip.IsLoopback() {
+		u.Host = net.JoinHostPort(k.Address.String(), u.Port())
 	}
 
-	return at.String(), nil
+	return u.String(), nil
 }
 
 // Replace ours by another one, which has all that it needs inside, and return its path. One that k3s
@@ -70,7 +70,7 @@ func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 		return "", false, errors.New("by its configuration this node makes no volumes for claims: add kubernetes: {enabled: true, kubeconfig: /var/lib/antler/kubeconfig} to the cluster file first")
 	}
 
-	err = usable(raw)
+	err = validateKubeconfig(raw)
 	if err != nil || k.Ours == k.Servers {
 		return k.Ours, true, err
 	}
@@ -83,14 +83,14 @@ func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 	return k.Ours, false, writeSecret(k.Ours, raw)
 }
 
-// usable on a node that has nothing but it.
-func usable(raw []byte) error {
+// validateKubeconfig on a node that has nothing but it.
+func validateKubeconfig(raw []byte) error {
 	parsed, err := clientcmd.Load(raw)
 	if err != nil {
 		return fmt.Errorf("this is no kubeconfig: %w", err)
 	}
 
-	for _, path := range filesOf(parsed) {
+	for _, path := range referencedFiles(parsed) {
 		return fmt.Errorf("it names the file %s, which is not on the node: `kubectl config view --flatten --minify --raw` prints one that has all inside", path)
 	}
 
@@ -99,10 +99,10 @@ func usable(raw []byte) error {
 		return fmt.Errorf("this kubeconfig can't be used: %w", err)
 	}
 
-	return refuse(config)
+	return rejectUnsafeConfig(config)
 }
 
-func filesOf(config *api.Config) []string {
+func referencedFiles(config *api.Config) []string {
 	var paths []string
 
 	add := func(named ...string) {

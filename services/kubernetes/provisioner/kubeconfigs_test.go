@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const ofK3s = `apiVersion: v1
+const k3sKubeconfig = `apiVersion: v1
 kind: Config
 clusters: [{name: default, cluster: {server: "https://127.0.0.1:6443", certificate-authority-data: Y2E=}}]
 users: [{name: default, user: {token: secret}}]
@@ -25,12 +25,12 @@ func TestServersKubeconfigIsForOthers(t *testing.T) {
 	_, err := files.Server()
 	require.ErrorContains(t, err, "k3s has not written its kubeconfig yet")
 
-	require.NoError(t, os.WriteFile(path, []byte(ofK3s), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(k3sKubeconfig), 0o600))
 
 	raw, err := files.Server()
 	require.NoError(t, err)
 	require.Contains(t, string(raw), "https://10.5.0.1:6443")
-	require.NoError(t, usable(raw), "another node can work with it")
+	require.NoError(t, validateKubeconfig(raw), "another node can work with it")
 
 	_, err = Kubeconfigs{}.Server()
 	require.ErrorContains(t, err, "no k3s server is configured on this node")
@@ -42,9 +42,9 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 
 	for wrong, want := range map[string]string{
 		"photos": "this is no kubeconfig",
-		strings.Replace(ofK3s, "certificate-authority-data: Y2E=", "certificate-authority: /home/ann/ca.crt", 1):                               "it names the file /home/ann/ca.crt",
-		strings.Replace(ofK3s, "certificate-authority-data: Y2E=", "insecure-skip-tls-verify: true", 1):                                        "insecure-skip-tls-verify",
-		strings.Replace(ofK3s, "token: secret", "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Never}", 1): "would run \"sh\" on this node",
+		strings.Replace(k3sKubeconfig, "certificate-authority-data: Y2E=", "certificate-authority: /home/ann/ca.crt", 1):                               "it names the file /home/ann/ca.crt",
+		strings.Replace(k3sKubeconfig, "certificate-authority-data: Y2E=", "insecure-skip-tls-verify: true", 1):                                        "insecure-skip-tls-verify",
+		strings.Replace(k3sKubeconfig, "token: secret", "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Never}", 1): "would run \"sh\" on this node",
 	} {
 		_, _, err := files.Replace([]byte(wrong))
 		require.ErrorContains(t, err, want)
@@ -52,27 +52,27 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 	}
 
 	for range 2 {
-		at, kept, err := files.Replace([]byte(ofK3s))
+		written, kept, err := files.Replace([]byte(k3sKubeconfig))
 		require.NoError(t, err)
 		require.False(t, kept)
-		require.Equal(t, path, at)
+		require.Equal(t, path, written)
 	}
 
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 
-	_, err = Load(path)
+	_, err = LoadKubeconfig(path)
 	require.NoError(t, err)
 
 	left, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
 	require.Len(t, left, 1)
 
-	_, kept, err := Kubeconfigs{Ours: path, Servers: path}.Replace([]byte(ofK3s))
+	_, kept, err := Kubeconfigs{Ours: path, Servers: path}.Replace([]byte(k3sKubeconfig))
 	require.NoError(t, err)
 	require.True(t, kept, "k3s writes it")
 
-	_, _, err = Kubeconfigs{}.Replace([]byte(ofK3s))
+	_, _, err = Kubeconfigs{}.Replace([]byte(k3sKubeconfig))
 	require.ErrorContains(t, err, "kubernetes: {enabled: true")
 }

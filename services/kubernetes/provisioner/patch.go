@@ -13,9 +13,9 @@ import (
 // merged by the API server, so that nobody else's entries are lost.
 type patch map[string]any
 
-// of returns a patch with the parts, which the API server refuses for another
+// newPatch returns a patch with the parts, which the API server refuses for another
 // object than the one with this UID.
-func of(uid types.UID, metadata map[string]any, parts patch) patch {
+func newPatch(uid types.UID, metadata map[string]any, parts patch) patch {
 	if metadata == nil {
 		metadata = map[string]any{}
 	}
@@ -31,12 +31,12 @@ func of(uid types.UID, metadata map[string]any, parts patch) patch {
 }
 
 // finalizerPatch puts a finalizer on or takes it off.
-func finalizerPatch(uid types.UID, finalizer string, on bool) patch {
-	if on {
-		return of(uid, map[string]any{"finalizers": []string{finalizer}}, nil)
+func finalizerPatch(uid types.UID, finalizer string, add bool) patch {
+	if add {
+		return newPatch(uid, map[string]any{"finalizers": []string{finalizer}}, nil)
 	}
 
-	return of(uid, map[string]any{"$deleteFromPrimitiveList/finalizers": []string{finalizer}}, nil)
+	return newPatch(uid, map[string]any{"$deleteFromPrimitiveList/finalizers": []string{finalizer}}, nil)
 }
 
 func (p *Provisioner) patchClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim, change patch, subresources ...string) (*corev1.PersistentVolumeClaim, error) {

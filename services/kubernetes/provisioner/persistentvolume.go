@@ -19,8 +19,8 @@ import (
 // over from the other.
 const volumeFinalizer = "external-provisioner.volume.kubernetes.io/finalizer"
 
-// persistentVolume is what tells Kubernetes of a volume.
-func persistentVolume(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, made *csi.Volume, request *csi.CreateVolumeRequest) *corev1.PersistentVolume {
+// newPV is what tells Kubernetes of a volume.
+func newPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, resp *csi.Volume, request *csi.CreateVolumeRequest) *corev1.PersistentVolume {
 	reclaim := corev1.PersistentVolumeReclaimDelete
 	if class.ReclaimPolicy != nil {
 		reclaim = *class.ReclaimPolicy
@@ -28,23 +28,23 @@ func persistentVolume(claim *corev1.PersistentVolumeClaim, class *storagev1.Stor
 
 	pv := &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{
-			Name:        nameOf(claim),
+			Name:        pvName(claim),
 			Annotations: map[string]string{annotationProvisionedBy: kubernetes.DriverName},
 		},
 		Spec: corev1.PersistentVolumeSpec{
 			StorageClassName:              class.Name,
-			AccessModes:                   widestFirst(claim.Spec.AccessModes),
+			AccessModes:                   sortAccessModes(claim.Spec.AccessModes),
 			VolumeMode:                    claim.Spec.VolumeMode,
 			MountOptions:                  class.MountOptions,
 			PersistentVolumeReclaimPolicy: reclaim,
 			VolumeAttributesClassName:     claim.Spec.VolumeAttributesClassName,
-			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(made.GetCapacityBytes(), resource.BinarySI)},
+			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(resp.GetCapacityBytes(), resource.BinarySI)},
 			ClaimRef: &corev1.ObjectReference{
 				APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID,
 			},
-			NodeAffinity: affinity(made.GetAccessibleTopology()),
+			NodeAffinity: nodeAffinity(resp.GetAccessibleTopology()),
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
-				Driver: kubernetes.DriverName, VolumeHandle: made.GetVolumeId(), VolumeAttributes: made.GetVolumeContext(),
+				Driver: kubernetes.DriverName, VolumeHandle: resp.GetVolumeId(), VolumeAttributes: resp.GetVolumeContext(),
 				FSType: request.GetVolumeCapabilities()[0].GetMount().GetFsType(),
 			}},
 		},
@@ -57,10 +57,10 @@ func persistentVolume(claim *corev1.PersistentVolumeClaim, class *storagev1.Stor
 	return pv
 }
 
-// widestFirst returns access modes in the order of how much they let pods do. kubelet mounts
+// sortAccessModes returns access modes in the order of how much they let pods do. kubelet mounts
 // a volume by the first one only (csi_mounter.go): one that nobody may write to would never
 // have anything in it.
-func widestFirst(modes []corev1.PersistentVolumeAccessMode) []corev1.PersistentVolumeAccessMode {
+func sortAccessModes(modes []corev1.PersistentVolumeAccessMode) []corev1.PersistentVolumeAccessMode {
 	order := []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod, corev1.ReadOnlyMany}
 
 	return slices.SortedStableFunc(slices.Values(modes), func(a, b corev1.PersistentVolumeAccessMode) int {
@@ -68,8 +68,8 @@ func widestFirst(modes []corev1.PersistentVolumeAccessMode) []corev1.PersistentV
 	})
 }
 
-// affinity to the nodes from which the volume is to be had.
-func affinity(topologies []*csi.Topology) *corev1.VolumeNodeAffinity {
+// nodeAffinity to the nodes from which the volume is to be had.
+func nodeAffinity(topologies []*csi.Topology) *corev1.VolumeNodeAffinity {
 	var terms []corev1.NodeSelectorTerm
 
 	for _, topology := range topologies {

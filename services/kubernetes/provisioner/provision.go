@@ -28,50 +28,50 @@ const (
 
 // provision makes a claim's volume and its persistent volume.
 func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	class, err := p.class(ctx, claim)
+	class, err := p.getStorageClass(ctx, claim)
 	if err != nil {
 		return err
 	}
 
-	ready, err := p.placed(ctx, claim, class)
+	ready, err := p.checkSelectedNode(ctx, claim, class)
 	if err != nil || !ready {
 		return err
 	}
 
-	request, err := p.request(ctx, claim, class)
+	request, err := p.newCreateRequest(ctx, claim, class)
 	if err != nil {
 		return err
 	}
 
-	secret, err := stageSecret(claim, class)
+	secret, err := stageSecretRef(claim, class)
 	if err != nil {
 		return err
 	}
 
-	claim, err = p.keepClaim(ctx, claim)
+	claim, err = p.addClaimFinalizer(ctx, claim)
 	if err != nil {
 		return err
 	}
 
 	// What was known of it may have been old.
 	if claim.Spec.VolumeName != "" {
-		return p.settle(ctx, claim)
+		return p.finalizeClaim(ctx, claim)
 	}
 
-	made, err := p.Driver.CreateVolume(ctx, request)
-	if final(err) {
+	resp, err := p.Driver.CreateVolume(ctx, request)
+	if isFinalError(err) {
 		// A claim for which nothing was made must not wait for us to be deleted.
-		return both(err, p.settle(ctx, claim))
+		return withFollowUp(err, p.finalizeClaim(ctx, claim))
 	}
 
 	if err != nil {
 		return err
 	}
 
-	pv := persistentVolume(claim, class, made.GetVolume(), request)
+	pv := newPV(claim, class, resp.GetVolume(), request)
 	pv.Spec.CSI.NodeStageSecretRef = secret
 
-	isNew, err := p.announce(ctx, pv)
+	isNew, err := p.createPV(ctx, pv)
 	if err != nil {
 		return err
 	}
@@ -79,15 +79,15 @@ func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVol
 	// Until it is bound a claim may be looked at more than once.
 	if isNew {
 		p.Counts.Provisioned.Add(1)
-		p.Recorder.Eventf(claim, corev1.EventTypeNormal, "ProvisioningSucceeded", "made volume %s", made.GetVolume().GetVolumeId())
+		p.Recorder.Eventf(claim, corev1.EventTypeNormal, "ProvisioningSucceeded", "made volume %s", resp.GetVolume().GetVolumeId())
 	}
 
-	return p.dropClaimFinalizer(ctx, claim)
+	return p.removeClaimFinalizer(ctx, claim)
 }
 
-// final reports whether the driver surely has not done what it was asked for, nor
+// isFinalError reports whether the driver surely has not done what it was asked for, nor
 // would if it were asked the same again.
-func final(err error) bool {
+func isFinalError(err error) bool {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.OutOfRange, codes.NotFound, codes.AlreadyExists, codes.FailedPrecondition, codes.ResourceExhausted:
 		return true
@@ -96,9 +96,9 @@ func final(err error) bool {
 	}
 }
 
-// class returns the claim's StorageClass.
-func (p *Provisioner) class(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*storagev1.StorageClass, error) {
-	name := classOf(claim)
+// getStorageClass returns the claim's StorageClass.
+func (p *Provisioner) getStorageClass(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*storagev1.StorageClass, error) {
+	name := storageClassName(claim)
 
 	class, err := p.Classes.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -112,10 +112,10 @@ func (p *Provisioner) class(ctx context.Context, claim *corev1.PersistentVolumeC
 	return class, nil
 }
 
-// placed reports whether the claim need not wait for the scheduler, which with
+// checkSelectedNode reports whether the claim need not wait for the scheduler, which with
 // WaitForFirstConsumer names a node. If none of this cluster's it is asked for
 // another one.
-func (p *Provisioner) placed(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (bool, error) {
+func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (bool, error) {
 	if class.VolumeBindingMode == nil || *class.VolumeBindingMode != storagev1.VolumeBindingWaitForFirstConsumer {
 		return true, nil
 	}
@@ -134,7 +134,7 @@ func (p *Provisioner) placed(ctx context.Context, claim *corev1.PersistentVolume
 		return true, nil
 	}
 
-	_, err = p.patchClaim(ctx, claim, of(claim.UID, map[string]any{"annotations": map[string]any{annotationSelectedNode: nil}}, nil))
+	_, err = p.patchClaim(ctx, claim, newPatch(claim.UID, map[string]any{"annotations": map[string]any{annotationSelectedNode: nil}}, nil))
 	if err != nil {
 		return false, fmt.Errorf("ask the scheduler for another node than %s: %w", name, err)
 	}
@@ -143,8 +143,8 @@ func (p *Provisioner) placed(ctx context.Context, claim *corev1.PersistentVolume
 		name, p.Cluster, kubernetes.TopologyKey)
 }
 
-// request is what CSI is asked for.
-func (p *Provisioner) request(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*csi.CreateVolumeRequest, error) {
+// newCreateRequest is what CSI is asked for.
+func (p *Provisioner) newCreateRequest(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*csi.CreateVolumeRequest, error) {
 	if claim.Spec.Selector != nil {
 		return nil, fmt.Errorf("claim.spec.selector: a volume that is made for a claim can't be selected by labels: remove it")
 	}
@@ -155,26 +155,26 @@ func (p *Provisioner) request(ctx context.Context, claim *corev1.PersistentVolum
 	}
 
 	maps.Copy(parameters, map[string]string{
-		parameterClaim: claim.Name, parameterNamespace: claim.Namespace, parameterVolume: nameOf(claim),
+		parameterClaim: claim.Name, parameterNamespace: claim.Namespace, parameterVolume: pvName(claim),
 	})
 
-	capabilities, err := capabilitiesOf(claim, class)
+	capabilities, err := volumeCapabilities(claim, class)
 	if err != nil {
 		return nil, err
 	}
 
-	mutable, err := p.mutable(ctx, claim)
+	mutable, err := p.mutableParameters(ctx, claim)
 	if err != nil {
 		return nil, err
 	}
 
-	source, err := p.source(ctx, claim)
+	source, err := p.contentSource(ctx, claim)
 	if err != nil {
 		return nil, err
 	}
 
 	return &csi.CreateVolumeRequest{
-		Name: nameOf(claim), Parameters: parameters, MutableParameters: mutable,
+		Name: pvName(claim), Parameters: parameters, MutableParameters: mutable,
 		VolumeCapabilities: capabilities, VolumeContentSource: source,
 		CapacityRange: &csi.CapacityRange{
 			RequiredBytes: claim.Spec.Resources.Requests.Storage().Value(),
@@ -183,8 +183,8 @@ func (p *Provisioner) request(ctx context.Context, claim *corev1.PersistentVolum
 	}, nil
 }
 
-// capabilitiesOf returns one for each access mode.
-func capabilitiesOf(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) ([]*csi.VolumeCapability, error) {
+// volumeCapabilities returns one for each access mode.
+func volumeCapabilities(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) ([]*csi.VolumeCapability, error) {
 	modes := map[corev1.PersistentVolumeAccessMode]csi.VolumeCapability_AccessMode_Mode{
 		corev1.ReadWriteOnce:    csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER,
 		corev1.ReadWriteOncePod: csi.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER,
@@ -217,8 +217,8 @@ func capabilitiesOf(claim *corev1.PersistentVolumeClaim, class *storagev1.Storag
 	return out, nil
 }
 
-// mutable are the parameters of the claim's VolumeAttributesClass, if it has one.
-func (p *Provisioner) mutable(ctx context.Context, claim *corev1.PersistentVolumeClaim) (map[string]string, error) {
+// mutableParameters are the parameters of the claim's VolumeAttributesClass, if it has one.
+func (p *Provisioner) mutableParameters(ctx context.Context, claim *corev1.PersistentVolumeClaim) (map[string]string, error) {
 	if claim.Spec.VolumeAttributesClassName == nil || *claim.Spec.VolumeAttributesClassName == "" {
 		return nil, nil
 	}
@@ -230,11 +230,11 @@ func (p *Provisioner) mutable(ctx context.Context, claim *corev1.PersistentVolum
 		return nil, fmt.Errorf("get VolumeAttributesClass %q: %w", name, err)
 	}
 
-	return class.Parameters, ofThisDriver(class)
+	return class.Parameters, checkClassDriver(class)
 }
 
-// ofThisDriver refuses a class of another driver.
-func ofThisDriver(class *storagev1.VolumeAttributesClass) error {
+// checkClassDriver refuses a class of another driver.
+func checkClassDriver(class *storagev1.VolumeAttributesClass) error {
 	if class.DriverName == kubernetes.DriverName {
 		return nil
 	}
@@ -243,26 +243,26 @@ func ofThisDriver(class *storagev1.VolumeAttributesClass) error {
 		class.Name, class.DriverName, kubernetes.DriverName)
 }
 
-// announce creates the persistent volume and reports whether it is new. One that
+// createPV creates the persistent volume and reports whether it is new. One that
 // is there already must be the same claim's, and of the same volume.
-func (p *Provisioner) announce(ctx context.Context, pv *corev1.PersistentVolume) (bool, error) {
+func (p *Provisioner) createPV(ctx context.Context, pv *corev1.PersistentVolume) (bool, error) {
 	_, err := p.Volumes.Create(ctx, pv, metav1.CreateOptions{})
 	if !apierrors.IsAlreadyExists(err) {
-		return err == nil, described(err, "create persistent volume", pv.Name)
+		return err == nil, wrapError(err, "create persistent volume", pv.Name)
 	}
 
-	have, err := p.Volumes.Get(ctx, pv.Name, metav1.GetOptions{})
+	existing, err := p.Volumes.Get(ctx, pv.Name, metav1.GetOptions{})
 	if err != nil {
-		return false, described(err, "get persistent volume", pv.Name)
+		return false, wrapError(err, "get persistent volume", pv.Name)
 	}
 
-	if !sameClaim(have, pv.Spec.ClaimRef.UID) || have.Spec.CSI == nil || have.Spec.CSI.VolumeHandle != pv.Spec.CSI.VolumeHandle {
+	if !isBoundTo(existing, pv.Spec.ClaimRef.UID) || existing.Spec.CSI == nil || existing.Spec.CSI.VolumeHandle != pv.Spec.CSI.VolumeHandle {
 		return false, fmt.Errorf("persistent volume %s: somebody else has made it, and not for this claim: delete it", pv.Name)
 	}
 
 	return false, nil
 }
 
-func sameClaim(pv *corev1.PersistentVolume, uid types.UID) bool {
+func isBoundTo(pv *corev1.PersistentVolume, uid types.UID) bool {
 	return pv.Spec.ClaimRef != nil && pv.Spec.ClaimRef.UID == uid
 }

@@ -27,10 +27,10 @@ type Driver interface {
 	ControllerModifyVolume(ctx context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error)
 	CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error)
 	DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error)
-	// HandleOf returns the handle of the volume that CreateVolume made for a
+	// FindVolumeHandle returns the handle of the volume that CreateVolume made for a
 	// name, empty if there is none. SnapshotHandleOf does the same for snapshots.
-	HandleOf(ctx context.Context, name string) (string, error)
-	SnapshotHandleOf(ctx context.Context, name string) (string, error)
+	FindVolumeHandle(ctx context.Context, name string) (string, error)
+	FindSnapshotHandle(ctx context.Context, name string) (string, error)
 	ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error)
 }
 
@@ -58,10 +58,10 @@ type Provisioner struct {
 	Counts   *Counts
 	Backoff  Backoff
 	Now      func() time.Time
-	// Watching is told why a watch ended, each time one does.
-	Watching func(error)
-	// TakesSnapshots: the cluster has VolumeSnapshots.
-	TakesSnapshots bool
+	// OnWatchError is told why a watch ended, each time one does.
+	OnWatchError func(error)
+	// SnapshotsEnabled: the cluster has VolumeSnapshots.
+	SnapshotsEnabled bool
 }
 
 // Workers at once. Changes of volumes wait for each other, the API server's
@@ -76,17 +76,17 @@ const (
 // errNotSynced: the API server has not told all there is in time.
 var errNotSynced = errors.New("the API server did not list all claims and persistent volumes in time: try again")
 
-// syncTime is how long the first lists may take.
-const syncTime = time.Minute
+// cacheSyncTimeout is how long the first lists may take.
+const cacheSyncTimeout = time.Minute
 
 // Run works until ctx ends. It returns nil then, when all workers have ended.
 func (p *Provisioner) Run(ctx context.Context) error {
-	claims, err := newQueue(p, claimsOf(p.Clients), &corev1.PersistentVolumeClaim{}, reasonProvision, claimMatters, p.syncClaim)
+	claims, err := newQueue(p, claimListWatch(p.Clients), &corev1.PersistentVolumeClaim{}, reasonProvision, claimNeedsSync, p.syncClaim)
 	if err != nil {
 		return err
 	}
 
-	volumes, err := newQueue(p, volumesOf(p.Clients), &corev1.PersistentVolume{}, reasonDelete, volumeMatters, p.syncVolume)
+	volumes, err := newQueue(p, volumeListWatch(p.Clients), &corev1.PersistentVolume{}, reasonDelete, isOurVolume, p.syncVolume)
 	if err != nil {
 		return err
 	}
@@ -96,13 +96,13 @@ func (p *Provisioner) Run(ctx context.Context) error {
 	claims.run(ctx, group, claimWorkers)
 	volumes.run(ctx, group, volumeWorkers)
 
-	if p.TakesSnapshots {
-		snapshots, err := newQueue(p, metadataOnly(p.SnapshotList), partial("VolumeSnapshot"), reasonSnapshot, snapshotMatters, p.syncSnapshot)
+	if p.SnapshotsEnabled {
+		snapshots, err := newQueue(p, metadataListWatch(p.SnapshotList), newPartialObject("VolumeSnapshot"), reasonSnapshot, snapshotNeedsSync, p.syncSnapshot)
 		if err != nil {
 			return err
 		}
 
-		contents, err := newQueue(p, metadataOnly(p.ContentList), partial("VolumeSnapshotContent"), reasonSnapshot, contentMatters, p.syncContent)
+		contents, err := newQueue(p, metadataListWatch(p.ContentList), newPartialObject("VolumeSnapshotContent"), reasonSnapshot, contentNeedsSync, p.syncContent)
 		if err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func (p *Provisioner) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-func claimsOf(c Clients) *cache.ListWatch {
+func claimListWatch(c Clients) *cache.ListWatch {
 	all := c.Claims(metav1.NamespaceAll)
 
 	return &cache.ListWatch{
@@ -127,7 +127,7 @@ func claimsOf(c Clients) *cache.ListWatch {
 	}
 }
 
-func volumesOf(c Clients) *cache.ListWatch {
+func volumeListWatch(c Clients) *cache.ListWatch {
 	all := c.Volumes
 
 	return &cache.ListWatch{
@@ -140,7 +140,7 @@ func volumesOf(c Clients) *cache.ListWatch {
 	}
 }
 
-func metadataOnly(all MetadataList) *cache.ListWatch {
+func metadataListWatch(all MetadataList) *cache.ListWatch {
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			return all.List(ctx, options)
@@ -151,8 +151,8 @@ func metadataOnly(all MetadataList) *cache.ListWatch {
 	}
 }
 
-// partial is an object of the snapshot group of which only the metadata is known.
-func partial(kind string) *metav1.PartialObjectMetadata {
+// newPartialObject is an object of the snapshot group of which only the metadata is known.
+func newPartialObject(kind string) *metav1.PartialObjectMetadata {
 	o := &metav1.PartialObjectMetadata{}
 	o.SetGroupVersionKind(snapshotVersion().WithKind(kind))
 

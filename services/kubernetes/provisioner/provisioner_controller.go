@@ -49,24 +49,24 @@ func (*Controller) Outputs() []controller.Output {
 
 // worker is the one that runs.
 type worker struct {
-	epoch uint64
-	stop  context.CancelFunc
+	epoch  uint64
+	cancel context.CancelFunc
 	Running
 }
 
-// end stops it and waits: there are never two.
-func (w *worker) end() {
+// stopAndWait stops it and waits: there are never two.
+func (w *worker) stopAndWait() {
 	if w != nil {
-		w.stop()
+		w.cancel()
 		<-w.Ended()
 	}
 }
 
 // Run implements controller.Controller.
 func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	var now *worker
+	var current *worker
 
-	defer func() { now.end() }()
+	defer func() { current.stopAndWait() }()
 
 	ticker := time.NewTicker(statusInterval)
 	defer ticker.Stop()
@@ -85,20 +85,20 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 			return err
 		}
 
-		if now != nil && (master == nil || now.epoch != master.Epoch) {
-			now.end()
-			now = nil
+		if current != nil && (master == nil || current.epoch != master.Epoch) {
+			current.stopAndWait()
+			current = nil
 
 			logger.Info("claims are no longer provisioned here")
 		}
 
-		if master != nil && now == nil {
-			now = c.start(ctx, master.Epoch)
+		if master != nil && current == nil {
+			current = c.start(ctx, master.Epoch)
 
 			logger.Info("claims are provisioned here", zap.Uint64("epoch", master.Epoch))
 		}
 
-		if err := c.report(ctx, r, now); err != nil {
+		if err := c.updateStatus(ctx, r, current); err != nil {
 			return err
 		}
 
@@ -109,16 +109,16 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 func (c *Controller) start(ctx context.Context, epoch uint64) *worker {
 	ctx, stop := context.WithCancel(ctx)
 
-	return &worker{epoch: epoch, stop: stop, Running: c.Start(ctx, epoch)}
+	return &worker{epoch: epoch, cancel: stop, Running: c.Start(ctx, epoch)}
 }
 
-func (c *Controller) report(ctx context.Context, r controller.Writer, now *worker) error {
+func (c *Controller) updateStatus(ctx context.Context, r controller.Writer, current *worker) error {
 	spec := resources.ProvisionerStatusSpec{Phase: resources.ProvisionerIdle, Kubeconfig: c.Kubeconfig, Done: c.Counts.Read()}
 
-	if now != nil {
-		connection := now.Connection()
+	if current != nil {
+		connection := current.Connection()
 
-		spec.Epoch, spec.Server, spec.Phase = now.epoch, connection.Server, resources.ProvisionerConnecting
+		spec.Epoch, spec.Server, spec.Phase = current.epoch, connection.Server, resources.ProvisionerConnecting
 		if connection.Working {
 			spec.Phase = resources.ProvisionerWorking
 		}

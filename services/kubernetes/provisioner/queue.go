@@ -17,30 +17,30 @@ import (
 
 // Backoff is the time until a failed attempt is made again: at first, and at
 // most after it has doubled a few times.
-type Backoff struct{ First, Most time.Duration }
+type Backoff struct{ Initial, Max time.Duration }
 
 // DefaultBackoff is long enough for a StorageClass that is wrong, and short
 // enough for a master that is moving.
-func DefaultBackoff() Backoff { return Backoff{First: time.Second, Most: 2 * time.Minute} }
+func DefaultBackoff() Backoff { return Backoff{Initial: time.Second, Max: 2 * time.Minute} }
 
 // queue has the objects of a kind looked at by workers, each by one at a time.
 type queue[T runtime.Object] struct {
 	p        *Provisioner
 	informer cache.SharedIndexInformer
 	work     workqueue.TypedRateLimitingInterface[string]
-	// matters reports whether there may be something to do about an object.
-	matters func(T) bool
-	sync    func(context.Context, T) error
+	// needsSync reports whether there may be something to do about an object.
+	needsSync func(T) bool
+	sync      func(context.Context, T) error
 	// reason of the event about a failure.
 	reason string
 }
 
-func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, of T, reason string, matters func(T) bool, sync func(context.Context, T) error) (*queue[T], error) {
+func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, example T, reason string, needsSync func(T) bool, sync func(context.Context, T) error) (*queue[T], error) {
 	q := &queue[T]{
-		p: p, reason: reason, matters: matters, sync: sync,
-		informer: cache.NewSharedIndexInformer(cache.ToListWatcherWithWatchListSemantics(lw, p.Claims(metav1.NamespaceAll)), of, 0, cache.Indexers{}),
+		p: p, reason: reason, needsSync: needsSync, sync: sync,
+		informer: cache.NewSharedIndexInformer(cache.ToListWatcherWithWatchListSemantics(lw, p.Claims(metav1.NamespaceAll)), example, 0, cache.Indexers{}),
 		work: workqueue.NewTypedRateLimitingQueue(
-			workqueue.NewTypedItemExponentialFailureRateLimiter[string](p.Backoff.First, p.Backoff.Most)),
+			workqueue.NewTypedItemExponentialFailureRateLimiter[string](p.Backoff.Initial, p.Backoff.Max)),
 	}
 
 	// Who manages which field is most of an object, and nothing to us.
@@ -50,8 +50,8 @@ func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, of T, reaso
 		}
 
 		// Events say what an object is by this.
-		if partial, is := o.(*metav1.PartialObjectMetadata); is {
-			partial.SetGroupVersionKind(of.GetObjectKind().GroupVersionKind())
+		if partial, ok := o.(*metav1.PartialObjectMetadata); ok {
+			partial.SetGroupVersionKind(example.GetObjectKind().GroupVersionKind())
 		}
 
 		return o, nil
@@ -60,22 +60,22 @@ func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, of T, reaso
 		return nil, err
 	}
 
-	err = q.informer.SetWatchErrorHandlerWithContext(func(_ context.Context, _ *cache.Reflector, err error) { p.Watching(err) })
+	err = q.informer.SetWatchErrorHandlerWithContext(func(_ context.Context, _ *cache.Reflector, err error) { p.OnWatchError(err) })
 	if err != nil {
 		return nil, err
 	}
 
 	_, err = q.informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc: q.add,
-		UpdateFunc: func(before, now any) {
+		UpdateFunc: func(before, current any) {
 			// An attempt that fails writes to the object as well. That must not be
 			// a reason to make the next one at once.
-			old, is := before.(T)
-			if is && !asksForMore(old, now.(T)) {
+			old, ok := before.(T)
+			if ok && !inputsChanged(old, current.(T)) {
 				return
 			}
 
-			q.add(now)
+			q.add(current)
 		},
 	})
 
@@ -92,16 +92,16 @@ func (q *queue[T]) run(ctx context.Context, group *errgroup.Group, workers int) 
 		return nil
 	})
 	group.Go(func() error {
-		limited, cancel := context.WithTimeout(ctx, syncTime)
+		syncCtx, cancel := context.WithTimeout(ctx, cacheSyncTimeout)
 		defer cancel()
 
-		if !cache.WaitForCacheSync(limited.Done(), q.informer.HasSynced) && ctx.Err() == nil {
+		if !cache.WaitForCacheSync(syncCtx.Done(), q.informer.HasSynced) && ctx.Err() == nil {
 			return errNotSynced
 		}
 
 		for range workers {
 			group.Go(func() error {
-				for q.next(ctx) {
+				for q.processNext(ctx) {
 				}
 
 				return nil
@@ -112,14 +112,14 @@ func (q *queue[T]) run(ctx context.Context, group *errgroup.Group, workers int) 
 	})
 }
 
-// asksForMore reports whether somebody else than the provisioner has changed what
+// inputsChanged reports whether somebody else than the provisioner has changed what
 // it looks at. A new object of an old name is another one.
-func asksForMore(before, now runtime.Object) bool {
-	return !equality.Semantic.DeepEqual(asked(before), asked(now))
+func inputsChanged(before, current runtime.Object) bool {
+	return !equality.Semantic.DeepEqual(syncInputs(before), syncInputs(current))
 }
 
-// asked is what of an object others write.
-func asked(o runtime.Object) any {
+// syncInputs is what of an object others write.
+func syncInputs(o runtime.Object) any {
 	type common struct {
 		UID         types.UID
 		Deleted     bool
@@ -143,8 +143,8 @@ func asked(o runtime.Object) any {
 }
 
 func (q *queue[T]) add(o any) {
-	object, is := o.(T)
-	if !is || !q.matters(object) {
+	object, ok := o.(T)
+	if !ok || !q.needsSync(object) {
 		return
 	}
 
@@ -153,10 +153,10 @@ func (q *queue[T]) add(o any) {
 	}
 }
 
-// next works on one object; false once the queue is shut down.
-func (q *queue[T]) next(ctx context.Context) bool {
-	key, over := q.work.Get()
-	if over {
+// processNext works on one object; false once the queue is shut down.
+func (q *queue[T]) processNext(ctx context.Context) bool {
+	key, shutdown := q.work.Get()
+	if shutdown {
 		return false
 	}
 	defer q.work.Done(key)
@@ -183,19 +183,19 @@ func (q *queue[T]) next(ctx context.Context) bool {
 	}
 
 	q.work.AddRateLimited(key)
-	q.tell(object, err)
+	q.recordFailure(object, err)
 
 	return true
 }
 
-// tell whoever looks at the object why there is no progress.
-func (q *queue[T]) tell(object T, err error) {
-	for _, f := range failuresOf(err, q.reason) {
-		if passing(f.err) {
+// recordFailure whoever looks at the object why there is no progress.
+func (q *queue[T]) recordFailure(object T, err error) {
+	for _, f := range toEventErrors(err, q.reason) {
+		if isTransient(f.err) {
 			continue
 		}
 
 		q.p.Counts.Failed.Add(1)
-		q.p.Recorder.Event(object, corev1.EventTypeWarning, f.reason, text(f.err))
+		q.p.Recorder.Event(object, corev1.EventTypeWarning, f.reason, errorMessage(f.err))
 	}
 }

@@ -11,24 +11,24 @@ import (
 	"antler/services/kubernetes"
 )
 
-// volumeMatters reports whether a persistent volume was provisioned by this
+// isOurVolume reports whether a persistent volume was provisioned by this
 // driver. No other is ever touched.
-func volumeMatters(pv *corev1.PersistentVolume) bool {
+func isOurVolume(pv *corev1.PersistentVolume) bool {
 	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == kubernetes.DriverName && pv.Annotations[annotationProvisionedBy] == kubernetes.DriverName
 }
 
-// released reports whether the volume is to be deleted: its claim is gone, and
+// shouldDelete reports whether the volume is to be deleted: its claim is gone, and
 // whoever made the class wanted it to go with it.
-func released(pv *corev1.PersistentVolume) bool {
-	return volumeMatters(pv) && pv.Status.Phase == corev1.VolumeReleased && pv.Spec.ClaimRef != nil &&
+func shouldDelete(pv *corev1.PersistentVolume) bool {
+	return isOurVolume(pv) && pv.Status.Phase == corev1.VolumeReleased && pv.Spec.ClaimRef != nil &&
 		pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete &&
-		(pv.DeletionTimestamp == nil || has(pv.ObjectMeta, volumeFinalizer))
+		(pv.DeletionTimestamp == nil || hasFinalizer(pv.ObjectMeta, volumeFinalizer))
 }
 
 // syncVolume does what is to be done about a persistent volume.
 func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
-	if !released(pv) {
-		return p.fitFinalizer(ctx, pv)
+	if !shouldDelete(pv) {
+		return p.syncVolumeFinalizer(ctx, pv)
 	}
 
 	// Somebody may just have changed the policy to Retain.
@@ -38,10 +38,10 @@ func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolum
 	}
 
 	if err != nil {
-		return described(err, "get persistent volume", pv.Name)
+		return wrapError(err, "get persistent volume", pv.Name)
 	}
 
-	if !released(pv) {
+	if !shouldDelete(pv) {
 		return nil
 	}
 
@@ -51,12 +51,12 @@ func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolum
 
 	err = p.Volumes.Delete(ctx, pv.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(pv.UID))})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return described(err, "delete persistent volume", pv.Name)
+		return wrapError(err, "delete persistent volume", pv.Name)
 	}
 
 	err = p.patchVolume(ctx, pv, finalizerPatch(pv.UID, volumeFinalizer, false))
 	if err != nil && !apierrors.IsNotFound(err) {
-		return described(err, "take the finalizer off persistent volume", pv.Name)
+		return wrapError(err, "take the finalizer off persistent volume", pv.Name)
 	}
 
 	p.Counts.Deleted.Add(1)
@@ -64,13 +64,13 @@ func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolum
 	return nil
 }
 
-// fitFinalizer sees to it that a persistent volume waits for its volume if that
+// syncVolumeFinalizer sees to it that a persistent volume waits for its volume if that
 // is deleted with it, and only then.
-func (p *Provisioner) fitFinalizer(ctx context.Context, pv *corev1.PersistentVolume) error {
+func (p *Provisioner) syncVolumeFinalizer(ctx context.Context, pv *corev1.PersistentVolume) error {
 	want := pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete
 
 	// None can be put on what is being deleted.
-	if want == has(pv.ObjectMeta, volumeFinalizer) || want && pv.DeletionTimestamp != nil {
+	if want == hasFinalizer(pv.ObjectMeta, volumeFinalizer) || want && pv.DeletionTimestamp != nil {
 		return nil
 	}
 
@@ -79,5 +79,5 @@ func (p *Provisioner) fitFinalizer(ctx context.Context, pv *corev1.PersistentVol
 		return nil
 	}
 
-	return described(err, "fit the finalizer of persistent volume", pv.Name)
+	return wrapError(err, "fit the finalizer of persistent volume", pv.Name)
 }

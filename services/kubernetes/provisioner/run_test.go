@@ -31,8 +31,8 @@ import (
 // Failed attempts are made again, later and later, and each says why.
 func TestRunRetriesUntilItWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(claimed(nil), storageClass(nil))
-		b.driver.fail = errWrong
+		b := newFixture(newClaim(nil), newStorageClass(nil))
+		b.driver.fail = errBadParameter
 
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -82,7 +82,7 @@ func TestFenceLetsNothingOutThatChanges(t *testing.T) {
 	clients, err := Connect(&rest.Config{Host: api.URL}, func() error { return serving })
 	require.NoError(t, err)
 
-	pv := volumeOf(claimed(nil), storageClass(nil), "")
+	pv := newTestPV(newClaim(nil), newStorageClass(nil), "")
 	change := func() (out []error) {
 		_, err := clients.Volumes.Create(t.Context(), pv, metav1.CreateOptions{})
 		out = append(out, err, clients.Volumes.Delete(t.Context(), pv.Name, metav1.DeleteOptions{}))
@@ -119,9 +119,9 @@ func TestNamesLeadNowhereElse(t *testing.T) {
 	require.NoError(t, err)
 
 	for _, name := range []string{"../../../../api/v1/secrets", "..", "a/b", "a%2fb"} {
-		err := clients.Snapshots.Get(t.Context(), Place{"volumesnapshots", "shop", name}, &VolumeSnapshot{})
+		err := clients.Snapshots.Get(t.Context(), ObjectKey{"volumesnapshots", "shop", name}, &VolumeSnapshot{})
 		require.Error(t, err, name)
-		err = clients.Snapshots.Get(t.Context(), Place{Resource: "volumesnapshotcontents", Name: name}, &VolumeSnapshotContent{})
+		err = clients.Snapshots.Get(t.Context(), ObjectKey{Resource: "volumesnapshotcontents", Name: name}, &VolumeSnapshotContent{})
 		require.Error(t, err, name)
 		_, err = clients.Claims("shop").Get(t.Context(), name, metav1.GetOptions{})
 		require.Error(t, err, name)
@@ -143,7 +143,7 @@ current-context: x
 
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 
-	_, err := Load(path)
+	_, err := LoadKubeconfig(path)
 	require.ErrorContains(t, err, path+": is not there")
 
 	for want, content := range map[string]string{
@@ -155,7 +155,7 @@ current-context: x
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 
-		config, err := Load(path)
+		config, err := LoadKubeconfig(path)
 		if want == "" {
 			require.NoError(t, err)
 			require.Equal(t, "https://127.0.0.1:6443", config.Host)
@@ -169,11 +169,11 @@ current-context: x
 	}
 }
 
-// fakeRunning notes that it ends with its context.
-type fakeRunning struct{ ended chan struct{} }
+// fakeInstance notes that it ends with its context.
+type fakeInstance struct{ done chan struct{} }
 
-func (fakeRunning) Connection() Connection   { return Connection{Server: "s", Err: errNoLease} }
-func (f fakeRunning) Ended() <-chan struct{} { return f.ended }
+func (fakeInstance) Connection() Connection   { return Connection{Server: "s", Err: errNoLease} }
+func (f fakeInstance) Ended() <-chan struct{} { return f.done }
 
 // It works where the master serves, in one epoch at a time.
 func TestControllerFollowsTheMaster(t *testing.T) {
@@ -197,7 +197,7 @@ func TestControllerFollowsTheMaster(t *testing.T) {
 				alive++
 				assert.Equal(t, 1, alive)
 
-				r := fakeRunning{make(chan struct{})}
+				r := fakeInstance{make(chan struct{})}
 
 				context.AfterFunc(ctx, func() {
 					mu.Lock()
@@ -205,7 +205,7 @@ func TestControllerFollowsTheMaster(t *testing.T) {
 
 					alive--
 
-					close(r.ended)
+					close(r.done)
 				})
 
 				return r
@@ -274,14 +274,14 @@ func TestWorkSaysWhyItCannot(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	w := &Work{Kubeconfig: path, Serving: func() error { return nil }, Interval: time.Hour, Counts: &Counts{}, Logger: zaptest.NewLogger(t)}
 
-	require.ErrorContains(t, w.session(t.Context()), "is not there")
+	require.ErrorContains(t, w.runSession(t.Context()), "is not there")
 
 	gone := httptest.NewTLSServer(http.NotFoundHandler())
 	gone.Close()
 	require.NoError(t, os.WriteFile(path, []byte(`{"clusters":[{"name":"c","cluster":{"server":"`+gone.URL+`"}}],
 		"contexts":[{"name":"x","context":{"cluster":"c"}}],"current-context":"x"}`), 0o600))
 
-	err := w.session(t.Context())
+	err := w.runSession(t.Context())
 	require.ErrorContains(t, err, "API server of kubeconfig "+path)
 	require.Equal(t, gone.URL, w.Connection().Server)
 	require.False(t, w.Connection().Working)

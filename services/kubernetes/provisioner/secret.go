@@ -15,8 +15,8 @@ const (
 	parameterSecretNamespace = "csi.storage.k8s.io/node-stage-secret-namespace"
 )
 
-// stageSecret is where the secret of a claim's volume is; nil: it has none.
-func stageSecret(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*corev1.SecretReference, error) {
+// stageSecretRef is where the secret of a claim's volume is; nil: it has none.
+func stageSecretRef(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*corev1.SecretReference, error) {
 	for key := range class.Parameters {
 		if strings.HasPrefix(key, "csi.storage.k8s.io/") && key != parameterFSType && key != parameterSecret && key != parameterSecretNamespace {
 			return nil, fmt.Errorf("StorageClass %s: parameters.%s: is not used here: the ones that begin so are %s, %s and %s",
@@ -31,8 +31,8 @@ func stageSecret(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageCl
 
 	// A namespace that its users could choose by the claim's name would let them at others' secrets.
 	out := &corev1.SecretReference{
-		Name:      strings.NewReplacer("${pv.name}", nameOf(claim), "${pvc.namespace}", claim.Namespace, "${pvc.name}", claim.Name).Replace(name),
-		Namespace: strings.NewReplacer("${pv.name}", nameOf(claim), "${pvc.namespace}", claim.Namespace).Replace(namespace),
+		Name:      strings.NewReplacer("${pv.name}", pvName(claim), "${pvc.namespace}", claim.Namespace, "${pvc.name}", claim.Name).Replace(name),
+		Namespace: strings.NewReplacer("${pv.name}", pvName(claim), "${pvc.namespace}", claim.Namespace).Replace(namespace),
 	}
 
 	for key, value := range map[string]string{parameterSecret: out.Name, parameterSecretNamespace: out.Namespace} {

@@ -20,10 +20,10 @@ func TestSecretOfAClass(t *testing.T) {
 		"by a claim's":    {map[string]string{parameterSecret: "a", parameterSecretNamespace: "${pvc.name}"}, nil, "${pvc.name}\" is not a name"},
 		"of another kind": {map[string]string{"csi.storage.k8s.io/provisioner-secret-name": "a"}, nil, "provisioner-secret-name: is not used here"},
 	} {
-		class := storageClass(nil)
+		class := newStorageClass(nil)
 		class.Parameters = c.parameters
 
-		got, err := stageSecret(claimed(nil), class)
+		got, err := stageSecretRef(newClaim(nil), class)
 		require.Equal(t, c.want, got, name)
 
 		if c.err != "" {
@@ -34,9 +34,9 @@ func TestSecretOfAClass(t *testing.T) {
 	}
 
 	// The persistent volume says where it is.
-	class, claim := storageClass(nil), claimed(nil)
+	class, claim := newStorageClass(nil), newClaim(nil)
 	class.Parameters = map[string]string{parameterSecret: "moosefs", parameterSecretNamespace: "${pvc.namespace}"}
-	b := newBench(claim, class)
+	b := newFixture(claim, class)
 
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 	require.Equal(t, &corev1.SecretReference{Name: "moosefs", Namespace: "shop"}, b.volumes(t)[0].Spec.CSI.NodeStageSecretRef)

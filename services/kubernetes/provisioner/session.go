@@ -70,29 +70,29 @@ func (w *Work) Connection() Connection {
 	return w.state
 }
 
-func (w *Work) change(f func(*Connection)) {
+func (w *Work) updateState(f func(*Connection)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	f(&w.state)
 }
 
-// started is Work that was begun.
-type started struct {
+// instance is Work that was begun.
+type instance struct {
 	*Work
 
-	ended chan struct{}
+	done chan struct{}
 }
 
 // Ended implements Running.
-func (s started) Ended() <-chan struct{} { return s.ended }
+func (s instance) Ended() <-chan struct{} { return s.done }
 
 // Start begins to work, until ctx ends.
 func Start(ctx context.Context, w *Work) Running {
-	s := started{Work: w, ended: make(chan struct{})}
+	s := instance{Work: w, done: make(chan struct{})}
 
 	go func() {
-		defer close(s.ended)
+		defer close(s.done)
 
 		w.Run(ctx)
 	}()
@@ -104,12 +104,12 @@ func Start(ctx context.Context, w *Work) Running {
 // storage depends on.
 func (w *Work) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := w.session(ctx)
+		err := w.runSession(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 
-		w.change(func(c *Connection) { *c = Connection{Server: c.Server, Err: err} })
+		w.updateState(func(c *Connection) { *c = Connection{Server: c.Server, Err: err} })
 
 		if err == nil {
 			continue
@@ -124,17 +124,17 @@ func (w *Work) Run(ctx context.Context) {
 	}
 }
 
-// session works with the kubeconfig as it is now. It returns nil when another
+// runSession works with the kubeconfig as it is now. It returns nil when another
 // one is there.
-func (w *Work) session(ctx context.Context) error {
-	before := digest(w.Kubeconfig)
+func (w *Work) runSession(ctx context.Context) error {
+	loadedDigest := fileDigest(w.Kubeconfig)
 
-	config, err := Load(w.Kubeconfig)
+	config, err := LoadKubeconfig(w.Kubeconfig)
 	if err != nil {
 		return err
 	}
 
-	w.change(func(c *Connection) { c.Server = config.Host })
+	w.updateState(func(c *Connection) { c.Server = config.Host })
 
 	config.UserAgent = fmt.Sprintf("antlerd/%s (node %s, epoch %d)", w.Version, w.Node, w.Epoch)
 
@@ -143,19 +143,19 @@ func (w *Work) session(ctx context.Context) error {
 		return fmt.Errorf("kubeconfig %s: %w", w.Kubeconfig, err)
 	}
 
-	if err := w.check(ctx, clients); err != nil {
+	if err := w.checkAPIServer(ctx, clients); err != nil {
 		return err
 	}
 
-	snapshots := w.snapshots(ctx, clients)
+	snapshots := w.checkSnapshots(ctx, clients)
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
 	group, ctx := errgroup.WithContext(ctx)
 
-	p := w.provisioner(ctx, clients)
-	p.TakesSnapshots = snapshots
+	p := w.newProvisioner(ctx, clients)
+	p.SnapshotsEnabled = snapshots
 
 	group.Go(func() error {
 		defer stop()
@@ -163,13 +163,13 @@ func (w *Work) session(ctx context.Context) error {
 		return p.Run(ctx)
 	})
 	group.Go(func() error {
-		w.taints(ctx, p)
+		w.runTaints(ctx, p)
 
 		return nil
 	})
 	group.Go(func() error {
 		defer stop()
-		w.watch(ctx, clients, before, snapshots)
+		w.monitor(ctx, clients, loadedDigest, snapshots)
 
 		return nil
 	})
@@ -177,7 +177,7 @@ func (w *Work) session(ctx context.Context) error {
 	return group.Wait()
 }
 
-func (w *Work) provisioner(ctx context.Context, clients Clients) *Provisioner {
+func (w *Work) newProvisioner(ctx context.Context, clients Clients) *Provisioner {
 	broadcaster := record.NewBroadcaster(record.WithContext(ctx))
 	broadcaster.StartRecordingToSink(clients.Events)
 
@@ -185,20 +185,20 @@ func (w *Work) provisioner(ctx context.Context, clients Clients) *Provisioner {
 
 	return &Provisioner{
 		Clients: clients, Driver: w.Driver, Cluster: w.Cluster, Counts: w.Counts, Backoff: w.Backoff, Now: w.Now,
-		Recorder: broadcaster.NewRecorder(knownTypes(), corev1.EventSource{Component: kubernetes.DriverName, Host: w.Node}),
-		Watching: func(err error) { w.Logger.Debug("a watch of the API server ended, it begins anew", zap.Error(err)) },
+		Recorder:     broadcaster.NewRecorder(newScheme(), corev1.EventSource{Component: kubernetes.DriverName, Host: w.Node}),
+		OnWatchError: func(err error) { w.Logger.Debug("a watch of the API server ended, it begins anew", zap.Error(err)) },
 	}
 }
 
-// watch looks from time to time whether the API server still answers, and ends
+// monitor looks from time to time whether the API server still answers, and ends
 // when there is another kubeconfig, or VolumeSnapshots have come.
-func (w *Work) watch(ctx context.Context, clients Clients, before [sha256.Size]byte, snapshots bool) {
+func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha256.Size]byte, snapshots bool) {
 	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
 
 	for {
-		err := w.check(ctx, clients)
-		w.change(func(c *Connection) { c.Working, c.Err = true, err })
+		err := w.checkAPIServer(ctx, clients)
+		w.updateState(func(c *Connection) { c.Working, c.Err = true, err })
 
 		select {
 		case <-ctx.Done():
@@ -206,13 +206,13 @@ func (w *Work) watch(ctx context.Context, clients Clients, before [sha256.Size]b
 		case <-ticker.C:
 		}
 
-		if digest(w.Kubeconfig) != before {
+		if fileDigest(w.Kubeconfig) != loadedDigest {
 			w.Logger.Info("the kubeconfig has changed", zap.String("kubeconfig", w.Kubeconfig))
 
 			return
 		}
 
-		if !snapshots && w.snapshots(ctx, clients) {
+		if !snapshots && w.checkSnapshots(ctx, clients) {
 			w.Logger.Info("the cluster has VolumeSnapshots now")
 
 			return
@@ -220,7 +220,7 @@ func (w *Work) watch(ctx context.Context, clients Clients, before [sha256.Size]b
 	}
 }
 
-func (w *Work) check(ctx context.Context, clients Clients) error {
+func (w *Work) checkAPIServer(ctx context.Context, clients Clients) error {
 	if err := clients.Check(ctx); err != nil {
 		return fmt.Errorf("API server of kubeconfig %s: %w: check that it runs, and that the credentials have the rights in deploy/kubernetes", w.Kubeconfig, err)
 	}
@@ -228,9 +228,9 @@ func (w *Work) check(ctx context.Context, clients Clients) error {
 	return nil
 }
 
-// snapshots reports whether there are VolumeSnapshots to take. Where that can't be seen
+// checkSnapshots reports whether there are VolumeSnapshots to take. Where that can't be seen
 // the status says why, and the log once.
-func (w *Work) snapshots(ctx context.Context, clients Clients) bool {
+func (w *Work) checkSnapshots(ctx context.Context, clients Clients) bool {
 	served, err := clients.snapshotsServed(ctx)
 	if ctx.Err() != nil {
 		return false
@@ -240,18 +240,18 @@ func (w *Work) snapshots(ctx context.Context, clients Clients) bool {
 		err = fmt.Errorf("API server of kubeconfig %s: %w: check that the credentials have the rights in deploy/kubernetes", w.Kubeconfig, err)
 	}
 
-	if said := w.Connection().SnapshotsErr; err != nil && (said == nil || said.Error() != err.Error()) {
+	if previous := w.Connection().SnapshotsErr; err != nil && (previous == nil || previous.Error() != err.Error()) {
 		w.Logger.Warn("VolumeSnapshots are not taken", zap.Error(err))
 	}
 
-	w.change(func(c *Connection) { c.SnapshotsErr = err })
+	w.updateState(func(c *Connection) { c.SnapshotsErr = err })
 
 	return served
 }
 
-// digest tells one content of a file from another; a file that can't be read is
+// fileDigest tells one content of a file from another; a file that can't be read is
 // like an empty one.
-func digest(path string) [sha256.Size]byte {
+func fileDigest(path string) [sha256.Size]byte {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		content = nil

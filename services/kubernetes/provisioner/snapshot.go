@@ -76,36 +76,36 @@ type VolumeSnapshotClass struct {
 	Parameters     map[string]string `json:"parameters"`
 }
 
-// Place is where the API server has an object, or without a name all of a kind.
-type Place struct{ Resource, Namespace, Name string }
+// ObjectKey is where the API server has an object, or without a name all of a kind.
+type ObjectKey struct{ Resource, Namespace, Name string }
 
 // Snapshots are the objects of the snapshot group.
 type Snapshots interface {
-	Get(ctx context.Context, at Place, into any) error
+	Get(ctx context.Context, key ObjectKey, into any) error
 	// Check asks for one object of a kind, whether or not there is any.
 	Check(ctx context.Context, resource string) error
-	// Change sends one with an HTTP method: POST creates it, PATCH is a JSON merge
+	// Write sends one with an HTTP method: POST creates it, PATCH is a JSON merge
 	// patch, DELETE has options.
-	Change(ctx context.Context, method string, at Place, content any, subresource ...string) error
+	Write(ctx context.Context, method string, key ObjectKey, content any, subresource ...string) error
 }
 
-// snapshots are those of the API server.
-type snapshots struct{ client rest.Interface }
+// snapshotClient are those of the API server.
+type snapshotClient struct{ client rest.Interface }
 
 // request to a place. Its names were written by somebody who may have few rights:
 // Name and Namespace refuse one that would lead elsewhere.
-func (s snapshots) request(method string, at Place) *rest.Request {
-	request := s.client.Verb(method).NamespaceIfScoped(at.Namespace, at.Namespace != "").Resource(at.Resource)
-	if at.Name != "" {
-		request = request.Name(at.Name)
+func (s snapshotClient) request(method string, key ObjectKey) *rest.Request {
+	request := s.client.Verb(method).NamespaceIfScoped(key.Namespace, key.Namespace != "").Resource(key.Resource)
+	if key.Name != "" {
+		request = request.Name(key.Name)
 	}
 
 	return request.SetHeader("Accept", "application/json")
 }
 
 // Get implements Snapshots.
-func (s snapshots) Get(ctx context.Context, at Place, into any) error {
-	content, err := s.request(http.MethodGet, at).DoRaw(ctx)
+func (s snapshotClient) Get(ctx context.Context, key ObjectKey, into any) error {
+	content, err := s.request(http.MethodGet, key).DoRaw(ctx)
 	if err != nil {
 		return err
 	}
@@ -114,14 +114,14 @@ func (s snapshots) Get(ctx context.Context, at Place, into any) error {
 }
 
 // Check implements Snapshots.
-func (s snapshots) Check(ctx context.Context, resource string) error {
-	_, err := s.request(http.MethodGet, Place{Resource: resource}).Param("limit", "1").DoRaw(ctx)
+func (s snapshotClient) Check(ctx context.Context, resource string) error {
+	_, err := s.request(http.MethodGet, ObjectKey{Resource: resource}).Param("limit", "1").DoRaw(ctx)
 
 	return err
 }
 
-// Change implements Snapshots.
-func (s snapshots) Change(ctx context.Context, method string, at Place, content any, subresource ...string) error {
+// Write implements Snapshots.
+func (s snapshotClient) Write(ctx context.Context, method string, key ObjectKey, content any, subresource ...string) error {
 	body, err := json.Marshal(content)
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (s snapshots) Change(ctx context.Context, method string, at Place, content 
 		kind = string(types.MergePatchType)
 	}
 
-	_, err = s.request(method, at).SubResource(subresource...).SetHeader("Content-Type", kind).Body(body).DoRaw(ctx)
+	_, err = s.request(method, key).SubResource(subresource...).SetHeader("Content-Type", kind).Body(body).DoRaw(ctx)
 
 	return err
 }
@@ -140,7 +140,7 @@ func (s snapshots) Change(ctx context.Context, method string, at Place, content 
 // snapshotsServed reports whether the cluster has the kinds, and lets us see all of
 // them: without that, claims go on and snapshots don't. An error says why that is not known.
 func (c Clients) snapshotsServed(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
 	for _, resource := range []string{resourceSnapshots, resourceContents, resourceClasses} {
@@ -161,28 +161,28 @@ func (c Clients) snapshotsServed(ctx context.Context) (bool, error) {
 func (p *Provisioner) getSnapshot(ctx context.Context, namespace, name string) (*VolumeSnapshot, error) {
 	var out VolumeSnapshot
 
-	err := p.Snapshots.Get(ctx, Place{resourceSnapshots, namespace, name}, &out)
+	err := p.Snapshots.Get(ctx, ObjectKey{resourceSnapshots, namespace, name}, &out)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
 
-	return &out, described(err, "get VolumeSnapshot", namespace+"/"+name)
+	return &out, wrapError(err, "get VolumeSnapshot", namespace+"/"+name)
 }
 
 // getContent returns nil if it isn't there.
 func (p *Provisioner) getContent(ctx context.Context, name string) (*VolumeSnapshotContent, error) {
 	var out VolumeSnapshotContent
 
-	err := p.Snapshots.Get(ctx, Place{Resource: resourceContents, Name: name}, &out)
+	err := p.Snapshots.Get(ctx, ObjectKey{Resource: resourceContents, Name: name}, &out)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
 
-	return &out, described(err, "get VolumeSnapshotContent", name)
+	return &out, wrapError(err, "get VolumeSnapshotContent", name)
 }
 
-// snapshotOf is the handle of the snapshot that a VolumeSnapshot is bound to.
-func (p *Provisioner) snapshotOf(ctx context.Context, namespace, name string) (string, error) {
+// snapshotHandle is the handle of the snapshot that a VolumeSnapshot is bound to.
+func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string) (string, error) {
 	snapshot, err := p.getSnapshot(ctx, namespace, name)
 	if err != nil {
 		return "", err

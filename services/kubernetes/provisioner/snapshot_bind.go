@@ -28,17 +28,17 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 		return nil
 	}
 
-	if !madeFor(content, s) {
+	if !isPreProvisionedFor(content, s) {
 		return fmt.Errorf("VolumeSnapshotContent %s is not for this VolumeSnapshot: an administrator makes one with spec.source.snapshotHandle, and with spec.volumeSnapshotRef %s/%s",
 			content.Metadata.Name, s.Metadata.Namespace, s.Metadata.Name)
 	}
 
-	taken, err := p.snapshotWith(ctx, content.Spec.Source.Handle)
+	snapshot, err := p.findSnapshot(ctx, content.Spec.Source.Handle)
 	if err != nil {
 		return fmt.Errorf("VolumeSnapshotContent %s: %w", content.Metadata.Name, err)
 	}
 
-	if err := p.keepSnapshot(ctx, s); err != nil {
+	if err := p.addSnapshotFinalizer(ctx, s); err != nil {
 		return err
 	}
 
@@ -46,25 +46,25 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 		return err
 	}
 
-	if err := p.snapshotReady(ctx, s, taken); err != nil {
+	if err := p.markSnapshotReady(ctx, s, snapshot); err != nil {
 		return err
 	}
 
-	p.Recorder.Eventf(reference(s), corev1.EventTypeNormal, "SnapshotReady", "bound to snapshot %s", taken.GetSnapshotId())
+	p.Recorder.Eventf(eventObject(s), corev1.EventTypeNormal, "SnapshotReady", "bound to snapshot %s", snapshot.GetSnapshotId())
 
 	return nil
 }
 
-// madeFor reports whether whoever made the content meant this VolumeSnapshot: one that may
+// isPreProvisionedFor reports whether whoever made the content meant this VolumeSnapshot: one that may
 // write those must not get at others' snapshots by it.
-func madeFor(content *VolumeSnapshotContent, s *VolumeSnapshot) bool {
+func isPreProvisionedFor(content *VolumeSnapshotContent, s *VolumeSnapshot) bool {
 	ref := content.Spec.Ref
 
 	return content.Spec.Source.Handle != "" && ref.Namespace == s.Metadata.Namespace && ref.Name == s.Metadata.Name &&
 		(ref.UID == "" || ref.UID == s.Metadata.UID)
 }
 
-func (p *Provisioner) snapshotWith(ctx context.Context, handle string) (*csi.Snapshot, error) {
+func (p *Provisioner) findSnapshot(ctx context.Context, handle string) (*csi.Snapshot, error) {
 	found, err := p.Driver.ListSnapshots(ctx, &csi.ListSnapshotsRequest{SnapshotId: handle})
 	if err != nil {
 		return nil, err
@@ -80,14 +80,14 @@ func (p *Provisioner) snapshotWith(ctx context.Context, handle string) (*csi.Sna
 // reserveContent lets no other VolumeSnapshot have the content, also not one that is made later
 // by the same name.
 func (p *Provisioner) reserveContent(ctx context.Context, s *VolumeSnapshot, content *VolumeSnapshotContent) error {
-	if content.Spec.Ref.UID == s.Metadata.UID && has(content.Metadata, snapshotFinalizer) {
+	if content.Spec.Ref.UID == s.Metadata.UID && hasFinalizer(content.Metadata, snapshotFinalizer) {
 		return nil
 	}
 
-	change := finalizersPatch(content.Metadata, append(slices.Clone(content.Metadata.Finalizers), snapshotFinalizer))
+	change := replaceFinalizersPatch(content.Metadata, append(slices.Clone(content.Metadata.Finalizers), snapshotFinalizer))
 	change["spec"] = patch{"volumeSnapshotRef": patch{"uid": s.Metadata.UID}}
 
-	err := p.Snapshots.Change(ctx, http.MethodPatch, Place{Resource: resourceContents, Name: content.Metadata.Name}, change)
+	err := p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: content.Metadata.Name}, change)
 
-	return described(err, "reserve VolumeSnapshotContent", content.Metadata.Name)
+	return wrapError(err, "reserve VolumeSnapshotContent", content.Metadata.Name)
 }

@@ -20,23 +20,23 @@ type tree = map[string]any
 // fakeSnapshots keeps objects as an API server does: what is deleted and has a
 // finalizer stays until it has none, a status is written by its subresource alone, and
 // who means another object, or an older state of it, meets a conflict.
-type fakeSnapshots map[Place]tree
+type fakeSnapshots map[ObjectKey]tree
 
-func (f fakeSnapshots) Get(_ context.Context, at Place, into any) error {
-	var found any = f[at]
+func (f fakeSnapshots) Get(_ context.Context, key ObjectKey, into any) error {
+	var found any = f[key]
 
-	if at.Name == "" {
+	if key.Name == "" {
 		items := []tree{}
 
-		for place, o := range f {
-			if place.Resource == at.Resource {
+		for other, o := range f {
+			if other.Resource == key.Resource {
 				items = append(items, o)
 			}
 		}
 
 		found = tree{"items": items}
-	} else if f[at] == nil {
-		return apierrors.NewNotFound(schema.GroupResource{Resource: at.Resource}, at.Name)
+	} else if f[key] == nil {
+		return apierrors.NewNotFound(schema.GroupResource{Resource: key.Resource}, key.Name)
 	}
 
 	content, err := json.Marshal(found)
@@ -49,7 +49,7 @@ func (f fakeSnapshots) Get(_ context.Context, at Place, into any) error {
 
 func (f fakeSnapshots) Check(context.Context, string) error { return nil }
 
-func (f fakeSnapshots) Change(_ context.Context, method string, at Place, content any, subresource ...string) error {
+func (f fakeSnapshots) Write(_ context.Context, method string, key ObjectKey, content any, subresource ...string) error {
 	var change tree
 
 	encoded, err := json.Marshal(content)
@@ -62,61 +62,61 @@ func (f fakeSnapshots) Change(_ context.Context, method string, at Place, conten
 	}
 
 	if method == http.MethodPost {
-		return f.create(at, change)
+		return f.create(key, change)
 	}
 
-	if err := f.conflict(at, change); err != nil {
+	if err := f.conflict(key, change); err != nil {
 		return err
 	}
 
-	version, _ := metadataOf(f[at])["resourceVersion"].(string)
+	version, _ := metadataOf(f[key])["resourceVersion"].(string)
 
 	switch {
 	case method == http.MethodDelete:
-		merge(f[at], tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
+		merge(f[key], tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
 	case slices.Equal(subresource, []string{"status"}):
-		merge(f[at], tree{"status": change["status"]})
+		merge(f[key], tree{"status": change["status"]})
 	default:
 		delete(change, "status")
 
-		merge(f[at], change)
+		merge(f[key], change)
 	}
 
-	metadataOf(f[at])["resourceVersion"] = version + "+"
+	metadataOf(f[key])["resourceVersion"] = version + "+"
 
-	if finalizers, _ := metadataOf(f[at])["finalizers"].([]any); metadataOf(f[at])["deletionTimestamp"] != nil && len(finalizers) == 0 {
-		delete(f, at)
+	if finalizers, _ := metadataOf(f[key])["finalizers"].([]any); metadataOf(f[key])["deletionTimestamp"] != nil && len(finalizers) == 0 {
+		delete(f, key)
 	}
 
 	return nil
 }
 
-func (f fakeSnapshots) create(at Place, o tree) error {
-	at.Name = metadataOf(o)["name"].(string)
-	if f[at] != nil {
-		return apierrors.NewAlreadyExists(schema.GroupResource{Resource: at.Resource}, at.Name)
+func (f fakeSnapshots) create(key ObjectKey, o tree) error {
+	key.Name = metadataOf(o)["name"].(string)
+	if f[key] != nil {
+		return apierrors.NewAlreadyExists(schema.GroupResource{Resource: key.Resource}, key.Name)
 	}
 
 	delete(o, "status")
 
-	metadataOf(o)["uid"], metadataOf(o)["resourceVersion"] = "of-"+at.Name, "1"
-	f[at] = o
+	metadataOf(o)["uid"], metadataOf(o)["resourceVersion"] = "of-"+key.Name, "1"
+	f[key] = o
 
 	return nil
 }
 
 // conflict is the answer to who doesn't mean the object as it is.
-func (f fakeSnapshots) conflict(at Place, change tree) error {
-	kind := schema.GroupResource{Resource: at.Resource}
-	if f[at] == nil {
-		return apierrors.NewNotFound(kind, at.Name)
+func (f fakeSnapshots) conflict(key ObjectKey, change tree) error {
+	kind := schema.GroupResource{Resource: key.Resource}
+	if f[key] == nil {
+		return apierrors.NewNotFound(kind, key.Name)
 	}
 
 	for _, conditions := range []string{"metadata", "preconditions"} {
-		for _, key := range []string{"uid", "resourceVersion"} {
+		for _, field := range []string{"uid", "resourceVersion"} {
 			part, _ := change[conditions].(map[string]any)
-			if want, _ := part[key].(string); want != "" && want != metadataOf(f[at])[key] {
-				return apierrors.NewConflict(kind, at.Name, fmt.Errorf("%s is %v, not %s", key, metadataOf(f[at])[key], want))
+			if want, _ := part[field].(string); want != "" && want != metadataOf(f[key])[field] {
+				return apierrors.NewConflict(kind, key.Name, fmt.Errorf("%s is %v, not %s", field, metadataOf(f[key])[field], want))
 			}
 		}
 	}
@@ -128,9 +128,9 @@ func metadataOf(o tree) tree { return o["metadata"].(tree) }
 
 func merge(into, change tree) {
 	for key, value := range change {
-		inner, is := value.(tree)
-		if have, was := into[key].(tree); is && was {
-			merge(have, inner)
+		inner, ok := value.(tree)
+		if existing, was := into[key].(tree); ok && was {
+			merge(existing, inner)
 
 			continue
 		}
@@ -139,10 +139,10 @@ func merge(into, change tree) {
 	}
 }
 
-// snapshotBench has a bound claim and a VolumeSnapshot of it.
-func snapshotBench(class string) (*bench, fakeSnapshots, *metav1.PartialObjectMetadata) {
-	claim := claimed(bound)
-	b := newBench(claim, storageClass(nil), volumeOf(claim, storageClass(nil), corev1.VolumeBound))
+// newSnapshotFixture has a bound claim and a VolumeSnapshot of it.
+func newSnapshotFixture(class string) (*fixture, fakeSnapshots, *metav1.PartialObjectMetadata) {
+	claim := newClaim(markBound)
+	b := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
 	objects := fakeSnapshots{
 		{Resource: resourceClasses, Name: "moosefs"}: {
 			"metadata": tree{"name": "moosefs", "annotations": tree{annotationDefaultSnapshotClass: "true"}},
@@ -160,17 +160,17 @@ func snapshotBench(class string) (*bench, fakeSnapshots, *metav1.PartialObjectMe
 	return b, objects, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "monday", Namespace: "shop", UID: "s1"}}
 }
 
-func (f fakeSnapshots) snapshot() tree { return f[Place{resourceSnapshots, "shop", "monday"}] }
+func (f fakeSnapshots) snapshot() tree { return f[ObjectKey{resourceSnapshots, "shop", "monday"}] }
 
 func (f fakeSnapshots) content() tree {
-	return f[Place{Resource: resourceContents, Name: "snapcontent-s1"}]
+	return f[ObjectKey{Resource: resourceContents, Name: "snapcontent-s1"}]
 }
 
-func (f fakeSnapshots) delete() {
+func (f fakeSnapshots) markSnapshotDeleted() {
 	merge(f.snapshot(), tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
 }
 
-// deleted marks a content as an API server does that is asked to delete it.
-func (f fakeSnapshots) deleted(content string) {
-	merge(f[Place{Resource: resourceContents, Name: content}], tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
+// markContentDeleted marks a content as an API server does that is asked to delete it.
+func (f fakeSnapshots) markContentDeleted(content string) {
+	merge(f[ObjectKey{Resource: resourceContents, Name: content}], tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
 }

@@ -14,53 +14,53 @@ import (
 // deletionPolicyDelete of a VolumeSnapshotContent: its snapshot goes with it.
 const deletionPolicyDelete = "Delete"
 
-// forgetSnapshot ends a VolumeSnapshot that is being deleted: the snapshot goes
+// finalizeSnapshot ends a VolumeSnapshot that is being deleted: the snapshot goes
 // first, where the policy says so, and what tells of it last.
-func (p *Provisioner) forgetSnapshot(ctx context.Context, s *VolumeSnapshot) error {
-	if !has(s.Metadata, snapshotFinalizer) {
+func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) error {
+	if !hasFinalizer(s.Metadata, snapshotFinalizer) {
 		return nil
 	}
 
-	content, err := p.getContent(ctx, contentOf(s))
+	content, err := p.getContent(ctx, contentName(s))
 	if err != nil {
 		return err
 	}
 
 	// None: it was deleted before anything was made.
 	if content != nil && content.Spec.Ref.UID == s.Metadata.UID && content.Spec.Driver == kubernetes.DriverName {
-		if err := p.forgetBound(ctx, content); err != nil {
+		if err := p.deleteBoundContent(ctx, content); err != nil {
 			return err
 		}
 	}
 
-	err = p.Snapshots.Change(ctx, http.MethodPatch, placeOf(s), finalizersPatch(s.Metadata, without(s.Metadata.Finalizers, snapshotFinalizer)))
+	err = p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), replaceFinalizersPatch(s.Metadata, without(s.Metadata.Finalizers, snapshotFinalizer)))
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
 
-	return described(err, "take the finalizer off VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "take the finalizer off VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
-// forgetBound deletes the content of a VolumeSnapshot that goes, with its snapshot, or leaves both
+// deleteBoundContent deletes the content of a VolumeSnapshot that goes, with its snapshot, or leaves both
 // to whoever wanted them retained.
-func (p *Provisioner) forgetBound(ctx context.Context, content *VolumeSnapshotContent) error {
+func (p *Provisioner) deleteBoundContent(ctx context.Context, content *VolumeSnapshotContent) error {
 	if content.Metadata.DeletionTimestamp == nil {
 		if content.Spec.DeletionPolicy != deletionPolicyDelete {
 			return nil
 		}
 
-		err := p.Snapshots.Change(ctx, http.MethodDelete, Place{Resource: resourceContents, Name: content.Metadata.Name},
+		err := p.Snapshots.Write(ctx, http.MethodDelete, ObjectKey{Resource: resourceContents, Name: content.Metadata.Name},
 			metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(content.Metadata.UID))})
 		if err != nil && !apierrors.IsNotFound(err) {
-			return described(err, "delete VolumeSnapshotContent", content.Metadata.Name)
+			return wrapError(err, "delete VolumeSnapshotContent", content.Metadata.Name)
 		}
 	}
 
-	return p.forgetContent(ctx, content)
+	return p.finalizeContent(ctx, content)
 }
 
-// forgetContent ends a content that is being deleted: with its snapshot, where the policy says so.
-func (p *Provisioner) forgetContent(ctx context.Context, content *VolumeSnapshotContent) error {
+// finalizeContent ends a content that is being deleted: with its snapshot, where the policy says so.
+func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapshotContent) error {
 	if content.Spec.DeletionPolicy == deletionPolicyDelete {
 		if err := p.deleteSnapshot(ctx, content); err != nil {
 			return err
@@ -68,18 +68,18 @@ func (p *Provisioner) forgetContent(ctx context.Context, content *VolumeSnapshot
 	}
 
 	// As it is now: deleting it has changed it.
-	now, err := p.getContent(ctx, content.Metadata.Name)
-	if err != nil || now == nil || !has(now.Metadata, snapshotFinalizer) {
+	current, err := p.getContent(ctx, content.Metadata.Name)
+	if err != nil || current == nil || !hasFinalizer(current.Metadata, snapshotFinalizer) {
 		return err
 	}
 
-	err = p.Snapshots.Change(ctx, http.MethodPatch, Place{Resource: resourceContents, Name: now.Metadata.Name},
-		finalizersPatch(now.Metadata, without(now.Metadata.Finalizers, snapshotFinalizer)))
+	err = p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: current.Metadata.Name},
+		replaceFinalizersPatch(current.Metadata, without(current.Metadata.Finalizers, snapshotFinalizer)))
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
 
-	return described(err, "take the finalizer off VolumeSnapshotContent", now.Metadata.Name)
+	return wrapError(err, "take the finalizer off VolumeSnapshotContent", current.Metadata.Name)
 }
 
 // deleteSnapshot deletes a content's snapshot, also one whose handle was never
@@ -91,7 +91,7 @@ func (p *Provisioner) deleteSnapshot(ctx context.Context, content *VolumeSnapsho
 	}
 
 	if handle == "" {
-		found, err := p.Driver.SnapshotHandleOf(ctx, snapshotName(content.Spec.Ref.UID))
+		found, err := p.Driver.FindSnapshotHandle(ctx, snapshotName(content.Spec.Ref.UID))
 		if err != nil {
 			return err
 		}
@@ -108,9 +108,9 @@ func (p *Provisioner) deleteSnapshot(ctx context.Context, content *VolumeSnapsho
 	return err
 }
 
-// contentMatters reports whether there may be something to do about a VolumeSnapshotContent.
-func contentMatters(o *metav1.PartialObjectMetadata) bool {
-	return o.DeletionTimestamp != nil && has(o.ObjectMeta, snapshotFinalizer)
+// contentNeedsSync reports whether there may be something to do about a VolumeSnapshotContent.
+func contentNeedsSync(o *metav1.PartialObjectMetadata) bool {
+	return o.DeletionTimestamp != nil && hasFinalizer(o.ObjectMeta, snapshotFinalizer)
 }
 
 // syncContent ends a content that somebody deletes whose VolumeSnapshot is gone: it was retained.
@@ -129,11 +129,11 @@ func (p *Provisioner) syncContent(ctx context.Context, o *metav1.PartialObjectMe
 	if s != nil && s.Metadata.UID == content.Spec.Ref.UID {
 		if s.Metadata.DeletionTimestamp != nil {
 			// Nothing tells of the content again when that is gone.
-			return errGoing
+			return errAwaitingDeletion
 		}
 
 		return nil
 	}
 
-	return p.forgetContent(ctx, content)
+	return p.finalizeContent(ctx, content)
 }

@@ -24,10 +24,10 @@ const snapshotFinalizer = kubernetes.DriverName + "/snapshot"
 
 const annotationDefaultSnapshotClass = "snapshot.storage.kubernetes.io/is-default-class"
 
-// contentOf is the name of a VolumeSnapshot's content, and snapshotName that by
+// contentName is the name of a VolumeSnapshot's content, and snapshotName that by
 // which the driver knows the snapshot. They have external-snapshotter's names, so
 // that no second one is made where that runs as well.
-func contentOf(s *VolumeSnapshot) string {
+func contentName(s *VolumeSnapshot) string {
 	if s.Spec.Source.Content != "" {
 		return s.Spec.Source.Content
 	}
@@ -37,9 +37,9 @@ func contentOf(s *VolumeSnapshot) string {
 
 func snapshotName(uid types.UID) string { return "snapshot-" + string(uid) }
 
-// snapshotMatters reports whether there may be something to do about one.
-func snapshotMatters(o *metav1.PartialObjectMetadata) bool {
-	return o.DeletionTimestamp == nil || has(o.ObjectMeta, snapshotFinalizer)
+// snapshotNeedsSync reports whether there may be something to do about one.
+func snapshotNeedsSync(o *metav1.PartialObjectMetadata) bool {
+	return o.DeletionTimestamp == nil || hasFinalizer(o.ObjectMeta, snapshotFinalizer)
 }
 
 // syncSnapshot does what is to be done about a VolumeSnapshot. The queue has only
@@ -51,7 +51,7 @@ func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectM
 	}
 
 	if s.Metadata.DeletionTimestamp != nil {
-		return p.forgetSnapshot(ctx, s)
+		return p.finalizeSnapshot(ctx, s)
 	}
 
 	if s.Status.Ready {
@@ -67,14 +67,14 @@ func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectM
 		return err
 	}
 
-	return p.takeSnapshot(ctx, s, class, handle)
+	return p.createSnapshot(ctx, s, class, handle)
 }
 
 // snapshotSource returns the class of a VolumeSnapshot and the handle of the volume
 // that it is to be of; no class if it is another driver's.
 func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
 	if s.Spec.Class == "" {
-		return p.defaultSource(ctx, s)
+		return p.defaultSnapshotSource(ctx, s)
 	}
 
 	class, err := p.snapshotClass(ctx, s.Spec.Class)
@@ -82,15 +82,15 @@ func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*V
 		return nil, "", err
 	}
 
-	handle, err := p.boundTo(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
+	handle, err := p.claimVolumeHandle(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
 
 	return class, handle, err
 }
 
-// defaultSource is for a VolumeSnapshot without a class: it is for the driver that has
+// defaultSnapshotSource is for a VolumeSnapshot without a class: it is for the driver that has
 // the claim's volume, by that driver's default class.
-func (p *Provisioner) defaultSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
-	handle, err := p.boundTo(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
+func (p *Provisioner) defaultSnapshotSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
+	handle, err := p.claimVolumeHandle(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
 	if errors.Is(err, errOtherDriver) {
 		return nil, "", nil
 	}
@@ -106,18 +106,18 @@ func (p *Provisioner) defaultSource(ctx context.Context, s *VolumeSnapshot) (*Vo
 
 // snapshotClass returns nil for one that is another driver's.
 func (p *Provisioner) snapshotClass(ctx context.Context, name string) (*VolumeSnapshotClass, error) {
-	var one VolumeSnapshotClass
+	var class VolumeSnapshotClass
 
-	err := p.Snapshots.Get(ctx, Place{Resource: resourceClasses, Name: name}, &one)
+	err := p.Snapshots.Get(ctx, ObjectKey{Resource: resourceClasses, Name: name}, &class)
 	if err != nil {
-		return nil, described(err, "get VolumeSnapshotClass", name)
+		return nil, wrapError(err, "get VolumeSnapshotClass", name)
 	}
 
-	if one.Driver != kubernetes.DriverName {
+	if class.Driver != kubernetes.DriverName {
 		return nil, nil
 	}
 
-	return &one, nil
+	return &class, nil
 }
 
 // defaultSnapshotClass is this driver's. Without one nobody could take the snapshot.
@@ -126,7 +126,7 @@ func (p *Provisioner) defaultSnapshotClass(ctx context.Context) (*VolumeSnapshot
 		Items []VolumeSnapshotClass `json:"items"`
 	}
 
-	if err := p.Snapshots.Get(ctx, Place{Resource: resourceClasses}, &all); err != nil {
+	if err := p.Snapshots.Get(ctx, ObjectKey{Resource: resourceClasses}, &all); err != nil {
 		return nil, fmt.Errorf("list VolumeSnapshotClasses: %w", err)
 	}
 
@@ -140,70 +140,70 @@ func (p *Provisioner) defaultSnapshotClass(ctx context.Context) (*VolumeSnapshot
 		kubernetes.DriverName, annotationDefaultSnapshotClass)
 }
 
-// takeSnapshot has the driver take it, between telling the API server that there
+// createSnapshot has the driver take it, between telling the API server that there
 // may be one and that there is one.
-func (p *Provisioner) takeSnapshot(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
-	if err := p.keepSnapshot(ctx, s); err != nil {
+func (p *Provisioner) createSnapshot(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
+	if err := p.addSnapshotFinalizer(ctx, s); err != nil {
 		return err
 	}
 
-	if err := p.announceContent(ctx, s, class, handle); err != nil {
+	if err := p.createContent(ctx, s, class, handle); err != nil {
 		return err
 	}
 
-	made, err := p.Driver.CreateSnapshot(ctx, &csi.CreateSnapshotRequest{
+	resp, err := p.Driver.CreateSnapshot(ctx, &csi.CreateSnapshotRequest{
 		Name: snapshotName(s.Metadata.UID), SourceVolumeId: handle, Parameters: class.Parameters,
 	})
 	if err != nil {
 		return err
 	}
 
-	if err := p.snapshotReady(ctx, s, made.GetSnapshot()); err != nil {
+	if err := p.markSnapshotReady(ctx, s, resp.GetSnapshot()); err != nil {
 		return err
 	}
 
-	p.Recorder.Eventf(reference(s), corev1.EventTypeNormal, "SnapshotReady", "took snapshot %s", made.GetSnapshot().GetSnapshotId())
+	p.Recorder.Eventf(eventObject(s), corev1.EventTypeNormal, "SnapshotReady", "took snapshot %s", resp.GetSnapshot().GetSnapshotId())
 
 	return nil
 }
 
-// snapshotReady writes down what is known of a VolumeSnapshot's snapshot.
-func (p *Provisioner) snapshotReady(ctx context.Context, s *VolumeSnapshot, taken *csi.Snapshot) error {
-	at := taken.GetCreationTime().AsTime()
+// markSnapshotReady writes down what is known of a VolumeSnapshot's snapshot.
+func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, snapshot *csi.Snapshot) error {
+	created := snapshot.GetCreationTime().AsTime()
 
-	err := p.Snapshots.Change(ctx, http.MethodPatch, Place{Resource: resourceContents, Name: contentOf(s)}, patch{"status": patch{
-		"snapshotHandle": taken.GetSnapshotId(), "creationTime": at.UnixNano(), "restoreSize": taken.GetSizeBytes(), "readyToUse": true,
+	err := p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: contentName(s)}, patch{"status": patch{
+		"snapshotHandle": snapshot.GetSnapshotId(), "creationTime": created.UnixNano(), "restoreSize": snapshot.GetSizeBytes(), "readyToUse": true,
 	}}, "status")
 	if err != nil {
-		return described(err, "write the status of VolumeSnapshotContent", contentOf(s))
+		return wrapError(err, "write the status of VolumeSnapshotContent", contentName(s))
 	}
 
-	err = p.Snapshots.Change(ctx, http.MethodPatch, placeOf(s), of(s.Metadata.UID, nil, patch{"status": patch{
-		"boundVolumeSnapshotContentName": contentOf(s), "creationTime": at.UTC().Format(time.RFC3339),
-		"restoreSize": strconv.FormatInt(taken.GetSizeBytes(), 10), "readyToUse": true,
+	err = p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), newPatch(s.Metadata.UID, nil, patch{"status": patch{
+		"boundVolumeSnapshotContentName": contentName(s), "creationTime": created.UTC().Format(time.RFC3339),
+		"restoreSize": strconv.FormatInt(snapshot.GetSizeBytes(), 10), "readyToUse": true,
 	}}), "status")
 
-	return described(err, "write the status of VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "write the status of VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
-func placeOf(s *VolumeSnapshot) Place {
-	return Place{resourceSnapshots, s.Metadata.Namespace, s.Metadata.Name}
+func snapshotKey(s *VolumeSnapshot) ObjectKey {
+	return ObjectKey{resourceSnapshots, s.Metadata.Namespace, s.Metadata.Name}
 }
 
-// reference is what an event is about.
-func reference(s *VolumeSnapshot) *metav1.PartialObjectMetadata {
-	o := partial("VolumeSnapshot")
+// eventObject is what an event is about.
+func eventObject(s *VolumeSnapshot) *metav1.PartialObjectMetadata {
+	o := newPartialObject("VolumeSnapshot")
 	o.ObjectMeta = s.Metadata
 
 	return o
 }
 
-// announceContent makes the VolumeSnapshotContent. One that is there already must
+// createContent makes the VolumeSnapshotContent. One that is there already must
 // be this VolumeSnapshot's.
-func (p *Provisioner) announceContent(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
-	err := p.Snapshots.Change(ctx, http.MethodPost, Place{Resource: resourceContents}, map[string]any{
+func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
+	err := p.Snapshots.Write(ctx, http.MethodPost, ObjectKey{Resource: resourceContents}, map[string]any{
 		"apiVersion": snapshotVersion().String(), "kind": "VolumeSnapshotContent",
-		"metadata": map[string]any{"name": contentOf(s), "finalizers": []string{snapshotFinalizer}},
+		"metadata": map[string]any{"name": contentName(s), "finalizers": []string{snapshotFinalizer}},
 		"spec": map[string]any{
 			"deletionPolicy": class.DeletionPolicy, "driver": kubernetes.DriverName, "volumeSnapshotClassName": class.Metadata.Name,
 			"source": map[string]any{"volumeHandle": handle},
@@ -214,38 +214,38 @@ func (p *Provisioner) announceContent(ctx context.Context, s *VolumeSnapshot, cl
 		},
 	})
 	if !apierrors.IsAlreadyExists(err) {
-		return described(err, "create VolumeSnapshotContent", contentOf(s))
+		return wrapError(err, "create VolumeSnapshotContent", contentName(s))
 	}
 
-	have, err := p.getContent(ctx, contentOf(s))
+	existing, err := p.getContent(ctx, contentName(s))
 	if err != nil {
 		return err
 	}
 
-	if have == nil || have.Spec.Ref.UID != s.Metadata.UID || have.Spec.Driver != kubernetes.DriverName {
-		return fmt.Errorf("VolumeSnapshotContent %s: somebody else has made it, and not for this VolumeSnapshot: delete it", contentOf(s))
+	if existing == nil || existing.Spec.Ref.UID != s.Metadata.UID || existing.Spec.Driver != kubernetes.DriverName {
+		return fmt.Errorf("VolumeSnapshotContent %s: somebody else has made it, and not for this VolumeSnapshot: delete it", contentName(s))
 	}
 
 	return nil
 }
 
-// keepSnapshot puts the finalizer on, unless it is there.
-func (p *Provisioner) keepSnapshot(ctx context.Context, s *VolumeSnapshot) error {
-	if has(s.Metadata, snapshotFinalizer) {
+// addSnapshotFinalizer puts the finalizer on, unless it is there.
+func (p *Provisioner) addSnapshotFinalizer(ctx context.Context, s *VolumeSnapshot) error {
+	if hasFinalizer(s.Metadata, snapshotFinalizer) {
 		return nil
 	}
 
-	err := p.Snapshots.Change(ctx, http.MethodPatch, placeOf(s), finalizersPatch(s.Metadata, append(slices.Clone(s.Metadata.Finalizers), snapshotFinalizer)))
+	err := p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), replaceFinalizersPatch(s.Metadata, append(slices.Clone(s.Metadata.Finalizers), snapshotFinalizer)))
 
-	return described(err, "put the finalizer on VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "put the finalizer on VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
-// finalizersPatch replaces all finalizers, as a merge patch does with lists; the
+// replaceFinalizersPatch replaces all finalizers, as a merge patch does with lists; the
 // API server refuses it if anybody has changed the object meanwhile.
-func finalizersPatch(m metav1.ObjectMeta, finalizers []string) patch {
-	return of(m.UID, map[string]any{"resourceVersion": m.ResourceVersion, "finalizers": finalizers}, nil)
+func replaceFinalizersPatch(m metav1.ObjectMeta, finalizers []string) patch {
+	return newPatch(m.UID, map[string]any{"resourceVersion": m.ResourceVersion, "finalizers": finalizers}, nil)
 }
 
-func without(finalizers []string, one string) []string {
-	return slices.DeleteFunc(slices.Clone(finalizers), func(f string) bool { return f == one })
+func without(finalizers []string, finalizer string) []string {
+	return slices.DeleteFunc(slices.Clone(finalizers), func(f string) bool { return f == finalizer })
 }

@@ -23,7 +23,7 @@ import (
 
 func TestSnapshotIsTakenAndDeleted(t *testing.T) {
 	for _, class := range []string{"", "moosefs"} {
-		b, objects, monday := snapshotBench(class)
+		b, objects, monday := newSnapshotFixture(class)
 
 		// The second time nothing is left to do.
 		require.NoError(t, b.syncSnapshot(t.Context(), monday))
@@ -40,11 +40,11 @@ func TestSnapshotIsTakenAndDeleted(t *testing.T) {
 		}, objects.content()["status"])
 
 		// It can be restored, and by nobody else.
-		handle, err := b.snapshotOf(t.Context(), "shop", "monday")
+		handle, err := b.snapshotHandle(t.Context(), "shop", "monday")
 		require.NoError(t, err)
 		require.Equal(t, "snapshot-s1:of:pvc-u1:id", handle)
 
-		objects.delete()
+		objects.markSnapshotDeleted()
 		require.NoError(t, b.syncSnapshot(t.Context(), monday))
 		require.Empty(t, b.driver.snapshots)
 		require.Nil(t, objects.content())
@@ -54,49 +54,49 @@ func TestSnapshotIsTakenAndDeleted(t *testing.T) {
 
 // A node that went down in between leaves a snapshot that no handle tells of.
 func TestSnapshotWithoutItsHandleIsDeleted(t *testing.T) {
-	b, objects, monday := snapshotBench("moosefs")
+	b, objects, monday := newSnapshotFixture("moosefs")
 
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	delete(objects.content(), "status")
 	delete(objects.snapshot(), "status")
 
-	objects.delete()
+	objects.markSnapshotDeleted()
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Empty(t, b.driver.snapshots)
 	require.Nil(t, objects.content())
 }
 
 func TestSnapshotThatCannotBeTaken(t *testing.T) {
-	b, objects, monday := snapshotBench("moosefs")
-	b.driver.fail = errWrong
+	b, objects, monday := newSnapshotFixture("moosefs")
+	b.driver.fail = errBadParameter
 
-	require.ErrorIs(t, b.syncSnapshot(t.Context(), monday), errWrong)
+	require.ErrorIs(t, b.syncSnapshot(t.Context(), monday), errBadParameter)
 	require.Nil(t, objects.snapshot()["status"])
 
 	// It can be deleted all the same, once the driver works.
 	b.driver.fail = nil
-	objects.delete()
+	objects.markSnapshotDeleted()
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Nil(t, objects.content())
 }
 
-// meanwhile has something happen while the driver takes a snapshot.
-type meanwhile struct {
+// hookedDriver has something happen while the driver takes a snapshot.
+type hookedDriver struct {
 	Driver
 
-	happens func()
+	beforeCreate func()
 }
 
-func (m meanwhile) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
-	m.happens()
+func (m hookedDriver) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
+	m.beforeCreate()
 
 	return m.Driver.CreateSnapshot(ctx, r)
 }
 
 // A VolumeSnapshot that was replaced by another of its name gets nothing of the first.
 func TestSnapshotReplacedMeanwhile(t *testing.T) {
-	b, objects, monday := snapshotBench("moosefs")
-	b.Driver = meanwhile{b.driver, func() { metadataOf(objects.snapshot())["uid"] = "s2" }}
+	b, objects, monday := newSnapshotFixture("moosefs")
+	b.Driver = hookedDriver{b.driver, func() { metadataOf(objects.snapshot())["uid"] = "s2" }}
 
 	require.True(t, apierrors.IsConflict(b.syncSnapshot(t.Context(), monday)))
 	require.Nil(t, objects.snapshot()["status"])
@@ -105,29 +105,29 @@ func TestSnapshotReplacedMeanwhile(t *testing.T) {
 // A retained snapshot goes when somebody deletes its content, if its policy is Delete by then.
 func TestRetainedSnapshot(t *testing.T) {
 	for policy, left := range map[string]int{"Retain": 1, "Delete": 0} {
-		b, objects, monday := snapshotBench("keep")
-		content := partial("VolumeSnapshotContent")
+		b, objects, monday := newSnapshotFixture("keep")
+		content := newPartialObject("VolumeSnapshotContent")
 		content.Name = "snapcontent-s1"
 
 		require.NoError(t, b.syncSnapshot(t.Context(), monday))
-		objects.deleted(content.Name)
+		objects.markContentDeleted(content.Name)
 		require.NoError(t, b.syncContent(t.Context(), content))
 		require.NotNil(t, objects.content(), "its VolumeSnapshot is still there")
 		delete(metadataOf(objects.content()), "deletionTimestamp")
 
-		objects.delete()
+		objects.markSnapshotDeleted()
 		require.NoError(t, b.syncSnapshot(t.Context(), monday))
 		require.Equal(t, []any{"somebody/else"}, metadataOf(objects.snapshot())["finalizers"])
 		require.NoError(t, b.syncContent(t.Context(), content))
 		require.NotNil(t, objects.content())
 		require.Len(t, b.driver.snapshots, 1)
 
-		objects.deleted(content.Name)
-		require.ErrorIs(t, b.syncContent(t.Context(), content), errGoing, "it is looked at again then")
+		objects.markContentDeleted(content.Name)
+		require.ErrorIs(t, b.syncContent(t.Context(), content), errAwaitingDeletion, "it is looked at again then")
 
-		delete(objects, Place{resourceSnapshots, "shop", "monday"})
+		delete(objects, ObjectKey{resourceSnapshots, "shop", "monday"})
 		objects.content()["spec"].(tree)["deletionPolicy"] = policy
-		objects.deleted(content.Name)
+		objects.markContentDeleted(content.Name)
 		require.NoError(t, b.syncContent(t.Context(), content))
 		require.Nil(t, objects.content())
 		require.Len(t, b.driver.snapshots, left)
@@ -136,19 +136,19 @@ func TestRetainedSnapshot(t *testing.T) {
 
 // Somebody has made a content by hand for a snapshot that is there.
 func TestSnapshotOfAContentMadeByHand(t *testing.T) {
-	b, objects, monday := snapshotBench("")
-	byHand := func(change func(spec tree)) {
+	b, objects, monday := newSnapshotFixture("")
+	preProvision := func(change func(spec tree)) {
 		spec := tree{
 			"driver": kubernetes.DriverName, "deletionPolicy": "Delete", "source": tree{"snapshotHandle": "kept:id"},
 			"volumeSnapshotRef": tree{"namespace": "shop", "name": "monday"},
 		}
 		change(spec)
 
-		objects[Place{Resource: resourceContents, Name: "by-hand"}] = tree{
+		objects[ObjectKey{Resource: resourceContents, Name: "by-hand"}] = tree{
 			"metadata": tree{"name": "by-hand", "uid": "c1", "resourceVersion": "1", "finalizers": []any{"somebody/else"}}, "spec": spec,
 		}
 	}
-	content := func() tree { return objects[Place{Resource: resourceContents, Name: "by-hand"}] }
+	content := func() tree { return objects[ObjectKey{Resource: resourceContents, Name: "by-hand"}] }
 
 	b.driver.snapshots["kept"] = "kept:id"
 	objects.snapshot()["spec"] = tree{"source": tree{"volumeSnapshotContentName": "by-hand"}}
@@ -160,48 +160,48 @@ func TestSnapshotOfAContentMadeByHand(t *testing.T) {
 		"spec.source.snapshotHandle":     func(s tree) { s["source"] = tree{"volumeHandle": "v"} },
 		"there is no snapshot":           func(s tree) { s["source"] = tree{"snapshotHandle": "gone:id"} },
 	} {
-		byHand(change)
+		preProvision(change)
 		require.ErrorContains(t, b.syncSnapshot(t.Context(), monday), reason)
 		require.Nil(t, objects.snapshot()["status"])
 		require.Nil(t, content()["status"])
 	}
 
-	byHand(func(s tree) { s["driver"] = "else" })
+	preProvision(func(s tree) { s["driver"] = "else" })
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Nil(t, objects.snapshot()["status"])
 
-	byHand(func(tree) {})
+	preProvision(func(tree) {})
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Equal(t, true, objects.snapshot()["status"].(tree)["readyToUse"])
 	require.Equal(t, "kept:id", content()["status"].(tree)["snapshotHandle"])
 	require.Equal(t, []any{"somebody/else", snapshotFinalizer}, metadataOf(content())["finalizers"])
 
-	handle, err := b.snapshotOf(t.Context(), "shop", "monday")
+	handle, err := b.snapshotHandle(t.Context(), "shop", "monday")
 	require.NoError(t, err)
 	require.Equal(t, "kept:id", handle)
 
 	metadataOf(content())["finalizers"] = []any{snapshotFinalizer}
 
-	objects.delete()
+	objects.markSnapshotDeleted()
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Nil(t, content())
 	require.Empty(t, b.driver.snapshots)
 }
 
 func TestSnapshotsOfOthersAreLeftAlone(t *testing.T) {
-	b, objects, monday := snapshotBench("other")
+	b, objects, monday := newSnapshotFixture("other")
 
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Nil(t, objects.content())
 	require.Empty(t, b.driver.snapshots)
 
-	objects.delete()
+	objects.markSnapshotDeleted()
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Equal(t, []any{"somebody/else"}, metadataOf(objects.snapshot())["finalizers"])
 
 	// A content that is somebody else's is neither used nor deleted.
-	b, objects, monday = snapshotBench("moosefs")
-	objects[Place{Resource: resourceContents, Name: "snapcontent-s1"}] = tree{
+	b, objects, monday = newSnapshotFixture("moosefs")
+	objects[ObjectKey{Resource: resourceContents, Name: "snapcontent-s1"}] = tree{
 		"metadata": tree{"name": "snapcontent-s1"},
 		"spec":     tree{"driver": kubernetes.DriverName, "deletionPolicy": "Delete", "volumeSnapshotRef": tree{"uid": "s2"}},
 		"status":   tree{"snapshotHandle": "theirs"},
@@ -209,7 +209,7 @@ func TestSnapshotsOfOthersAreLeftAlone(t *testing.T) {
 	b.driver.snapshots["theirs"] = "theirs"
 
 	require.ErrorContains(t, b.syncSnapshot(t.Context(), monday), "somebody else has made it")
-	objects.delete()
+	objects.markSnapshotDeleted()
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
 	require.Len(t, b.driver.snapshots, 1)
 	require.NotNil(t, objects.content())
@@ -217,8 +217,8 @@ func TestSnapshotsOfOthersAreLeftAlone(t *testing.T) {
 
 // Without a class a VolumeSnapshot is for the driver that has the claim's volume.
 func TestSnapshotWithoutAClass(t *testing.T) {
-	b, objects, monday := snapshotBench("")
-	class := Place{Resource: resourceClasses, Name: "moosefs"}
+	b, objects, monday := newSnapshotFixture("")
+	class := ObjectKey{Resource: resourceClasses, Name: "moosefs"}
 
 	// It is ours, and somebody has to be told that there is no default.
 	delete(metadataOf(objects[class]), "annotations")
@@ -228,7 +228,7 @@ func TestSnapshotWithoutAClass(t *testing.T) {
 	// Somebody names one. Nothing else of this is in what the queue has.
 	before := monday.DeepCopy()
 	monday.Generation, monday.ResourceVersion = 2, "2"
-	require.True(t, asksForMore(before, monday))
+	require.True(t, inputsChanged(before, monday))
 
 	objects.snapshot()["spec"].(tree)["volumeSnapshotClassName"] = "moosefs"
 	require.NoError(t, b.syncSnapshot(t.Context(), monday))
@@ -237,10 +237,10 @@ func TestSnapshotWithoutAClass(t *testing.T) {
 	// What we write to it is no reason to look again.
 	before = monday.DeepCopy()
 	monday.Finalizers, monday.ResourceVersion = []string{snapshotFinalizer}, "3"
-	require.False(t, asksForMore(before, monday))
+	require.False(t, inputsChanged(before, monday))
 
 	// Another driver's volume, and our default would be there.
-	b, objects, monday = snapshotBench("")
+	b, objects, monday = newSnapshotFixture("")
 	pv := b.volumes(t)[0]
 	pv.Spec.CSI.Driver = "else"
 	_, err := b.api.CoreV1().PersistentVolumes().Update(t.Context(), &pv, metav1.UpdateOptions{})
@@ -257,12 +257,12 @@ func TestSnapshotWithoutAClass(t *testing.T) {
 // A cluster without the kinds is none of our business; one that doesn't let us see them
 // has to be told of.
 func TestVolumeSnapshotsThatCannotBeSeen(t *testing.T) {
-	answer := http.StatusOK
+	statusCode := http.StatusOK
 
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.Equal(t, "1", r.URL.Query().Get("limit"))
 		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(answer)
+		w.WriteHeader(statusCode)
 		_, _ = io.WriteString(w, `{"apiVersion":"snapshot.storage.k8s.io/v1","kind":"VolumeSnapshotList","items":[]}`)
 	}))
 	defer api.Close()
@@ -274,25 +274,25 @@ func TestVolumeSnapshotsThatCannotBeSeen(t *testing.T) {
 	w := &Work{Kubeconfig: "/k", Logger: zap.New(logged)}
 
 	for range 2 {
-		answer = http.StatusForbidden
-		require.False(t, w.snapshots(t.Context(), clients))
+		statusCode = http.StatusForbidden
+		require.False(t, w.checkSnapshots(t.Context(), clients))
 		require.ErrorContains(t, w.Connection().SnapshotsErr, "API server of kubeconfig /k: look for volumesnapshots: ")
 		require.Equal(t, 1, logs.Len())
 	}
 
-	answer = http.StatusNotFound
-	require.False(t, w.snapshots(t.Context(), clients))
+	statusCode = http.StatusNotFound
+	require.False(t, w.checkSnapshots(t.Context(), clients))
 	require.NoError(t, w.Connection().SnapshotsErr)
 
-	answer = http.StatusOK
-	require.True(t, w.snapshots(t.Context(), clients))
+	statusCode = http.StatusOK
+	require.True(t, w.checkSnapshots(t.Context(), clients))
 	require.NoError(t, w.Connection().SnapshotsErr)
 	require.Equal(t, 1, logs.Len())
 }
 
 func TestRestore(t *testing.T) {
 	group := snapshotGroup
-	claim := claimed(func(c *corev1.PersistentVolumeClaim) {
+	claim := newClaim(func(c *corev1.PersistentVolumeClaim) {
 		c.Spec.DataSourceRef = &corev1.TypedObjectReference{APIGroup: &group, Kind: "VolumeSnapshot", Name: "s"}
 	})
 
@@ -312,7 +312,7 @@ func TestRestore(t *testing.T) {
 		}
 		change(snapshot, content)
 
-		b := newBench(claim, storageClass(nil))
+		b := newFixture(claim, newStorageClass(nil))
 		b.Snapshots = fakeSnapshots{
 			{resourceSnapshots, "shop", "s"}:              snapshot,
 			{Resource: resourceContents, Name: "content"}: content,

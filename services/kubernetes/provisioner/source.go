@@ -12,8 +12,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// source is what the claim's volume begins as a copy of; nil: it begins empty.
-func (p *Provisioner) source(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*csi.VolumeContentSource, error) {
+// contentSource is what the claim's volume begins as a copy of; nil: it begins empty.
+func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*csi.VolumeContentSource, error) {
 	ref := claim.Spec.DataSourceRef
 
 	// An API server of today fills in the one from the other.
@@ -36,17 +36,17 @@ func (p *Provisioner) source(ctx context.Context, claim *corev1.PersistentVolume
 
 	switch {
 	case group == "" && ref.Kind == "PersistentVolumeClaim":
-		handle, err := p.boundTo(ctx, claim.Namespace, ref.Name)
+		handle, err := p.claimVolumeHandle(ctx, claim.Namespace, ref.Name)
 
 		return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{
 			Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: handle},
-		}}, described(err, "copy", "claim.spec.dataSourceRef")
+		}}, wrapError(err, "copy", "claim.spec.dataSourceRef")
 	case group == snapshotGroup && ref.Kind == "VolumeSnapshot":
-		handle, err := p.snapshotOf(ctx, claim.Namespace, ref.Name)
+		handle, err := p.snapshotHandle(ctx, claim.Namespace, ref.Name)
 
 		return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{
 			Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: handle},
-		}}, described(err, "restore", "claim.spec.dataSourceRef")
+		}}, wrapError(err, "restore", "claim.spec.dataSourceRef")
 	default:
 		return nil, fmt.Errorf("claim.spec.dataSourceRef: a %s can't be copied: name a PersistentVolumeClaim or a VolumeSnapshot", ref.Kind)
 	}
@@ -55,8 +55,8 @@ func (p *Provisioner) source(ctx context.Context, claim *corev1.PersistentVolume
 // errOtherDriver: this one has no handle of such a volume.
 var errOtherDriver = errors.New("a volume of another driver")
 
-// boundTo is the handle of the volume that a claim is bound to.
-func (p *Provisioner) boundTo(ctx context.Context, namespace, name string) (string, error) {
+// claimVolumeHandle is the handle of the volume that a claim is bound to.
+func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name string) (string, error) {
 	from, err := p.Claims(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return "", fmt.Errorf("get claim %s/%s: %w", namespace, name, err)
@@ -72,7 +72,7 @@ func (p *Provisioner) boundTo(ctx context.Context, namespace, name string) (stri
 	}
 
 	// Whoever may write a claim must not get at somebody else's volume by it.
-	if !sameClaim(pv, from.UID) {
+	if !isBoundTo(pv, from.UID) {
 		return "", fmt.Errorf("persistent volume %s is not bound to claim %s/%s", pv.Name, namespace, name)
 	}
 

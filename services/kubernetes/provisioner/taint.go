@@ -24,40 +24,40 @@ import (
 // annotationTaint says that a node's taint is antlerd's, to be taken off again.
 const annotationTaint = kubernetes.DriverName + "/out-of-service"
 
-// outOfService is the taint, as Kubernetes's documentation has it.
-func outOfService() corev1.Taint {
+// outOfServiceTaint is the taint, as Kubernetes's documentation has it.
+func outOfServiceTaint() corev1.Taint {
 	return corev1.Taint{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}
 }
 
-// verdict is what becomes of a node's taint.
-type verdict string
+// taintAction is what becomes of a node's taint.
+type taintAction string
 
 const (
-	taintStays verdict = "stays"
-	// taintWaits: Kubernetes still takes the node for ready. Its pods may be those
+	taintKeep taintAction = "stays"
+	// taintWait: Kubernetes still takes the node for ready. Its pods may be those
 	// of a kubelet that is alive.
-	taintWaits verdict = "waits"
-	taintPut   verdict = "put"
-	taintTaken verdict = "taken"
+	taintWait   taintAction = "waits"
+	taintAdd    taintAction = "put"
+	taintRemove taintAction = "taken"
 )
 
-// judge a node. Somebody else's taint is left alone, and one that somebody took off
+// decideTaint a node. Somebody else's taint is left alone, and one that somebody took off
 // is not put on again before the node was back.
-func judge(node *corev1.Node, dead bool) verdict {
+func decideTaint(node *corev1.Node, dead bool) taintAction {
 	_, ours := node.Annotations[annotationTaint]
 	tainted := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService })
 
 	switch {
 	case dead == ours, dead && tainted:
-		return taintStays
+		return taintKeep
 	case !dead:
-		return taintTaken
+		return taintRemove
 	case slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 	}):
-		return taintWaits
+		return taintWait
 	default:
-		return taintPut
+		return taintAdd
 	}
 }
 
@@ -65,14 +65,14 @@ func judge(node *corev1.Node, dead bool) verdict {
 // two looks at a node that Kubernetes still takes for ready.
 const taintInterval = 2 * time.Second
 
-// checkRights is what to do where the API server refuses a taint.
-const checkRights = "check that the credentials have the rights in deploy/kubernetes"
+// checkRBACHint is what to do where the API server refuses a taint.
+const checkRBACHint = "check that the credentials have the rights in deploy/kubernetes"
 
-// taints keeps the nodes' taints until ctx ends. The API server is asked only when
+// runTaints keeps the nodes' taints until ctx ends. The API server is asked only when
 // another node is dead or back, and while something is left to do.
-func (w *Work) taints(ctx context.Context, p *Provisioner) {
+func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
 	if w.Dead == nil {
-		w.untaintAll(ctx, p)
+		w.runTaintCleanup(ctx, p)
 
 		return
 	}
@@ -80,22 +80,22 @@ func (w *Work) taints(ctx context.Context, p *Provisioner) {
 	ticker := time.NewTicker(taintInterval)
 	defer ticker.Stop()
 
-	var done []string
+	var handled []string
 
-	for settled := false; ; {
-		if dead := w.Dead(); !settled || !slices.Equal(dead, done) {
-			waits, err := p.taint(ctx, dead, w.Tell)
-			settled, done = err == nil && !waits, dead
+	for converged := false; ; {
+		if dead := w.Dead(); !converged || !slices.Equal(dead, handled) {
+			requeue, err := p.syncTaints(ctx, dead, w.Tell)
+			converged, handled = err == nil && !requeue, dead
 
 			if ctx.Err() != nil {
 				return
 			}
 
 			if err != nil {
-				err = fmt.Errorf("taint the nodes that are dead: %w: %s", err, checkRights)
+				err = fmt.Errorf("taint the nodes that are dead: %w: %s", err, checkRBACHint)
 			}
 
-			w.change(func(c *Connection) { c.TaintsErr = err })
+			w.updateState(func(c *Connection) { c.TaintsErr = err })
 		}
 
 		select {
@@ -106,9 +106,9 @@ func (w *Work) taints(ctx context.Context, p *Provisioner) {
 	}
 }
 
-// taint the dead nodes and no others, each under the name that it has in Kubernetes.
+// syncTaints the dead nodes and no others, each under the name that it has in Kubernetes.
 // It reports whether one is to be looked at again.
-func (p *Provisioner) taint(ctx context.Context, dead []string, tell func(kind, message string)) (waits bool, err error) {
+func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(kind, message string)) (requeue bool, err error) {
 	nodes, err := p.CSINodes.List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return false, err
@@ -124,23 +124,23 @@ func (p *Provisioner) taint(ctx context.Context, dead []string, tell func(kind, 
 
 		id := listed.Spec.Drivers[i].NodeID
 
-		said, err := p.taintOne(ctx, listed.Name, id, slices.Contains(dead, id))
-		waits = waits || said == taintWaits
+		action, err := p.syncNodeTaint(ctx, listed.Name, id, slices.Contains(dead, id))
+		requeue = requeue || action == taintWait
 
 		switch {
 		case err != nil:
 			errs = append(errs, err)
-		case said == taintPut:
-			tell("kubernetes.tainted", fmt.Sprintf("%s is dead: Kubernetes ends the pods of its node %s", id, listed.Name))
-		case said == taintTaken:
-			tell("kubernetes.untainted", fmt.Sprintf("%s is heard of again: Kubernetes may use its node %s", id, listed.Name))
+		case action == taintAdd:
+			emit("kubernetes.tainted", fmt.Sprintf("%s is dead: Kubernetes ends the pods of its node %s", id, listed.Name))
+		case action == taintRemove:
+			emit("kubernetes.untainted", fmt.Sprintf("%s is heard of again: Kubernetes may use its node %s", id, listed.Name))
 		}
 	}
 
-	return waits, errors.Join(errs...)
+	return requeue, errors.Join(errs...)
 }
 
-func (p *Provisioner) taintOne(ctx context.Context, name, id string, dead bool) (verdict, error) {
+func (p *Provisioner) syncNodeTaint(ctx context.Context, name, id string, dead bool) (taintAction, error) {
 	node, err := p.Nodes.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return "", err
@@ -148,31 +148,31 @@ func (p *Provisioner) taintOne(ctx context.Context, name, id string, dead bool) 
 
 	// A node of another cluster may have the same name.
 	if node.Labels[kubernetes.TopologyKey] != p.Cluster {
-		return taintStays, nil
+		return taintKeep, nil
 	}
 
-	said := judge(node, dead)
+	action := decideTaint(node, dead)
 
-	switch said {
-	case taintPut:
-		err = p.patchTaints(ctx, node, p.Now().UTC().Format(time.RFC3339), append(node.Spec.Taints, outOfService()))
-	case taintTaken:
-		err = p.takeTaint(ctx, node)
-	case taintStays, taintWaits:
-		return said, nil
+	switch action {
+	case taintAdd:
+		err = p.patchTaints(ctx, node, p.Now().UTC().Format(time.RFC3339), append(node.Spec.Taints, outOfServiceTaint()))
+	case taintRemove:
+		err = p.removeTaint(ctx, node)
+	case taintKeep, taintWait:
+		return action, nil
 	}
 
 	if err != nil {
-		return said, err
+		return action, err
 	}
 
-	if said == taintPut {
+	if action == taintAdd {
 		p.Recorder.Eventf(node, corev1.EventTypeWarning, "OutOfService", "%s was not heard of for so long that it is without power, or has reset itself: its pods are ended", id)
 	} else {
 		p.Recorder.Eventf(node, corev1.EventTypeNormal, "InService", "%s is heard of again", id)
 	}
 
-	return said, nil
+	return action, nil
 }
 
 // patchTaints replaces the list, which the API server can't merge: so it is refused
@@ -182,7 +182,7 @@ func (p *Provisioner) patchTaints(ctx context.Context, node *corev1.Node, annota
 		taints = []corev1.Taint{}
 	}
 
-	content, err := json.Marshal(of(node.UID, map[string]any{
+	content, err := json.Marshal(newPatch(node.UID, map[string]any{
 		"resourceVersion": node.ResourceVersion, "annotations": map[string]any{annotationTaint: annotation},
 	}, patch{"spec": map[string]any{"taints": taints}}))
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// machine is n1 as Kubernetes knows it, by another name.
-func machine(change ...func(*corev1.Node)) *corev1.Node {
+// newNode is n1 as Kubernetes knows it, by another name.
+func newNode(change ...func(*corev1.Node)) *corev1.Node {
 	node := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: "rack-1", UID: "u1", ResourceVersion: "1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}},
 		Spec:       corev1.NodeSpec{Taints: []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute}}},
@@ -30,26 +30,26 @@ func machine(change ...func(*corev1.Node)) *corev1.Node {
 
 func TestJudge(t *testing.T) {
 	ready := func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionTrue }
-	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfService()) }
+	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfServiceTaint()) }
 	ours := func(n *corev1.Node) { n.Annotations = map[string]string{annotationTaint: "1970-01-01T00:16:40Z"} }
 
 	for name, tc := range map[string]struct {
 		node *corev1.Node
 		dead bool
-		want verdict
+		want taintAction
 	}{
-		"alive":                             {machine(ready), false, taintStays},
-		"not heard of, and not surely dead": {machine(), false, taintStays},
-		"dead":                              {machine(), true, taintPut},
-		"dead, and its kubelet is alive":    {machine(ready), true, taintWaits},
-		"dead and tainted":                  {machine(tainted, ours), true, taintStays},
-		"dead, tainted by somebody else":    {machine(tainted), true, taintStays},
-		"dead, and somebody took it off":    {machine(ours), true, taintStays},
-		"back":                              {machine(tainted, ours), false, taintTaken},
-		"back, tainted by somebody else":    {machine(tainted), false, taintStays},
-		"back, and somebody took it off":    {machine(ours), false, taintTaken},
+		"alive":                             {newNode(ready), false, taintKeep},
+		"not heard of, and not surely dead": {newNode(), false, taintKeep},
+		"dead":                              {newNode(), true, taintAdd},
+		"dead, and its kubelet is alive":    {newNode(ready), true, taintWait},
+		"dead and tainted":                  {newNode(tainted, ours), true, taintKeep},
+		"dead, tainted by somebody else":    {newNode(tainted), true, taintKeep},
+		"dead, and somebody took it off":    {newNode(ours), true, taintKeep},
+		"back":                              {newNode(tainted, ours), false, taintRemove},
+		"back, tainted by somebody else":    {newNode(tainted), false, taintKeep},
+		"back, and somebody took it off":    {newNode(ours), false, taintRemove},
 	} {
-		require.Equal(t, tc.want, judge(tc.node, tc.dead), name)
+		require.Equal(t, tc.want, decideTaint(tc.node, tc.dead), name)
 	}
 }
 
@@ -59,18 +59,18 @@ func TestADeadNodeIsTainted(t *testing.T) {
 			{Name: "disk.csi.example", NodeID: "n1"}, {Name: driver, NodeID: "n1"},
 		}}}
 	}
-	foreign := machine(func(n *corev1.Node) { n.Name, n.Labels[kubernetes.TopologyKey] = "rack-2", "cluster-2" })
-	other := machine(func(n *corev1.Node) { n.Name = "rack-3" })
-	b := newBench(machine(), foreign, other, csiNode("rack-1", kubernetes.DriverName), csiNode("rack-2", kubernetes.DriverName), csiNode("rack-3", "nfs.csi.example"))
+	foreign := newNode(func(n *corev1.Node) { n.Name, n.Labels[kubernetes.TopologyKey] = "rack-2", "cluster-2" })
+	other := newNode(func(n *corev1.Node) { n.Name = "rack-3" })
+	b := newFixture(newNode(), foreign, other, csiNode("rack-1", kubernetes.DriverName), csiNode("rack-2", kubernetes.DriverName), csiNode("rack-3", "nfs.csi.example"))
 
-	var told []string
+	var emitted []string
 
 	pass := func(dead ...string) {
 		t.Helper()
 
-		waits, err := b.taint(t.Context(), dead, func(kind, _ string) { told = append(told, kind) })
+		requeue, err := b.syncTaints(t.Context(), dead, func(kind, _ string) { emitted = append(emitted, kind) })
 		require.NoError(t, err)
-		require.False(t, waits)
+		require.False(t, requeue)
 	}
 	node := func(name string) *corev1.Node {
 		t.Helper()
@@ -86,7 +86,7 @@ func TestADeadNodeIsTainted(t *testing.T) {
 
 	for range 2 {
 		pass("n1")
-		require.Equal(t, append(machine().Spec.Taints, outOfService()), node("rack-1").Spec.Taints)
+		require.Equal(t, append(newNode().Spec.Taints, outOfServiceTaint()), node("rack-1").Spec.Taints)
 		require.Equal(t, "1970-01-01T00:16:40Z", node("rack-1").Annotations[annotationTaint])
 	}
 
@@ -99,11 +99,11 @@ func TestADeadNodeIsTainted(t *testing.T) {
 
 	for range 2 {
 		pass()
-		require.Equal(t, machine().Spec.Taints, node("rack-1").Spec.Taints)
+		require.Equal(t, newNode().Spec.Taints, node("rack-1").Spec.Taints)
 		require.NotContains(t, node("rack-1").Annotations, annotationTaint)
 	}
 
-	require.Equal(t, []string{"kubernetes.tainted", "kubernetes.untainted"}, told)
+	require.Equal(t, []string{"kubernetes.tainted", "kubernetes.untainted"}, emitted)
 	require.Contains(t, <-b.events.Events, "Warning OutOfService n1 was not heard of")
 	require.Contains(t, <-b.events.Events, "Normal InService n1 is heard of again")
 }

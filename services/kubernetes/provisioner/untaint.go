@@ -13,21 +13,21 @@ import (
 	"antler/services/kubernetes"
 )
 
-// untaintAll takes antlerd's own taints off, where the policy doesn't ask for any: it
+// runTaintCleanup takes antlerd's own taints off, where the policy doesn't ask for any: it
 // may have been turned off while a node was dead. The API server is asked once, and
 // again only after an error.
-func (w *Work) untaintAll(ctx context.Context, p *Provisioner) {
+func (w *Work) runTaintCleanup(ctx context.Context, p *Provisioner) {
 	for {
-		err := p.untaint(ctx, w.Tell)
+		err := p.removeAllTaints(ctx, w.Tell)
 		if ctx.Err() != nil {
 			return
 		}
 
 		if err != nil {
-			err = fmt.Errorf("take the taints off that nobody asks for any more: %w: %s", err, checkRights)
+			err = fmt.Errorf("take the taints off that nobody asks for any more: %w: %s", err, checkRBACHint)
 		}
 
-		w.change(func(c *Connection) { c.TaintsErr = err })
+		w.updateState(func(c *Connection) { c.TaintsErr = err })
 
 		if err == nil {
 			return
@@ -41,9 +41,9 @@ func (w *Work) untaintAll(ctx context.Context, p *Provisioner) {
 	}
 }
 
-// untaint this cluster's nodes, whether they are dead or not. Somebody else's taints
+// removeAllTaints this cluster's nodes, whether they are dead or not. Somebody else's taints
 // stay.
-func (p *Provisioner) untaint(ctx context.Context, tell func(kind, message string)) error {
+func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind, message string)) error {
 	nodes, err := p.Nodes.List(ctx, metav1.ListOptions{LabelSelector: kubernetes.TopologyKey + "=" + p.Cluster})
 	if err != nil {
 		return err
@@ -57,23 +57,23 @@ func (p *Provisioner) untaint(ctx context.Context, tell func(kind, message strin
 			continue
 		}
 
-		if err := p.takeTaint(ctx, node); err != nil {
+		if err := p.removeTaint(ctx, node); err != nil {
 			errs = append(errs, err)
 
 			continue
 		}
 
 		p.Recorder.Event(node, corev1.EventTypeNormal, "InService", "dead nodes are not to be tainted any more")
-		tell("kubernetes.untainted", fmt.Sprintf("dead nodes are not to be tainted any more: Kubernetes may use its node %s as soon as it is ready", node.Name))
+		emit("kubernetes.untainted", fmt.Sprintf("dead nodes are not to be tainted any more: Kubernetes may use its node %s as soon as it is ready", node.Name))
 	}
 
 	return errors.Join(errs...)
 }
 
-// takeTaint takes antlerd's taint off a node.
-func (p *Provisioner) takeTaint(ctx context.Context, node *corev1.Node) error {
-	ours := outOfService()
-	left := slices.DeleteFunc(slices.Clone(node.Spec.Taints), func(t corev1.Taint) bool { return t.MatchTaint(&ours) && t.Value == ours.Value })
+// removeTaint takes antlerd's taint off a node.
+func (p *Provisioner) removeTaint(ctx context.Context, node *corev1.Node) error {
+	ours := outOfServiceTaint()
+	remaining := slices.DeleteFunc(slices.Clone(node.Spec.Taints), func(t corev1.Taint) bool { return t.MatchTaint(&ours) && t.Value == ours.Value })
 
-	return p.patchTaints(ctx, node, nil, left)
+	return p.patchTaints(ctx, node, nil, remaining)
 }

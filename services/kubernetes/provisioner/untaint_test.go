@@ -27,31 +27,31 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 	named := func(name string) func(*corev1.Node) {
 		return func(n *corev1.Node) { n.Name = name }
 	}
-	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfService()) }
+	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfServiceTaint()) }
 	ours := func(n *corev1.Node) { n.Annotations = map[string]string{annotationTaint: "1970-01-01T00:16:40Z"} }
 	foreign := func(n *corev1.Node) { n.Labels[kubernetes.TopologyKey] = "cluster-2" }
 
 	synctest.Test(t, func(t *testing.T) {
 		driver := &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: "rack-4"}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: kubernetes.DriverName, NodeID: "n4"}}}}
-		b := newBench(machine(tainted, ours), machine(named("rack-2"), tainted), machine(named("rack-3"), tainted, ours, foreign), machine(named("rack-4")), driver)
+		b := newFixture(newNode(tainted, ours), newNode(named("rack-2"), tainted), newNode(named("rack-3"), tainted, ours, foreign), newNode(named("rack-4")), driver)
 
-		asks := 0
+		calls := 0
 		b.api.PrependReactor("list", "nodes", func(k8stesting.Action) (bool, runtime.Object, error) {
-			asks++
+			calls++
 
-			return asks == 1, nil, errNoLease
+			return calls == 1, nil, errNoLease
 		})
 
-		var told []string
+		var emitted []string
 
-		w := &Work{Interval: time.Minute, Tell: func(kind, _ string) { told = append(told, kind) }}
+		w := &Work{Interval: time.Minute, Tell: func(kind, _ string) { emitted = append(emitted, kind) }}
 
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 
 		go func() {
 			defer close(ended)
-			w.taints(ctx, b.Provisioner)
+			w.runTaints(ctx, b.Provisioner)
 		}()
 
 		synctest.Wait()
@@ -69,7 +69,7 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 		}
 
 		require.Equal(t, []string{"list nodes", "list nodes", "patch nodes"}, asked, "no more than it takes")
-		require.Equal(t, []string{"kubernetes.untainted"}, told)
+		require.Equal(t, []string{"kubernetes.untainted"}, emitted)
 		require.Contains(t, <-b.events.Events, "Normal InService dead nodes are not to be tainted any more")
 
 		for name, taints := range map[string]int{"rack-1": 1, "rack-2": 2, "rack-3": 2, "rack-4": 1} {
@@ -98,5 +98,5 @@ func TestNodesAreListedByTheirCluster(t *testing.T) {
 	require.NoError(t, err)
 
 	p := &Provisioner{Clients: clients, Cluster: "cluster-1"}
-	require.NoError(t, p.untaint(t.Context(), nil))
+	require.NoError(t, p.removeAllTaints(t.Context(), nil))
 }

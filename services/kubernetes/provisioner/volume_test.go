@@ -13,11 +13,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func retained(c *storagev1.StorageClass) { *c.ReclaimPolicy = corev1.PersistentVolumeReclaimRetain }
+func withRetainPolicy(c *storagev1.StorageClass) {
+	*c.ReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+}
 
 func TestReleasedVolumeIsDeleted(t *testing.T) {
-	pv := volumeOf(claimed(nil), storageClass(nil), corev1.VolumeReleased)
-	b := newBench(pv)
+	pv := newTestPV(newClaim(nil), newStorageClass(nil), corev1.VolumeReleased)
+	b := newFixture(pv)
 
 	require.NoError(t, b.syncVolume(t.Context(), pv))
 	require.Equal(t, []string{"pvc-u1:id"}, b.driver.deleted)
@@ -26,8 +28,8 @@ func TestReleasedVolumeIsDeleted(t *testing.T) {
 }
 
 func TestVolumeThatIsInUseIsNotDeleted(t *testing.T) {
-	pv := volumeOf(claimed(nil), storageClass(nil), corev1.VolumeReleased)
-	b := newBench(pv)
+	pv := newTestPV(newClaim(nil), newStorageClass(nil), corev1.VolumeReleased)
+	b := newFixture(pv)
 	b.driver.fail = status.Error(codes.FailedPrecondition, "node n1 uses it")
 
 	require.ErrorContains(t, b.syncVolume(t.Context(), pv), "node n1 uses it")
@@ -46,11 +48,11 @@ func TestVolumesThatStay(t *testing.T) {
 			pv.DeletionTimestamp, pv.Finalizers = &metav1.Time{}, []string{"kubernetes.io/pv-protection"}
 		},
 	} {
-		pv := volumeOf(claimed(nil), storageClass(nil), corev1.VolumeReleased)
+		pv := newTestPV(newClaim(nil), newStorageClass(nil), corev1.VolumeReleased)
 		change(pv)
-		b := newBench(pv)
+		b := newFixture(pv)
 
-		if volumeMatters(pv) {
+		if isOurVolume(pv) {
 			require.NoError(t, b.syncVolume(t.Context(), pv), name)
 		}
 
@@ -65,21 +67,21 @@ func retain(pv *corev1.PersistentVolume) {
 
 // What the informer says may be old: the policy is asked for once more.
 func TestPolicyChangedInTheLastMoment(t *testing.T) {
-	old := volumeOf(claimed(nil), storageClass(nil), corev1.VolumeReleased)
-	now := old.DeepCopy()
-	retain(now)
+	old := newTestPV(newClaim(nil), newStorageClass(nil), corev1.VolumeReleased)
+	current := old.DeepCopy()
+	retain(current)
 
-	b := newBench(now)
+	b := newFixture(current)
 	require.NoError(t, b.syncVolume(t.Context(), old))
 	require.Empty(t, b.driver.deleted)
 }
 
 func TestFinalizerFollowsThePolicy(t *testing.T) {
-	pv := volumeOf(claimed(nil), storageClass(retained), corev1.VolumeBound)
+	pv := newTestPV(newClaim(nil), newStorageClass(withRetainPolicy), corev1.VolumeBound)
 	require.Empty(t, pv.Finalizers)
 
 	pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
-	b := newBench(pv)
+	b := newFixture(pv)
 	require.NoError(t, b.syncVolume(t.Context(), pv))
 	require.Equal(t, []string{volumeFinalizer}, b.volumes(t)[0].Finalizers)
 
@@ -89,61 +91,61 @@ func TestFinalizerFollowsThePolicy(t *testing.T) {
 	require.Empty(t, b.volumes(t)[0].Finalizers)
 }
 
-// growing is a claim of 1 GiB that asks for 3.
-func growing(c *corev1.PersistentVolumeClaim) {
-	bound(c)
-	c.Spec.Resources.Requests = sized("3Gi")
+// withExpansion is a claim of 1 GiB that asks for 3.
+func withExpansion(c *corev1.PersistentVolumeClaim) {
+	markBound(c)
+	c.Spec.Resources.Requests = storageSize("3Gi")
 }
 
 func TestExpand(t *testing.T) {
-	claim := claimed(growing)
-	b := newBench(claim, volumeOf(claim, storageClass(nil), corev1.VolumeBound))
+	claim := newClaim(withExpansion)
+	b := newFixture(claim, newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
 
-	require.True(t, claimMatters(claim))
+	require.True(t, claimNeedsSync(claim))
 	require.NoError(t, b.syncClaim(t.Context(), claim))
 
 	want := resource.MustParse("3Gi")
-	now := b.claim(t)
-	require.True(t, want.Equal(*now.Status.Capacity.Storage()))
-	require.True(t, want.Equal(*now.Status.AllocatedResources.Storage()))
-	require.Empty(t, now.Status.AllocatedResourceStatuses)
-	require.Empty(t, now.Status.Conditions)
+	current := b.claim(t)
+	require.True(t, want.Equal(*current.Status.Capacity.Storage()))
+	require.True(t, want.Equal(*current.Status.AllocatedResources.Storage()))
+	require.Empty(t, current.Status.AllocatedResourceStatuses)
+	require.Empty(t, current.Status.Conditions)
 	require.True(t, want.Equal(*b.volumes(t)[0].Spec.Capacity.Storage()))
 	require.Contains(t, <-b.events.Events, "VolumeResizeSuccessful")
-	require.False(t, claimMatters(now))
+	require.False(t, claimNeedsSync(current))
 }
 
 func TestExpansionThatCannotBe(t *testing.T) {
-	claim := claimed(growing)
-	b := newBench(claim, volumeOf(claim, storageClass(nil), corev1.VolumeBound))
+	claim := newClaim(withExpansion)
+	b := newFixture(claim, newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
 	b.driver.fail = status.Error(codes.OutOfRange, "too large")
 
-	var why failure
+	var eventErr eventError
 
-	require.ErrorAs(t, b.syncClaim(t.Context(), claim), &why)
-	require.Equal(t, reasonExpand, why.reason)
+	require.ErrorAs(t, b.syncClaim(t.Context(), claim), &eventErr)
+	require.Equal(t, reasonExpand, eventErr.reason)
 
-	now := b.claim(t)
-	require.Equal(t, corev1.PersistentVolumeClaimControllerResizeInfeasible, now.Status.AllocatedResourceStatuses[corev1.ResourceStorage])
-	require.True(t, slices.ContainsFunc(now.Status.Conditions, func(c corev1.PersistentVolumeClaimCondition) bool {
+	current := b.claim(t)
+	require.Equal(t, corev1.PersistentVolumeClaimControllerResizeInfeasible, current.Status.AllocatedResourceStatuses[corev1.ResourceStorage])
+	require.True(t, slices.ContainsFunc(current.Status.Conditions, func(c corev1.PersistentVolumeClaimCondition) bool {
 		return c.Type == corev1.PersistentVolumeClaimControllerResizeError && c.Message == "too large"
 	}))
 
 	// Whoever asked for too much asks for what there is again.
 	b.driver.fail = nil
-	now.Spec.Resources.Requests = sized("1Gi")
-	require.True(t, claimMatters(now))
-	require.NoError(t, b.syncClaim(t.Context(), now))
+	current.Spec.Resources.Requests = storageSize("1Gi")
+	require.True(t, claimNeedsSync(current))
+	require.NoError(t, b.syncClaim(t.Context(), current))
 	require.Empty(t, b.claim(t).Status.AllocatedResourceStatuses)
 	require.Empty(t, b.claim(t).Status.Conditions)
 }
 
 func TestExpansionOfSomebodyElsesVolume(t *testing.T) {
-	claim := claimed(growing)
-	pv := volumeOf(claim, storageClass(nil), corev1.VolumeBound)
+	claim := newClaim(withExpansion)
+	pv := newTestPV(claim, newStorageClass(nil), corev1.VolumeBound)
 	pv.Spec.ClaimRef.UID = "u9"
 
-	b := newBench(claim, pv)
+	b := newFixture(claim, pv)
 	require.ErrorContains(t, b.syncClaim(t.Context(), claim), "is not bound to this claim")
 	require.Nil(t, b.claim(t).Status.AllocatedResources)
 }
