@@ -5,9 +5,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// access is what an access mode means here.
+// access holds the restrictions of a CSI access mode.
 type access struct {
-	// exclusive: on one node at a time; single: at one path of it.
+	// exclusive limits the volume to one node at a time, and singlePath to one target path on that node.
 	exclusive, singlePath, readOnly bool
 }
 
@@ -28,21 +28,21 @@ func parseAccessMode(mode csi.VolumeCapability_AccessMode_Mode) (access, bool) {
 	}
 }
 
-// mountRequest is what a capability and a volume's context ask for.
+// mountRequest is the mount that a volume capability and a volume context request.
 type mountRequest struct {
 	access
 
 	mode MountMode
-	// attributes of the bind that the pod sees, as of mount_setattr(2).
+	// attributes are the mount_setattr(2) attributes of the pod's bind mount.
 	attributes uint64
-	// options of the volume's own mfsmount.
+	// options are the mfsmount options of the per-volume mount.
 	options []string
 }
 
-// checkCapability refuses what can't be had, and returns what it means.
+// checkCapability parses a volume capability. It returns InvalidArgument if the driver does not support it.
 func checkCapability(field string, c *csi.VolumeCapability, mode MountMode) (mountRequest, error) {
 	if c == nil {
-		return mountRequest{}, invalid("%s: is missing", field)
+		return mountRequest{}, invalid("%s is required", field)
 	}
 
 	if c.GetBlock() != nil || c.GetMount() == nil {
@@ -51,11 +51,11 @@ func checkCapability(field string, c *csi.VolumeCapability, mode MountMode) (mou
 
 	access, known := parseAccessMode(c.GetAccessMode().GetMode())
 	if !known {
-		return mountRequest{}, invalid("%s.access_mode: %s is unknown", field, c.GetAccessMode().GetMode())
+		return mountRequest{}, invalid("%s.access_mode: %s is not supported", field, c.GetAccessMode().GetMode())
 	}
 
 	if fs := c.GetMount().GetFsType(); fs != "" && fs != "moosefs" {
-		return mountRequest{}, invalid("%s.mount.fs_type: %.50q: leave it out", field, fs)
+		return mountRequest{}, invalid("%s.mount.fs_type: %.50q is not supported: leave it unset", field, fs)
 	}
 
 	attributes, options, err := parseOptions(field+".mount.mount_flags", c.GetMount().GetMountFlags(), mode)
@@ -70,10 +70,10 @@ func checkCapability(field string, c *csi.VolumeCapability, mode MountMode) (mou
 	return mountRequest{access: access, mode: mode, attributes: attributes, options: options}, nil
 }
 
-// checkCapabilities checks all of them.
+// checkCapabilities requires at least one capability and validates each.
 func checkCapabilities(all []*csi.VolumeCapability, mode MountMode) error {
 	if len(all) == 0 {
-		return invalid("volume_capabilities: are missing")
+		return invalid("volume_capabilities is required")
 	}
 
 	for _, c := range all {

@@ -12,7 +12,7 @@ import (
 	"antler/services/volume"
 )
 
-// VolumeStore are those of the cluster, as *volume.Store keeps them.
+// VolumeStore manages the cluster's volumes and snapshots. *volume.Store implements it.
 type VolumeStore interface {
 	Create(ctx context.Context, spec volume.Spec) (volume.Volume, error)
 	Get(ctx context.Context, name string) (volume.Volume, error)
@@ -31,27 +31,27 @@ type VolumeStore interface {
 	DeleteSnapshotGroup(ctx context.Context, name, id string) error
 }
 
-// Controller is CSI's controller service. It works on the node that serves.
+// ControllerServer implements the CSI controller service. It executes calls only on the active node.
 type Controller struct {
 	csi.UnimplementedControllerServer
 
 	Volumes VolumeStore
-	// Cluster is the cluster's id, by which topology tells its nodes.
+	// Cluster is the cluster ID, which identifies the cluster's nodes in the CSI topology.
 	Cluster string
-	// Nodes are the names of its members.
+	// Nodes are the names of the cluster members that may attach volumes.
 	Nodes []string
-	// Serving returns an error while this node may not change anything.
+	// CheckLease returns an error while this node is not allowed to make changes.
 	Serving func() error
-	// Dead reports whether the quorum has recorded that a node is dead: its uses end,
-	// and none begins before it is heard of again. nil is that no node ever is.
+	// IsDead reports whether the quorum has recorded a node as dead. A dead node loses its attachments and cannot
+	// attach volumes until it contacts the quorum again. If IsDead is nil, no node is ever dead.
 	Dead func(node string) bool
-	// Copies is the cluster's default.
+	// DefaultCopies is the cluster's default number of copies.
 	Copies int
-	// MaxVolumes that one node may use at once; 0 is any number.
+	// MaxVolumes is the maximum number of volumes attached to one node. 0 means unlimited.
 	MaxVolumes int
 }
 
-// defaultSize of a volume of which nobody says how large it is, in bytes.
+// defaultSize is the size in bytes of a volume whose request specifies none.
 const defaultSize = 1 << 30
 
 // ControllerGetCapabilities implements csi.ControllerServer.
@@ -84,10 +84,10 @@ func (c *Controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 	return out, nil
 }
 
-// requireActive refuses controller work where it isn't done.
+// requireActive returns Unavailable unless this is the active node.
 func (c *Controller) requireActive() error {
 	if err := c.Serving(); err != nil {
-		return status.Errorf(codes.Unavailable, "this node doesn't serve now, try again: %v", err)
+		return status.Errorf(codes.Unavailable, "this node is not the active node, retry later: %v", err)
 	}
 
 	return nil
@@ -126,12 +126,12 @@ func (c *Controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeReques
 	return &csi.CreateVolumeResponse{Volume: out}, nil
 }
 
-// parseCreateRequest checks the request. The size is 0 if it is the source's.
+// parseCreateRequest validates a CreateVolume request. A size of 0 in the result means the size of the source.
 func (c *Controller) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec, Parameters, error) {
 	var spec volume.Spec
 
 	if r.GetName() == "" {
-		return spec, Parameters{}, invalid("name: is missing")
+		return spec, Parameters{}, invalid("name is required")
 	}
 
 	merged, parameters, err := mergedParameters(r)
@@ -165,8 +165,8 @@ func (c *Controller) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec
 	return spec, parameters, err
 }
 
-// mergedParameters are those of the StorageClass with those of the
-// VolumeAttributesClass over them, as they were written and read.
+// mergedParameters overlays the StorageClass parameters with those of the VolumeAttributesClass. It returns the result
+// both raw and parsed.
 func mergedParameters(r *csi.CreateVolumeRequest) (map[string]string, Parameters, error) {
 	merged := maps.Clone(r.GetParameters())
 	if merged == nil {
@@ -187,7 +187,7 @@ func mergedParameters(r *csi.CreateVolumeRequest) (map[string]string, Parameters
 	return merged, parameters, nil
 }
 
-// parseMutable reads the parameters of a VolumeAttributesClass.
+// parseMutable parses the parameters of a VolumeAttributesClass.
 func parseMutable(parameters map[string]string) (Parameters, error) {
 	out, err := ParseParameters("mutable_parameters", parameters)
 	if err == nil {
@@ -212,24 +212,24 @@ func parseContentSource(s *csi.VolumeContentSource) (volume.Source, error) {
 
 		return volume.Source{Volume: h.Name, ID: h.ID}, err
 	case s != nil:
-		return volume.Source{}, invalid("volume_content_source: names neither a snapshot nor a volume")
+		return volume.Source{}, invalid("volume_content_source: must specify a snapshot or a volume")
 	default:
 		return volume.Source{}, nil
 	}
 }
 
-// chooseSize chooses a size in the range. Where nothing is asked for it is 0 for a
-// copy, and a default for an empty volume.
+// chooseSize picks a size within the capacity range. If the range requires no size, it returns 0 for a copy and the
+// default size for an empty volume.
 func chooseSize(r *csi.CapacityRange, isCopy bool) (uint64, error) {
 	required, limit := r.GetRequiredBytes(), r.GetLimitBytes()
 
 	switch {
 	case required < 0 || limit < 0:
-		return 0, invalid("capacity_range: is negative")
+		return 0, invalid("capacity_range: must not be negative")
 	case limit > 0 && limit < required:
-		return 0, invalid("capacity_range: its limit of %d bytes is below the %d required", limit, required)
+		return 0, invalid("capacity_range: the limit of %d bytes is less than the required %d bytes", limit, required)
 	case required > volume.MaxSize || limit > 0 && limit < volume.MinSize:
-		return 0, status.Errorf(codes.OutOfRange, "capacity_range: no size between %d and %d bytes is in it", uint64(volume.MinSize), uint64(volume.MaxSize))
+		return 0, status.Errorf(codes.OutOfRange, "capacity_range: the volume size must be between %d and %d bytes", uint64(volume.MinSize), uint64(volume.MaxSize))
 	case required > 0:
 		return max(uint64(required), volume.MinSize), nil
 	case isCopy:
@@ -241,7 +241,7 @@ func chooseSize(r *csi.CapacityRange, isCopy bool) (uint64, error) {
 	}
 }
 
-// sourceSize is the size of a source.
+// sourceSize returns the size of the source volume or snapshot. It fails if that size exceeds the limit of r.
 func (c *Controller) sourceSize(ctx context.Context, source volume.Source, r *csi.CapacityRange) (uint64, error) {
 	var size uint64
 
@@ -262,13 +262,13 @@ func (c *Controller) sourceSize(ctx context.Context, source volume.Source, r *cs
 	}
 
 	if limit := r.GetLimitBytes(); limit > 0 && uint64(limit) < size {
-		return 0, status.Errorf(codes.OutOfRange, "capacity_range: the source has %d bytes and the limit is %d", size, limit)
+		return 0, status.Errorf(codes.OutOfRange, "capacity_range: the source size of %d bytes exceeds the limit of %d bytes", size, limit)
 	}
 
 	return size, nil
 }
 
-// TopologyKey is the label that tells the nodes of this cluster from others.
+// TopologyKey is the node label whose value is the ID of the node's Antler cluster.
 const TopologyKey = DriverName + "/cluster"
 
 func (c *Controller) topology() *csi.Topology { return clusterTopology(c.Cluster) }
@@ -277,7 +277,7 @@ func clusterTopology(cluster string) *csi.Topology {
 	return &csi.Topology{Segments: map[string]string{TopologyKey: cluster}}
 }
 
-// checkTopology refuses a requirement that no node of this cluster meets.
+// checkTopology rejects a topology requirement that no node of this cluster meets.
 func (c *Controller) checkTopology(r *csi.TopologyRequirement) error {
 	if len(r.GetRequisite()) == 0 {
 		return nil
@@ -289,10 +289,10 @@ func (c *Controller) checkTopology(r *csi.TopologyRequirement) error {
 		}
 	}
 
-	return status.Errorf(codes.ResourceExhausted, "accessibility_requirements: they are met by nodes of other clusters only, this is %s", c.Cluster)
+	return status.Errorf(codes.ResourceExhausted, "accessibility_requirements: no requisite topology matches cluster %s", c.Cluster)
 }
 
-// toCSIVolume as CSI sees it.
+// toCSIVolume converts a volume to its CSI representation.
 func (c *Controller) toCSIVolume(v volume.Volume) *csi.Volume {
 	out := &csi.Volume{
 		VolumeId: Handle{v.Name, v.ID}.String(), CapacityBytes: int64(v.Size),
@@ -313,7 +313,7 @@ func (c *Controller) toCSIVolume(v volume.Volume) *csi.Volume {
 	return out
 }
 
-// findVolume returns the volume of a handle.
+// findVolume returns the volume that h identifies.
 func (c *Controller) findVolume(ctx context.Context, h Handle) (volume.Volume, error) {
 	v, err := c.Volumes.Get(ctx, h.Name)
 	if err != nil {
@@ -321,13 +321,13 @@ func (c *Controller) findVolume(ctx context.Context, h Handle) (volume.Volume, e
 	}
 
 	if v.ID != h.ID {
-		return v, status.Errorf(codes.NotFound, "there is no volume %s: the one called %s now is another", h, h.Name)
+		return v, status.Errorf(codes.NotFound, "volume %s not found: the current volume named %s has a different ID", h, h.Name)
 	}
 
 	return v, nil
 }
 
-// DeleteVolume implements csi.ControllerServer: the volume goes to the archive.
+// DeleteVolume implements csi.ControllerServer. It moves the volume to the archive.
 func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if status.Code(err) == codes.NotFound {
@@ -350,8 +350,7 @@ func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeReques
 	return &csi.DeleteVolumeResponse{}, ignoreNotFound(toStatus(err))
 }
 
-// FindVolumeHandle returns the handle of the volume that CreateVolume made for a name,
-// empty if there is none.
+// FindVolumeHandle returns the handle of the volume that CreateVolume created for name, or "" if there is none.
 func (c *Controller) FindVolumeHandle(ctx context.Context, name string) (string, error) {
 	all, err := c.Volumes.List(ctx)
 	if err != nil {

@@ -12,20 +12,19 @@ import (
 	"antler/services/volume"
 )
 
-// tokenPrefix begins a token, which is the key of the last entry of a page: one
-// that is deleted in between makes no other be missed.
+// tokenPrefix starts a pagination token. The rest of the token is the key of the page's last entry, so deleting an
+// entry between two calls does not skip another.
 const tokenPrefix = "after="
 
-// paginate returns the entries after the token, at most limit, and the token of the
-// next page. all are in the order of their keys.
+// paginate returns at most limit entries after token, and the token of the next page. all must be sorted by key.
 func paginate[T any](all []T, key func(T) string, token string, limit int32) ([]T, string, error) {
 	if limit < 0 {
-		return nil, "", invalid("max_entries: is negative")
+		return nil, "", invalid("max_entries: must not be negative")
 	}
 
 	after, known := strings.CutPrefix(token, tokenPrefix)
 	if token != "" && !known {
-		return nil, "", status.Errorf(codes.Aborted, "starting_token: %.100q was not given here: begin again without one", token)
+		return nil, "", status.Errorf(codes.Aborted, "starting_token: %.100q is invalid: restart the listing without a token", token)
 	}
 
 	var page []T
@@ -71,9 +70,8 @@ func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest)
 	return out, nil
 }
 
-// GetCapacity implements csi.ControllerServer: what is free on the chunkservers,
-// divided by the number of copies. Volumes are quotas, so it is no limit for
-// the sum of their sizes.
+// GetCapacity implements csi.ControllerServer. It returns the free space of the chunkservers divided by the number of
+// copies. Volume sizes are quotas, so their sum may exceed this capacity.
 func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
 	parameters, err := ParseParameters("parameters", r.GetParameters())
 	if err != nil {
@@ -82,7 +80,7 @@ func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest)
 
 	for _, capability := range r.GetVolumeCapabilities() {
 		if _, err := checkCapability("volume_capabilities", capability, parameters.MountMode); err != nil {
-			return &csi.GetCapacityResponse{}, nil //nolint:nilerr // there is no room for what can't be
+			return &csi.GetCapacityResponse{}, nil //nolint:nilerr // an unsupported capability has no capacity
 		}
 	}
 
@@ -110,7 +108,7 @@ func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest)
 // CreateSnapshot implements csi.ControllerServer. It is idempotent by name.
 func (c *Controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
 	if r.GetName() == "" {
-		return nil, invalid("name: is missing")
+		return nil, invalid("name is required")
 	}
 
 	h, err := parseHandleField("source_volume_id", r.GetSourceVolumeId())
@@ -138,9 +136,9 @@ func (c *Controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRe
 	return &csi.CreateSnapshotResponse{Snapshot: toCSISnapshot(s)}, nil
 }
 
-// toCSISnapshot is a snapshot as CSI sees it. Its topology is left out: that says
-// that it is to be had wherever its volume is, and csi-test 5.6.0 fails any that
-// is given (it compares messages together with their caches).
+// toCSISnapshot converts a snapshot to its CSI representation. It omits the topology, which means that the snapshot is
+// accessible wherever its volume is. csi-test 5.6.0 also fails on any topology here, because it compares protobuf
+// messages including their internal caches.
 func toCSISnapshot(s volume.Snapshot) *csi.Snapshot {
 	return &csi.Snapshot{
 		SnapshotId: Handle{s.Name, s.ID}.String(), SourceVolumeId: Handle{s.Volume, s.VolumeID}.String(),
@@ -166,8 +164,7 @@ func (c *Controller) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRe
 	return &csi.DeleteSnapshotResponse{}, ignoreNotFound(toStatus(c.Volumes.DeleteSnapshot(ctx, h.Name, h.ID)))
 }
 
-// FindSnapshotHandle returns the handle of the snapshot that CreateSnapshot took for
-// a name, empty if there is none.
+// FindSnapshotHandle returns the handle of the snapshot that CreateSnapshot created for name, or "" if there is none.
 func (c *Controller) FindSnapshotHandle(ctx context.Context, name string) (string, error) {
 	if err := c.requireActive(); err != nil {
 		return "", err
@@ -187,7 +184,7 @@ func (c *Controller) FindSnapshotHandle(ctx context.Context, name string) (strin
 	return "", nil
 }
 
-// findSnapshot finds the snapshot of a handle.
+// findSnapshot returns the snapshot that h identifies.
 func (c *Controller) findSnapshot(ctx context.Context, h Handle) (volume.Snapshot, error) {
 	all, err := c.Volumes.ListSnapshots(ctx)
 	if err != nil {
@@ -200,7 +197,7 @@ func (c *Controller) findSnapshot(ctx context.Context, h Handle) (volume.Snapsho
 		}
 	}
 
-	return volume.Snapshot{}, status.Errorf(codes.NotFound, "there is no snapshot %s", h)
+	return volume.Snapshot{}, status.Errorf(codes.NotFound, "snapshot %s not found", h)
 }
 
 // GetSnapshot implements csi.ControllerServer.
@@ -222,8 +219,7 @@ func (c *Controller) GetSnapshot(ctx context.Context, r *csi.GetSnapshotRequest)
 	return &csi.GetSnapshotResponse{Snapshot: toCSISnapshot(s)}, nil
 }
 
-// ListSnapshots implements csi.ControllerServer. Ids that name nothing give an
-// empty list.
+// ListSnapshots implements csi.ControllerServer. It returns an empty list for an unknown snapshot or volume ID.
 func (c *Controller) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	if err := c.requireActive(); err != nil {
 		return nil, err

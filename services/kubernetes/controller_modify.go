@@ -10,8 +10,8 @@ import (
 	"antler/services/volume"
 )
 
-// ControllerExpandVolume implements csi.ControllerServer. A size that the volume
-// has already is no error; making it smaller is refused.
+// ControllerExpandVolume implements csi.ControllerServer. It succeeds if the volume is already large enough, and
+// rejects a request to shrink it.
 func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
@@ -19,7 +19,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 	}
 
 	if r.GetCapacityRange() == nil {
-		return nil, invalid("capacity_range: is missing")
+		return nil, invalid("capacity_range is required")
 	}
 
 	size, err := chooseSize(r.GetCapacityRange(), true)
@@ -37,7 +37,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 	}
 
 	if limit := r.GetCapacityRange().GetLimitBytes(); limit > 0 && uint64(limit) < v.Size {
-		return nil, status.Errorf(codes.OutOfRange, "volume %s has %d bytes, of which %d are used, and can't be shrunk to %d: create a smaller one and copy",
+		return nil, status.Errorf(codes.OutOfRange, "cannot shrink volume %s from %d bytes (%d used) to %d: create a smaller volume and copy the data",
 			h.Name, v.Size, v.Used, limit)
 	}
 
@@ -49,7 +49,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 		return nil, toStatus(err)
 	}
 
-	// A quota holds at once on all nodes: there is nothing to do on them.
+	// A quota takes effect on all nodes immediately, so no node expansion is required.
 	return &csi.ControllerExpandVolumeResponse{CapacityBytes: int64(v.Size)}, nil
 }
 

@@ -11,16 +11,15 @@ import (
 	"antler/services/volume"
 )
 
-// ControllerPublishVolume implements csi.ControllerServer: it records that a
-// node uses the volume, and refuses it where another one's use rules that out.
-// Nodes call it when they stage a volume.
+// ControllerPublishVolume implements csi.ControllerServer. It records an attachment of the volume to a node, and fails
+// if that conflicts with another node's attachment. Nodes call it when they stage a volume.
 func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
 	if r.GetVolumeId() == "" {
-		return nil, invalid("volume_id: is missing")
+		return nil, invalid("volume_id is required")
 	}
 
 	if r.GetNodeId() == "" {
-		return nil, invalid("node_id: is missing")
+		return nil, invalid("node_id is required")
 	}
 
 	attributes, err := attributesOf(r.GetVolumeContext())
@@ -47,7 +46,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 	}
 
 	if c.Dead != nil && c.Dead(r.GetNodeId()) {
-		return nil, status.Errorf(codes.Unavailable, "node_id: the quorum has recorded that %s is dead: this works again as soon as it has heard of it", r.GetNodeId())
+		return nil, status.Errorf(codes.Unavailable, "node_id: the quorum has recorded %s as dead: retry when the node has contacted the quorum again", r.GetNodeId())
 	}
 
 	if err := c.checkVolumeLimit(ctx, h, r.GetNodeId()); err != nil {
@@ -59,7 +58,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 	return &csi.ControllerPublishVolumeResponse{}, toStatus(err)
 }
 
-// checkVolumeLimit refuses a node that uses as many volumes as it may.
+// checkVolumeLimit returns ResourceExhausted if the node already has MaxVolumes other volumes attached.
 func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string) error {
 	if c.MaxVolumes == 0 {
 		return nil
@@ -79,7 +78,7 @@ func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string
 	}
 
 	if used >= c.MaxVolumes {
-		return status.Errorf(codes.ResourceExhausted, "%s uses %d volumes and may use %d (cluster.kubernetes.maxVolumes)", node, used, c.MaxVolumes)
+		return status.Errorf(codes.ResourceExhausted, "node %s has %d volumes attached and the limit is %d (cluster.kubernetes.maxVolumes)", node, used, c.MaxVolumes)
 	}
 
 	return nil
@@ -108,11 +107,11 @@ func (c *Controller) ControllerUnpublishVolume(ctx context.Context, r *csi.Contr
 // ValidateVolumeCapabilities implements csi.ControllerServer.
 func (c *Controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.ValidateVolumeCapabilitiesRequest) (*csi.ValidateVolumeCapabilitiesResponse, error) {
 	if r.GetVolumeId() == "" {
-		return nil, invalid("volume_id: is missing")
+		return nil, invalid("volume_id is required")
 	}
 
 	if len(r.GetVolumeCapabilities()) == 0 {
-		return nil, invalid("volume_capabilities: are missing")
+		return nil, invalid("volume_capabilities is required")
 	}
 
 	if _, err := c.findVolumeByID(ctx, r.GetVolumeId()); err != nil {
@@ -129,7 +128,7 @@ func (c *Controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.Vali
 	}}, nil
 }
 
-// validateRequest says what of the request can't be had.
+// validateRequest returns an error if the driver does not support the request's parameters, context or capabilities.
 func validateRequest(r *csi.ValidateVolumeCapabilitiesRequest) error {
 	if _, err := ParseParameters("parameters", r.GetParameters()); err != nil {
 		return invalid("%v", err)
@@ -143,7 +142,7 @@ func validateRequest(r *csi.ValidateVolumeCapabilitiesRequest) error {
 	return checkCapabilities(r.GetVolumeCapabilities(), attributes.mode)
 }
 
-// findVolumeByID finds the volume of a handle that wasn't read yet.
+// findVolumeByID parses a volume ID and returns its volume.
 func (c *Controller) findVolumeByID(ctx context.Context, text string) (volume.Volume, error) {
 	h, err := parseHandleField("volume_id", text)
 	if err != nil {
@@ -169,9 +168,9 @@ func (c *Controller) ControllerGetVolume(ctx context.Context, r *csi.ControllerG
 	}, nil
 }
 
-// ControllerGetVolumeHealth implements csi.ControllerServer. That the volume was
-// found means that its mark was read from a master that answers; what chunks it
-// has on chunkservers is the cluster's health, in `antlerctl status`.
+// ControllerGetVolumeHealth implements csi.ControllerServer. A successful lookup shows that mfsmaster responds and
+// that the volume's marker is readable. Chunk availability is part of cluster health, which `antlerctl status`
+// reports.
 func (c *Controller) ControllerGetVolumeHealth(ctx context.Context, r *csi.ControllerGetVolumeHealthRequest) (*csi.ControllerGetVolumeHealthResponse, error) {
 	v, err := c.findVolumeByID(ctx, r.GetVolumeId())
 	if err != nil {
@@ -181,8 +180,7 @@ func (c *Controller) ControllerGetVolumeHealth(ctx context.Context, r *csi.Contr
 	return &csi.ControllerGetVolumeHealthResponse{VolumeHealth: c.volumeHealth(v)}, nil
 }
 
-// nearlyFullPercent of the quota is when a volume is reported as degraded: the next
-// write may fail.
+// nearlyFullPercent is the quota usage at which a volume is reported as degraded, because the next write may fail.
 const nearlyFullPercent = 95
 
 func (c *Controller) volumeHealth(v volume.Volume) *csi.VolumeHealth {
@@ -191,15 +189,14 @@ func (c *Controller) volumeHealth(v volume.Volume) *csi.VolumeHealth {
 	if v.Used >= v.Size/100*nearlyFullPercent {
 		out.HealthStatuses = append(out.HealthStatuses, &csi.VolumeHealth_VolumeHealthEntry{
 			Status: csi.VolumeHealthErrorType_DEGRADED, Reason: "NearlyFull",
-			Message: "nearly all of its quota is used, and writes will fail: expand it",
+			Message: "the volume's quota is nearly exhausted and writes will fail: expand the volume",
 		})
 	}
 
 	return out
 }
 
-// ControllerListVolumeHealth implements csi.ControllerServer: those of which
-// there is something to say.
+// ControllerListVolumeHealth implements csi.ControllerServer. It lists only unhealthy volumes.
 func (c *Controller) ControllerListVolumeHealth(ctx context.Context, r *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
 	if err := c.requireActive(); err != nil {
 		return nil, err

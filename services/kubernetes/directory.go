@@ -1,18 +1,18 @@
 package kubernetes
 
-// paramPath is an attribute of a persistent volume that somebody has made by hand: it
-// shows a directory of MooseFS where that is. The driver makes, changes and deletes no such
-// directory, and nobody keeps a record of which nodes use it.
+// paramPath is a volume attribute of a statically provisioned persistent volume. It mounts an existing MooseFS
+// directory in place. The driver never creates, modifies or deletes such a directory, and records no attachments for
+// it.
 const paramPath = "path"
 
-// mountSource is what a persistent volume shows of MooseFS: a volume, or the directory at a path
-// below MooseFS's own root.
+// mountSource is the part of MooseFS that a persistent volume mounts: either a volume, or the directory at a path
+// relative to the MooseFS root.
 type mountSource struct {
 	volume Handle
 	path   string
 }
 
-// parseMountSource reads what a volume's handle and its attributes say.
+// parseMountSource determines the source from a volume ID and the volume attributes.
 func parseMountSource(id string, a attributes) (mountSource, error) {
 	h, err := parseHandleField("volume_id", id)
 	if a.path == "" {
@@ -20,14 +20,14 @@ func parseMountSource(id string, a attributes) (mountSource, error) {
 	}
 
 	if err == nil {
-		return mountSource{}, invalid("volume_id: %s is a volume's, and spec.csi.volumeAttributes.%s says to show a directory: give it another volumeHandle", id, paramPath)
+		return mountSource{}, invalid("volume_id: %s is the handle of a volume, but spec.csi.volumeAttributes.%s selects a directory: use a different volumeHandle", id, paramPath)
 	}
 
 	return mountSource{path: a.path}, nil
 }
 
-// root is what a bind shows of MooseFS. It is also what /proc/self/mountinfo says of the
-// bind, as long as nobody renames that.
+// root returns the MooseFS path of the source. /proc/self/mountinfo reports the same path for a bind mount of the
+// source, unless the directory is renamed.
 func (s mountSource) root() string {
 	if s.path != "" {
 		return s.path
@@ -36,7 +36,7 @@ func (s mountSource) root() string {
 	return volumeRoot(s.volume.Name)
 }
 
-// String names it in messages.
+// String describes the source for error messages.
 func (s mountSource) String() string {
 	if s.path != "" {
 		return "directory " + s.path

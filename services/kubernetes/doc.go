@@ -1,39 +1,34 @@
-// Package kubernetes gives Kubernetes persistent volumes on this cluster's
-// MooseFS: antlerd itself is the CSI driver and registers itself with kubelet.
-// There is no sidecar and no pod on the nodes.
+// Package kubernetes implements the CSI driver that provides Kubernetes persistent volumes on the cluster's MooseFS.
+// antlerd itself is the driver and registers with kubelet, so the nodes run no sidecars and no driver pods.
 //
-// # Who does what
+// # Where the services run
 //
-// Controller is carried out by the node that serves and by nobody else: the API
-// server passes its calls on to the holder of the epoch (services/server), and
-// each call asks once more whether the lease is valid before anything changes.
-// So there is never a second one at work, and no election of Kubernetes's own
-// has a part in it. Node and Identity work on every node. All of them are on
-// antlerd's own gRPC server; the socket that kubelet knows is one more listener
-// of it, for root alone.
+// Only the active node executes ControllerServer calls. Antler's API server forwards them to the holder of the epoch
+// (services/server), and each call checks the lease again before it changes anything. Two controller services are
+// therefore never active at once, and Kubernetes leader election is not involved. NodeServer and IdentityServer run on
+// every node. All services are registered on antlerd's gRPC server; the socket that kubelet uses is an additional
+// listener of that server, accessible only to root.
 //
 // # Handles
 //
-// A volume's handle is NAME:ID, with the UUID that it keeps for life: a volume
-// of the same name that was made later is another one. Handles, names and paths
-// come from outside. They are parsed whole before anything is done, and what is
-// parsed is a single path component of a small alphabet; services/volume opens
-// nothing else.
+// A volume handle is NAME:ID, where ID is a UUID that never changes: a volume that is recreated with the same name has
+// a different handle. Handles, names and paths are untrusted input. The driver parses them completely before it acts,
+// and a parsed name is a single path component from a restricted alphabet. services/volume opens nothing else.
 //
-// # What a pod sees
+// # Mounts
 //
-// A bind of the volume's directory, made from the node-wide mount, which is a
-// containerd task and outlives antlerd. Before each bind the node checks that
-// the mount is MooseFS, that its session lives, and that the mark in the
-// directory is the volume's; a bind is made from the directory that was
-// checked and not from its path. A missing mount is an error.
+// A pod gets a bind mount of the volume's directory from the node-wide mount, which is a containerd task and survives
+// antlerd restarts. Before each bind mount, the node checks that the mount is MooseFS, that its session is alive, and
+// that the directory carries the volume's marker. It binds the open directory that it checked, not the path. A missing
+// mount is an error.
 //
-// Where the volume's class says so (MountMode), the bind is of a mount of the
-// volume's own, which package moosefs makes and checks; the mark is still looked
-// at through the node-wide one, since it lies above the data.
+// If the StorageClass requests it (MountMode), the bind mount comes from a per-volume mount instead, which package
+// moosefs creates and checks. The marker is still read through the node-wide mount, because it is stored above the
+// data directory.
 //
-// Attach is not used. Instead a node records that it uses a volume when it
-// stages it and ends that when it unstages it; the record is in the volume's
-// mark, so it moves with the master, and a volume for one node only is refused to
-// a second one.
+// # Attachments
+//
+// The driver does not use the Kubernetes attach operation. Instead, a node records an attachment (volume.Use) when it
+// stages a volume and removes it when it unstages the volume. Attachments are stored in the volume's marker, so they
+// survive a failover of mfsmaster. A second node cannot stage a single-node volume.
 package kubernetes

@@ -10,7 +10,7 @@ import (
 	"antler/services/volume"
 )
 
-// toStatus gives an error of package volume the code that CSI asks for.
+// toStatus converts an error of package volume to a gRPC status with the code that CSI requires.
 func toStatus(err error) error {
 	if err == nil {
 		return nil
@@ -42,7 +42,7 @@ func toStatus(err error) error {
 	return status.Error(codes.Internal, err.Error())
 }
 
-// ignoreNotFound makes success of the error that what was to be taken away isn't there.
+// ignoreNotFound returns nil for a NotFound error, which makes deletion idempotent.
 func ignoreNotFound(err error) error {
 	if status.Code(err) == codes.NotFound {
 		return nil
@@ -55,11 +55,11 @@ func invalid(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)
 }
 
-// parseHandleField reads a handle that must be there. What can't be a handle is of
-// nothing that exists.
+// parseHandleField parses the handle in a required request field. A malformed handle cannot identify an existing
+// object, so the error is NotFound.
 func parseHandleField(field, text string) (Handle, error) {
 	if text == "" {
-		return Handle{}, invalid("%s: is missing", field)
+		return Handle{}, invalid("%s is required", field)
 	}
 
 	h, err := ParseHandle(text)

@@ -41,7 +41,7 @@ func listTree(t *testing.T, dir string) []string {
 	return out
 }
 
-// unsafeNames would lead elsewhere if they became part of a path.
+// unsafeNames returns names that would be dangerous as part of a path.
 func unsafeNames(outside string) []string {
 	return []string{
 		"..", ".", "../..", "../outside", "../../outside", "/etc", outside, "a/../../b", "a/b", ".archive", ".snapshots",
@@ -49,18 +49,18 @@ func unsafeNames(outside string) []string {
 	}
 }
 
-// No handle leads out of the volumes, at no entry point.
-func TestHandlesDontEscape(t *testing.T) {
-	b := newFixture(t)
-	outside := filepath.Join(b.root, "outside")
+// No RPC lets a handle escape the volumes directory.
+func TestUnsafeHandlesAreRejected(t *testing.T) {
+	fx := newFixture(t)
+	outside := filepath.Join(fx.root, "outside")
 	require.NoError(t, os.MkdirAll(filepath.Join(outside, "data"), 0o755))
 
-	handle := b.create(t, "pvc-1", nil)
-	before := listTree(t, b.root)
+	handle := fx.create(t, "pvc-1", nil)
+	before := listTree(t, fx.root)
 
 	for _, name := range unsafeNames(outside) {
 		for _, input := range []string{name, name + ":" + uuid.NewString(), "pvc-1:" + name, handle + "/" + name, handle + name, ":" + name} {
-			for call, err := range b.callEachControllerRPC(t, input) {
+			for call, err := range fx.callEachControllerRPC(t, input) {
 				switch call {
 				case "delete", "unpublish", "deleteSnapshot":
 					require.NoError(t, err, "%s %q", call, input)
@@ -69,20 +69,20 @@ func TestHandlesDontEscape(t *testing.T) {
 				}
 			}
 
-			for call, err := range callEachNodeRPC(t, b.n1, input, filepath.Join(b.n1.Kubelet, "staging"), filepath.Join(b.n1.Kubelet, "pod")) {
+			for call, err := range callEachNodeRPC(t, fx.n1, input, filepath.Join(fx.n1.Kubelet, "staging"), filepath.Join(fx.n1.Kubelet, "pod")) {
 				if !strings.HasPrefix(call, "un") {
 					requireCode(t, codes.NotFound, err, call, input)
 				}
 			}
 
-			none, err := b.controller.ListSnapshots(t.Context(), &csi.ListSnapshotsRequest{SnapshotId: input})
+			none, err := fx.controller.ListSnapshots(t.Context(), &csi.ListSnapshotsRequest{SnapshotId: input})
 			require.NoError(t, err)
 			require.Empty(t, none.GetEntries())
 		}
 	}
 
-	require.Equal(t, before, listTree(t, b.root))
-	require.Empty(t, b.mounter.mounts)
+	require.Equal(t, before, listTree(t, fx.root))
+	require.Empty(t, fx.mounter.mounts)
 }
 
 func callEachNodeRPC(t *testing.T, n *Node, handle, staging, target string) map[string]error {
@@ -99,44 +99,43 @@ func callEachNodeRPC(t *testing.T, n *Node, handle, staging, target string) map[
 	return out
 }
 
-// Whatever Kubernetes calls a volume or a snapshot, it becomes a name of its own
-// and nothing else is touched.
-func TestNamesDontEscape(t *testing.T) {
-	b := newFixture(t)
-	outside := filepath.Join(b.root, "outside")
+// Any CSI name of a volume or snapshot maps to a unique valid name, and nothing else is modified.
+func TestUnsafeNamesAreHashed(t *testing.T) {
+	fx := newFixture(t)
+	outside := filepath.Join(fx.root, "outside")
 	require.NoError(t, os.Mkdir(outside, 0o755))
 
-	source := b.create(t, "pvc-1", nil)
+	source := fx.create(t, "pvc-1", nil)
 	seen := map[string]bool{}
 
 	for _, input := range unsafeNames(outside) {
-		created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{Name: input, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}})
+		created, err := fx.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{Name: input, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}})
 		require.NoError(t, err, "%q", input)
 
 		h, err := ParseHandle(created.GetVolume().GetVolumeId())
 		require.NoError(t, err)
 		require.NoError(t, volume.CheckName(h.Name))
-		require.False(t, seen[h.Name], "two names met")
+		require.False(t, seen[h.Name], "name collision")
 
 		seen[h.Name] = true
 
-		taken, err := b.controller.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: input, SourceVolumeId: source})
+		taken, err := fx.controller.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: input, SourceVolumeId: source})
 		require.NoError(t, err)
 
 		_, err = ParseHandle(taken.GetSnapshot().GetSnapshotId())
 		require.NoError(t, err)
 	}
 
-	entries, err := os.ReadDir(b.root)
+	entries, err := os.ReadDir(fx.root)
 	require.NoError(t, err)
 	require.Len(t, entries, 2, "outside and volumes")
 	require.Empty(t, listTree(t, outside)[1:])
 }
 
-// Neither a template nor what a claim puts into it makes a path.
-func TestTemplatesDontEscape(t *testing.T) {
-	b := newFixture(t)
-	before := listTree(t, b.root)
+// Neither a template nor the values from a claim can produce a path.
+func TestUnsafeTemplatesAreRejected(t *testing.T) {
+	fx := newFixture(t)
+	before := listTree(t, fx.root)
 
 	for _, input := range unsafeNames("/tmp") {
 		for _, parameters := range []map[string]string{
@@ -146,7 +145,7 @@ func TestTemplatesDontEscape(t *testing.T) {
 			{paramNameTemplate: "${pvc.namespace}${pv.name}", paramPV: "pvc-1", paramNamespace: input},
 			{paramNameTemplate: "${pv.name}", paramPV: input},
 		} {
-			created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+			created, err := fx.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 				Name: "pvc-1", VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}, Parameters: parameters,
 			})
 			if err == nil {
@@ -162,27 +161,27 @@ func TestTemplatesDontEscape(t *testing.T) {
 		}
 	}
 
-	after := listTree(t, b.root)
+	after := listTree(t, fx.root)
 	for _, path := range after {
-		if !strings.HasPrefix(path, filepath.Join(b.root, "volumes")) {
+		if !strings.HasPrefix(path, filepath.Join(fx.root, "volumes")) {
 			require.Contains(t, before, path)
 		}
 	}
 }
 
-// Only clean paths below kubelet's directory are mounted on or unmounted.
-func TestPathsDontEscape(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	kubelet := b.n1.Kubelet
+// The driver mounts and unmounts only clean paths below kubelet's directory.
+func TestUnsafeTargetPathsAreRejected(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	kubelet := fx.n1.Kubelet
 	good := filepath.Join(kubelet, "staging")
-	require.NoError(t, stage(t, b.n1, handle, rwx))
+	require.NoError(t, stage(t, fx.n1, handle, rwx))
 
 	for _, input := range []string{
 		"", "/", "/etc", "etc", "staging", kubelet, kubelet + "/", kubelet + "/..", kubelet + "/../x", kubelet + "/a/../../x", kubelet + "x/a",
 		kubelet + "//a", kubelet + "/a/", kubelet + "/a/./b", kubelet + "/a\x00b",
 	} {
-		for call, err := range callEachNodeRPC(t, b.n1, handle, input, input) {
+		for call, err := range callEachNodeRPC(t, fx.n1, handle, input, input) {
 			want := codes.InvalidArgument
 			if (call == "stats" || call == "expand") && input != "" {
 				want = codes.NotFound // nothing is mounted there
@@ -191,17 +190,16 @@ func TestPathsDontEscape(t *testing.T) {
 			requireCode(t, want, err, call, input)
 		}
 
-		_, err := b.n1.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
+		_, err := fx.n1.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
 			VolumeId: handle, StagingTargetPath: good, TargetPath: input, VolumeCapability: capability(rwx),
 		})
 		requireCode(t, codes.InvalidArgument, err, input)
 	}
 
-	require.Len(t, b.mounter.mounts, 1)
+	require.Len(t, fx.mounter.mounts, 1)
 }
 
-// What a parser accepts is one path component with a UUID, and comes out as it
-// went in.
+// An accepted handle is one path component and a UUID, and it round-trips.
 func FuzzParseHandle(f *testing.F) {
 	for _, seed := range append(unsafeNames("/tmp"), "pvc-1:6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11", "a:b", "a:b:c", ":") {
 		f.Add(seed)
@@ -214,17 +212,16 @@ func FuzzParseHandle(f *testing.F) {
 		}
 
 		if h.String() != text {
-			t.Fatalf("%q came out as %q", text, h)
+			t.Fatalf("%q round-tripped to %q", text, h)
 		}
 
 		if strings.ContainsAny(text, "/\\\x00 ") || strings.Contains(text, "..") || filepath.Base(h.Name) != h.Name || h.Name[0] == '.' {
-			t.Fatalf("%q is not a component", text)
+			t.Fatalf("%q is not a single path component", text)
 		}
 	})
 }
 
-// What a template makes of anything is a volume's name, and two persistent
-// volumes never share one made with the same claim.
+// A template yields only valid volume names, and different names for two persistent volumes of the same claim.
 func FuzzTemplate(f *testing.F) {
 	for _, seed := range unsafeNames("/tmp") {
 		f.Add(seed, seed, seed, seed)
@@ -246,19 +243,19 @@ func FuzzTemplate(f *testing.F) {
 		}
 
 		if volume.CheckName(name) != nil || strings.HasPrefix(name, hashPrefix) {
-			t.Fatalf("%q made %q", text, name)
+			t.Fatalf("template %q produced the invalid name %q", text, name)
 		}
 
-		// All are as long: pvc-UUID.
+		// Keep the length: all persistent volume names have the form pvc-UUID.
 		parameters[paramPV] = pv[:len(pv)-1] + string('a'+(pv[len(pv)-1]+1)%26)
 
 		if other, err := template.render(parameters); err == nil && other == name {
-			t.Fatalf("%q made %q of two volumes", text, name)
+			t.Fatalf("template %q produced %q for two volumes", text, name)
 		}
 	})
 }
 
-// Every name becomes one that a volume can have, and the same one each time.
+// Every CSI name maps deterministically to a valid volume name.
 func FuzzName(f *testing.F) {
 	for _, seed := range append(unsafeNames("/tmp"), "csi-", "pvc-1") {
 		f.Add(seed)
@@ -267,11 +264,11 @@ func FuzzName(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		name := nameFor(text)
 		if volume.CheckName(name) != nil || name != nameFor(text) {
-			t.Fatalf("%q became %q", text, name)
+			t.Fatalf("safeName(%q) = %q, which is invalid or not deterministic", text, name)
 		}
 
 		if name != text && nameFor(name) == name {
-			t.Fatalf("%q and %q share a name", text, name)
+			t.Fatalf("%q and %q map to the same name", text, name)
 		}
 	})
 }

@@ -22,11 +22,11 @@ import (
 	"antler/services/volume"
 )
 
-// fakeTools stand for MooseFS's own programs, on a plain directory. They know
-// the classes that MooseFS brings along and those that were made.
+// fakeTools emulates the MooseFS tools on a plain directory. It knows the built-in storage classes and those created
+// with EnsureClass.
 type fakeTools struct {
 	classes sync.Map
-	// quotas by the inode of the directory.
+	// quotas is keyed by the directory's inode number.
 	quotas sync.Map
 }
 
@@ -46,7 +46,7 @@ func (f *fakeTools) SetClass(_ context.Context, _ *os.File, class string, _ bool
 
 func (*fakeTools) SetTrashTime(context.Context, *os.File, time.Duration, bool) error { return nil }
 
-// quotaKey is the inode: a volume's directory is renamed when it is whole.
+// quotaKey returns the inode number, because a volume's directory is renamed when creation completes.
 func quotaKey(dir *os.File) any {
 	var st unix.Stat_t
 
@@ -95,14 +95,13 @@ func (*fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) er
 	return os.CopyFS(filepath.Join(to.Name(), name), os.DirFS(filepath.Join(from.Name(), name)))
 }
 
-// fakeMounter keeps a list of binds. It makes and removes directories as the
-// real one does.
+// fakeMounter records bind mounts in a list. It creates and removes directories like the real Mounter.
 type fakeMounter struct {
 	root       string
 	mu         sync.Mutex
 	mounts     []Mount
 	attributes map[string]uint64
-	// fail is what binds and unmounts fail with.
+	// fail is the error that Bind and Unmount return.
 	fail error
 }
 
@@ -161,17 +160,16 @@ func (f *fakeMounter) List() ([]Mount, error) {
 	return append([]Mount(nil), f.mounts...), nil
 }
 
-// perVolumePrefix is of the name of a root that fakeOwn has opened.
+// perVolumePrefix marks the name of a root directory that fakeVolumeMounts opened.
 const perVolumePrefix = "own:"
 
-// fakeVolumeMounts are mounts of single volumes, of which each shows the volume's
-// directory.
+// fakeVolumeMounts emulates per-volume mounts by opening the volume's directory.
 type fakeVolumeMounts struct {
 	root string
 	mu   sync.Mutex
-	// options of each by the volume's name:id.
+	// options holds the options of each mount, keyed by name:id.
 	options map[string][]string
-	// ensure, open and remove are what the methods of these names fail with.
+	// ensure, open and remove are the errors that the corresponding methods return.
 	ensure, open, remove error
 }
 
@@ -219,8 +217,7 @@ func (f *fakeVolumeMounts) Remove(_ context.Context, id string) error {
 	return f.remove
 }
 
-// fixture is the driver on a directory that stands for a MooseFS: one serving
-// node with a second member.
+// fixture runs the driver on a plain directory in place of MooseFS, with an active node and a second member.
 type fixture struct {
 	store      *volume.Store
 	controller *Controller
@@ -228,7 +225,7 @@ type fixture struct {
 	n1, n2  *Node
 	mounter *fakeMounter
 	root    string
-	// verifyErr is what the check of the mount says, serving that of the authority.
+	// verifyErr is the result of the mount check, and leaseErr the result of the lease check.
 	verifyErr, leaseErr error
 	mu                  sync.Mutex
 }
@@ -236,42 +233,42 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 
-	b := &fixture{root: t.TempDir()}
+	fx := &fixture{root: t.TempDir()}
 
-	if err := unix.Setxattr(b.root, "user.antler.test", []byte("x"), 0); errors.Is(err, unix.ENOTSUP) {
-		t.Skip("the file system of the temporary directory has no user attributes")
+	if err := unix.Setxattr(fx.root, "user.antler.test", []byte("x"), 0); errors.Is(err, unix.ENOTSUP) {
+		t.Skip("the temporary directory's file system does not support user extended attributes")
 	}
 
-	b.store = volume.New(volume.Options{
-		Mount: b.root, Cluster: "cluster-1", Tools: &fakeTools{}, Defaults: volume.Defaults{Copies: 2, TrashTime: time.Hour},
-		Verify: func(*os.File) error { b.mu.Lock(); defer b.mu.Unlock(); return b.verifyErr }, Now: time.Now, NewID: uuid.NewString,
+	fx.store = volume.New(volume.Options{
+		Mount: fx.root, Cluster: "cluster-1", Tools: &fakeTools{}, Defaults: volume.Defaults{Copies: 2, TrashTime: time.Hour},
+		Verify: func(*os.File) error { fx.mu.Lock(); defer fx.mu.Unlock(); return fx.verifyErr }, Now: time.Now, NewID: uuid.NewString,
 	})
-	require.NoError(t, b.store.Prepare(t.Context()))
+	require.NoError(t, fx.store.Prepare(t.Context()))
 
-	b.controller = &Controller{
-		Volumes: b.store, Cluster: "cluster-1", Nodes: []string{"n1", "n2"}, Copies: 2,
-		Serving: func() error { b.mu.Lock(); defer b.mu.Unlock(); return b.leaseErr },
+	fx.controller = &Controller{
+		Volumes: fx.store, Cluster: "cluster-1", Nodes: []string{"n1", "n2"}, Copies: 2,
+		Serving: func() error { fx.mu.Lock(); defer fx.mu.Unlock(); return fx.leaseErr },
 	}
-	b.n1, b.mounter = b.node(t, "n1")
-	b.n2, _ = b.node(t, "n2")
+	fx.n1, fx.mounter = fx.node(t, "n1")
+	fx.n2, _ = fx.node(t, "n2")
 
-	return b
+	return fx
 }
 
-func (b *fixture) node(t *testing.T, name string) (*Node, *fakeMounter) {
-	mounter := &fakeMounter{root: b.root, attributes: map[string]uint64{}}
+func (fx *fixture) node(t *testing.T, name string) (*Node, *fakeMounter) {
+	mounter := &fakeMounter{root: fx.root, attributes: map[string]uint64{}}
 
 	return &Node{
-		Name: name, Cluster: "cluster-1", Kubelet: t.TempDir(), Data: b.store, Mounter: mounter, Uses: b.controller,
-		Own: &fakeVolumeMounts{root: b.root, options: map[string][]string{}},
+		Name: name, Cluster: "cluster-1", Kubelet: t.TempDir(), Data: fx.store, Mounter: mounter, Uses: fx.controller,
+		Own: &fakeVolumeMounts{root: fx.root, options: map[string][]string{}},
 	}, mounter
 }
 
 // serve starts the driver of n1 on a socket and returns its address.
-func (b *fixture) serve(t *testing.T) string {
+func (fx *fixture) serve(t *testing.T) string {
 	t.Helper()
 
-	// The path of a socket must be short.
+	// Socket paths have a length limit.
 	dir, err := os.MkdirTemp("", "csi")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
@@ -281,9 +278,9 @@ func (b *fixture) serve(t *testing.T) string {
 
 	server := grpc.NewServer()
 	csi.RegisterIdentityServer(server, &Identity{Version: "test"})
-	csi.RegisterControllerServer(server, b.controller)
-	csi.RegisterGroupControllerServer(server, &GroupController{Controller: b.controller})
-	csi.RegisterNodeServer(server, b.n1)
+	csi.RegisterControllerServer(server, fx.controller)
+	csi.RegisterGroupControllerServer(server, &GroupController{Controller: fx.controller})
+	csi.RegisterNodeServer(server, fx.n1)
 
 	go func() { _ = server.Serve(listener) }()
 
@@ -316,11 +313,11 @@ const (
 	rox  = csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
 )
 
-// create makes a volume of 1 GiB and returns its handle.
-func (b *fixture) create(t *testing.T, name string, parameters map[string]string) string {
+// create creates a 1 GiB volume and returns its handle.
+func (fx *fixture) create(t *testing.T, name string, parameters map[string]string) string {
 	t.Helper()
 
-	created, err := b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+	created, err := fx.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 		Name: name, VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)}, Parameters: parameters,
 	})
 	require.NoError(t, err)

@@ -12,8 +12,8 @@ import (
 	"antler/services/volume"
 )
 
-// GroupController is CSI's group controller service: snapshots of several volumes at one
-// moment.
+// GroupControllerServer implements the CSI group controller service, which snapshots several volumes at the same point
+// in time.
 type GroupController struct {
 	csi.UnimplementedGroupControllerServer
 
@@ -36,7 +36,7 @@ func (g *GroupController) CreateVolumeGroupSnapshot(
 	ctx context.Context, r *csi.CreateVolumeGroupSnapshotRequest,
 ) (*csi.CreateVolumeGroupSnapshotResponse, error) {
 	if r.GetName() == "" {
-		return nil, invalid("name: is missing")
+		return nil, invalid("name is required")
 	}
 
 	if err := rejectParameters(r.GetParameters(), "VolumeGroupSnapshotClass"); err != nil {
@@ -66,7 +66,7 @@ func (g *GroupController) CreateVolumeGroupSnapshot(
 	return &csi.CreateVolumeGroupSnapshotResponse{GroupSnapshot: toCSIGroupSnapshot(snapshots)}, nil
 }
 
-// safeGroupName is nameFor with room for what its members have more.
+// safeGroupName is like safeName, but leaves space for the suffix of the member snapshots' names.
 func safeGroupName(name string) string {
 	if len(name) > volume.MaxGroupName {
 		return hashedName(name)
@@ -75,7 +75,7 @@ func safeGroupName(name string) string {
 	return nameFor(name)
 }
 
-// toCSIGroupSnapshot is a group, which has at least one snapshot, as CSI sees it.
+// toCSIGroupSnapshot converts the snapshots of a group to their CSI representation. snapshots must not be empty.
 func toCSIGroupSnapshot(snapshots []volume.Snapshot) *csi.VolumeGroupSnapshot {
 	out := &csi.VolumeGroupSnapshot{GroupSnapshotId: groupHandle(snapshots[0]), ReadyToUse: true}
 
@@ -88,7 +88,7 @@ func toCSIGroupSnapshot(snapshots []volume.Snapshot) *csi.VolumeGroupSnapshot {
 	return out
 }
 
-// groupHandle of a snapshot that was taken with others; "" if it was not.
+// groupHandle returns the handle of the snapshot's group, or "" if it belongs to none.
 func groupHandle(s volume.Snapshot) string {
 	if s.Group == (volume.Group{}) {
 		return ""
@@ -122,7 +122,7 @@ func (g *GroupController) GetVolumeGroupSnapshot(
 	return &csi.GetVolumeGroupSnapshotResponse{GroupSnapshot: toCSIGroupSnapshot(found)}, nil
 }
 
-// findGroup returns the snapshots of a group. members, where any are named, are all of them.
+// findGroup returns the snapshots of a group. If members is not empty, it must list exactly those snapshots.
 func (g *GroupController) findGroup(ctx context.Context, id string, members []string) ([]volume.Snapshot, error) {
 	if _, err := parseHandleField("group_snapshot_id", id); err != nil {
 		return nil, err
@@ -139,11 +139,11 @@ func (g *GroupController) findGroup(ctx context.Context, id string, members []st
 
 	found := slices.DeleteFunc(all, func(s volume.Snapshot) bool { return groupHandle(s) != id })
 	if len(found) == 0 {
-		return nil, status.Errorf(codes.NotFound, "there is no group of snapshots %s", id)
+		return nil, status.Errorf(codes.NotFound, "group snapshot %s not found", id)
 	}
 
 	if len(members) > 0 && !sameMembers(found, members) {
-		return nil, invalid("snapshot_ids: they are not the snapshots of group %s", id)
+		return nil, invalid("snapshot_ids: the list does not match the snapshots of group %s", id)
 	}
 
 	return found, nil
@@ -158,11 +158,11 @@ func sameMembers(found []volume.Snapshot, members []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(have)), slices.Sorted(slices.Values(members)))
 }
 
-// rejectParameters refuses parameters that a class can't have.
+// rejectParameters rejects all parameters except those reserved by Kubernetes, for a class that takes none.
 func rejectParameters(parameters map[string]string, class string) error {
 	for key := range parameters {
 		if !strings.HasPrefix(key, reservedPrefix) {
-			return invalid("parameters.%.50s: is unknown: a %s has none", key, class)
+			return invalid("parameters.%.50s: unknown parameter: a %s takes no parameters", key, class)
 		}
 	}
 

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-func TestGroupOfSnapshots(t *testing.T) {
-	b := newFixture(t)
-	groups := &GroupController{Controller: b.controller}
-	volumes := []string{b.create(t, "pvc-1", nil), b.create(t, "pvc-2", nil)}
+func TestGroupSnapshotLifecycle(t *testing.T) {
+	fx := newFixture(t)
+	groups := &GroupController{Controller: fx.controller}
+	volumes := []string{fx.create(t, "pvc-1", nil), fx.create(t, "pvc-2", nil)}
 
 	request := &csi.CreateVolumeGroupSnapshotRequest{Name: "groupsnapshot-" + strings.Repeat("x", 100), SourceVolumeIds: volumes}
 
@@ -40,8 +40,8 @@ func TestGroupOfSnapshots(t *testing.T) {
 	_, err = groups.CreateVolumeGroupSnapshot(t.Context(), &csi.CreateVolumeGroupSnapshotRequest{Name: request.GetName(), SourceVolumeIds: volumes[:1]})
 	requireCode(t, codes.AlreadyExists, err)
 
-	// One of them is what a volume is made of, and goes with the others.
-	_, err = b.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
+	// A member snapshot can be restored, but can be deleted only with its group.
+	_, err = fx.controller.CreateVolume(t.Context(), &csi.CreateVolumeRequest{
 		Name: "restored", VolumeCapabilities: []*csi.VolumeCapability{capability(rwx)},
 		VolumeContentSource: &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{
 			Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: members[0]},
@@ -49,7 +49,7 @@ func TestGroupOfSnapshots(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	_, err = b.controller.DeleteSnapshot(t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: members[0]})
+	_, err = fx.controller.DeleteSnapshot(t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: members[0]})
 	requireCode(t, codes.FailedPrecondition, err)
 
 	id := group.GetGroupSnapshotId()
@@ -66,12 +66,12 @@ func TestGroupOfSnapshots(t *testing.T) {
 	requireCode(t, codes.NotFound, err)
 }
 
-// What names no group is of nothing that exists, whatever path it may be.
-func TestGroupsThatArentThere(t *testing.T) {
-	b := newFixture(t)
-	groups := &GroupController{Controller: b.controller}
+// An ID that matches no group is NotFound, even if it looks like a path.
+func TestGroupSnapshotNotFound(t *testing.T) {
+	fx := newFixture(t)
+	groups := &GroupController{Controller: fx.controller}
 
-	for _, input := range unsafeNames(b.root) {
+	for _, input := range unsafeNames(fx.root) {
 		for _, id := range []string{input, input + ":d5b2f6f2-5d1c-4f5e-8f0e-3a5d1f0e8c11"} {
 			_, err := groups.GetVolumeGroupSnapshot(t.Context(), &csi.GetVolumeGroupSnapshotRequest{GroupSnapshotId: id})
 			requireCode(t, codes.NotFound, err, id)

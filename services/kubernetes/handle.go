@@ -14,18 +14,17 @@ import (
 // DriverName is the driver's name in CSIDriver and StorageClass.
 const DriverName = "moosefs.csi.antler"
 
-// Handle names a volume or a snapshot for Kubernetes: NAME:ID.
+// Handle identifies a volume or a snapshot in Kubernetes. Its text form is NAME:ID.
 type Handle struct {
 	Name string
-	// ID is a UUID in its usual form.
+	// ID is a UUID in canonical form.
 	ID string
 }
 
-// String returns the form that ParseHandle reads.
+// String returns the text form, which ParseHandle accepts.
 func (h Handle) String() string { return h.Name + ":" + h.ID }
 
-// ParseHandle reads a handle. It accepts only what String returns for a name
-// that a volume can have: never a path.
+// ParseHandle parses a handle. It accepts only the output of String for a valid volume name, and never a path.
 func ParseHandle(text string) (Handle, error) {
 	name, id, found := strings.Cut(text, ":")
 	if !found {
@@ -38,20 +37,20 @@ func ParseHandle(text string) (Handle, error) {
 
 	parsed, err := uuid.Parse(id)
 	if err != nil || parsed.String() != id {
-		return Handle{}, fmt.Errorf("handle %.200q: what follows the ':' is not a UUID", text)
+		return Handle{}, fmt.Errorf("handle %.200q: the ID after ':' is not a UUID", text)
 	}
 
 	return Handle{Name: name, ID: id}, nil
 }
 
-// hashPrefix begins the names that nameFor makes of names that a volume can't have.
+// hashPrefix is the prefix of the names that safeName derives from invalid volume names.
 const hashPrefix = "csi-"
 
-// hashLength in characters of hex: 160 bits, so that no two names meet.
+// hashLength is the number of hex digits in a hashed name. 160 bits rule out collisions.
 const hashLength = 40
 
-// safeName returns the name of the volume or snapshot that CSI calls name: the
-// same, unless that can't be one (CSI allows any 128 bytes).
+// safeName returns the volume or snapshot name for a CSI name. CSI allows any 128 bytes, so a name that is invalid or
+// starts with hashPrefix is hashed. Other names are returned unchanged.
 func nameFor(name string) string {
 	if volume.CheckName(name) == nil && !strings.HasPrefix(name, hashPrefix) {
 		return name

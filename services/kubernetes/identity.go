@@ -7,11 +7,11 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// Identity is CSI's identity service.
+// IdentityServer implements the CSI identity service.
 type Identity struct {
 	csi.UnimplementedIdentityServer
 
-	// Version of antlerd.
+	// Version is the antlerd version.
 	Version string
 }
 
@@ -42,8 +42,8 @@ func (i *Identity) GetPluginCapabilities(context.Context, *csi.GetPluginCapabili
 	return out, nil
 }
 
-// Probe implements csi.IdentityServer. Whether a master serves is not asked:
-// mounts ride out a failover, so a node without one is ready.
+// Probe implements csi.IdentityServer. It does not check for an active master: mounts survive a failover, so the node
+// is ready without one.
 func (i *Identity) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
 	return &csi.ProbeResponse{Ready: wrapperspb.Bool(true)}, nil
 }

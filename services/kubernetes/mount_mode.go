@@ -7,20 +7,18 @@ import (
 	"strings"
 )
 
-// MountMode says through which mount of MooseFS a node shows a volume. It is a
-// parameter of a StorageClass, from where it gets into the volume's context, and
-// so into the volumeAttributes of its persistent volume.
+// MountMode selects the MooseFS mount from which a node publishes a volume. It is a StorageClass parameter that the
+// driver copies to the volume context, and so to the persistent volume's volumeAttributes.
 type MountMode string
 
 const (
-	// MountShared is a bind of the volume's directory from the node-wide mount.
+	// MountShared bind-mounts the volume's directory from the node-wide mount.
 	MountShared MountMode = "shared"
-	// MountVolume is an mfsmount for this volume alone, with options of its own,
-	// in which df shows the volume's quota.
+	// MountVolume runs a dedicated mfsmount for the volume. It takes its own options, and df shows the volume's quota.
 	MountVolume MountMode = "volume"
 )
 
-// parseMountMode reads a mode.
+// parseMountMode parses the value of the mountMode parameter.
 func parseMountMode(value string) (MountMode, error) {
 	switch mode := MountMode(value); mode {
 	case MountShared, MountVolume:
@@ -30,7 +28,7 @@ func parseMountMode(value string) (MountMode, error) {
 	}
 }
 
-// volumeContext is what a volume's persistent volume keeps of the parameters.
+// volumeContext returns the parameters that are stored in the persistent volume.
 func (p Parameters) volumeContext() map[string]string {
 	if p.MountMode == "" {
 		return nil
@@ -39,16 +37,15 @@ func (p Parameters) volumeContext() map[string]string {
 	return map[string]string{paramMountMode: string(p.MountMode)}
 }
 
-// volumeAttributes are what a persistent volume says of how it is mounted, in
-// spec.csi.volumeAttributes.
+// volumeAttributes are the mount settings in a persistent volume's spec.csi.volumeAttributes.
 type attributes struct {
 	mode MountMode
-	// path of a directory: see paramPath.
+	// path is the directory to mount. See paramPath.
 	path string
 }
 
-// parseVolumeAttributes reads a volume's context, which is MountShared where it says nothing. What
-// is unknown is refused, unless Kubernetes put it there: its names have a "/".
+// parseVolumeAttributes parses a volume context. The mode defaults to MountShared. Unknown keys are rejected, except
+// those that Kubernetes adds, which contain a "/".
 func attributesOf(context map[string]string) (attributes, error) {
 	out := attributes{mode: MountShared}
 
@@ -62,7 +59,7 @@ func attributesOf(context map[string]string) (attributes, error) {
 		case key == paramMountMode:
 			out.mode, err = parseMountMode(context[key])
 		default:
-			err = fmt.Errorf("is unknown or empty: a volume's attributes (spec.csi.volumeAttributes) are: %s and %s", paramMountMode, paramPath)
+			err = fmt.Errorf("unknown or empty attribute: spec.csi.volumeAttributes accepts %s and %s", paramMountMode, paramPath)
 		}
 
 		if err != nil {
@@ -71,7 +68,7 @@ func attributesOf(context map[string]string) (attributes, error) {
 	}
 
 	if out.path != "" && out.mode == MountVolume {
-		return attributes{}, invalid("volume_context.%s: a directory has no mount of its own: leave out %s", paramPath, paramMountMode)
+		return attributes{}, invalid("volume_context.%s: a directory cannot have a per-volume mount: remove %s", paramPath, paramMountMode)
 	}
 
 	return out, nil

@@ -10,9 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bindOptions are the mount options of a StorageClass or PersistentVolume that
-// a bind can have, as attributes of mount_setattr(2). They are the pod's, in
-// either mode.
+// bindOptions maps the StorageClass and PersistentVolume mount options that a bind mount supports to mount_setattr(2)
+// attributes. They apply to the pod's bind mount in both modes.
 func bindOptions() map[string]uint64 {
 	return map[string]uint64{
 		"ro": unix.MOUNT_ATTR_RDONLY, "rw": 0, "nosuid": unix.MOUNT_ATTR_NOSUID, "nodev": unix.MOUNT_ATTR_NODEV,
@@ -21,14 +20,12 @@ func bindOptions() map[string]uint64 {
 	}
 }
 
-// mfsOption checks the value of an option of mfsmount.
+// mfsOption validates the value of an mfsmount option.
 type mfsOption func(value string) error
 
-// mfsOptions are the options of mfsmount(8) that a volume with a mount of its own
-// may have, with the ranges in which mfsmount takes them as they are. Left out is
-// what says where the master is and who asks, what an acknowledged write is worth
-// (mfsfsyncmintime) and how long a mount waits for a master (mfsioretries,
-// mfstimeout): those are the cluster's.
+// mfsOptions returns the mfsmount(8) options allowed for a per-volume mount, with the ranges that mfsmount accepts
+// unchanged. It omits the options that the cluster controls: the master's address, the client's identity, write
+// durability (mfsfsyncmintime), and how long a mount waits for a master (mfsioretries, mfstimeout).
 func mfsOptions() map[string]mfsOption {
 	seconds := floatIn(0, 86400)
 
@@ -54,7 +51,7 @@ func mfsOptions() map[string]mfsOption {
 func oneOf(values ...string) mfsOption {
 	return func(value string) error {
 		if !slices.Contains(values, value) {
-			return fmt.Errorf("%.50q is none of %s", value, strings.Join(values, ", "))
+			return fmt.Errorf("%.50q is not one of %s", value, strings.Join(values, ", "))
 		}
 
 		return nil
@@ -65,14 +62,14 @@ func integerIn(minimum, maximum uint64) mfsOption {
 	return func(value string) error {
 		n, err := strconv.ParseUint(value, 10, 64)
 		if err != nil || n < minimum || n > maximum {
-			return fmt.Errorf("%.50q is not a whole number in %d..%d", value, minimum, maximum)
+			return fmt.Errorf("%.50q is not an integer in %d..%d", value, minimum, maximum)
 		}
 
 		return nil
 	}
 }
 
-// floatIn takes digits and a point only: no sign, no exponent, no "inf".
+// floatIn accepts only digits and a decimal point: no sign, exponent or "inf".
 func floatIn(minimum, maximum float64) mfsOption {
 	return func(value string) error {
 		n, err := strconv.ParseFloat(value, 64)
@@ -86,15 +83,14 @@ func floatIn(minimum, maximum float64) mfsOption {
 
 func noValue(value string) error {
 	if value != "" {
-		return fmt.Errorf("has no value, and %.50q was given", value)
+		return fmt.Errorf("takes no value, got %.50q", value)
 	}
 
 	return nil
 }
 
-// parseOptions reads mount options: attributes of the bind, and options of
-// mfsmount where the mode has one. Everything else is refused, by its name and
-// with those that may be.
+// parseOptions splits mount options into bind mount attributes and, in mode MountVolume, mfsmount options. It rejects
+// any other option with an error that names it and lists the supported ones.
 func parseOptions(field string, options []string, mode MountMode) (attributes uint64, mfs []string, err error) {
 	binds, checks, seen := bindOptions(), mfsOptions(), map[string]bool{}
 
@@ -110,21 +106,21 @@ func parseOptions(field string, options []string, mode MountMode) (attributes ui
 
 		switch {
 		case known && mode != MountVolume:
-			return 0, nil, invalid("%s[%d]: %.50q is of mfsmount, and the volume shares the node's: use %s, or the parameter %s: %s",
+			return 0, nil, invalid("%s[%d]: %.50q is an mfsmount option, but the volume uses the node-wide mount: use %s, or set the parameter %s: %s",
 				field, i, name, optionNames(binds), paramMountMode, MountVolume)
 		case !known && mode == MountVolume:
-			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s, %s", field, i, option, optionNames(binds), optionNames(checks))
+			return 0, nil, invalid("%s[%d]: %.50q is not supported: use %s, %s", field, i, option, optionNames(binds), optionNames(checks))
 		case !known:
-			return 0, nil, invalid("%s[%d]: %.50q can't be had: use %s", field, i, option, optionNames(binds))
+			return 0, nil, invalid("%s[%d]: %.50q is not supported: use %s", field, i, option, optionNames(binds))
 		case seen[name]:
-			return 0, nil, invalid("%s[%d]: %s is there twice: remove one", field, i, name)
+			return 0, nil, invalid("%s[%d]: %s is specified twice: remove one", field, i, name)
 		}
 
 		if err := check(value); err != nil {
 			return 0, nil, invalid("%s[%d]: %s: %v", field, i, name, err)
 		}
 
-		// "mfsnoxattrs=" would be another option to mfsmount.
+		// mfsmount would treat "mfsnoxattrs=" as a different option.
 		if value == "" {
 			option = name
 		}

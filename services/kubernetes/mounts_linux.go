@@ -15,34 +15,34 @@ import (
 	"antler/services/volume"
 )
 
-// HostMounts are the mounts of this host.
+// HostMounter implements Mounter with the host's mount system calls.
 type HostMounts struct {
-	// KubeletDir is kubelet's directory, Source where the node's mount of MooseFS
-	// is, Volumes what holds the mounts of single volumes.
+	// KubeletDir is kubelet's directory, SharedMount is the mount point of the node-wide MooseFS mount, and
+	// VolumeMountDir contains the per-volume mounts.
 	KubeletDir, SharedMount, VolumeMountDir string
 	calls                                   *volume.Calls
 }
 
-// Deadlines of system calls that may hang. An unmount asks a FUSE file system
-// for nothing, unless it is the last use of it.
+// Limits for system calls that may hang. An unmount sends no request to a FUSE file system unless it drops the last
+// reference to it.
 const (
 	mountTimeout         = 10 * time.Second
 	maxBlockedMountCalls = 16
 )
 
-// NewHostMounts returns the mounts below kubelet's directory.
+// NewHostMounter returns a Mounter for the mounts below kubelet's directory.
 func NewHostMounts(kubelet, source, volumes string) *HostMounts {
 	return &HostMounts{KubeletDir: kubelet, SharedMount: source, VolumeMountDir: volumes, calls: volume.NewCalls(maxBlockedMountCalls, mountTimeout)}
 }
 
-// openBeneath opens path, which must be below kubelet's directory, through no link.
+// openBeneath opens path, which must be below kubelet's directory, without following symlinks.
 func (h *HostMounts) openBeneath(path string, flags uint64) (*os.File, error) {
 	relative, err := filepath.Rel(h.KubeletDir, path)
 	if err != nil {
 		return nil, err
 	}
 
-	// Kubelet's directory itself may be a link, as k3s can make it.
+	// Kubelet's directory itself may be a symlink; k3s can set it up that way.
 	top, err := unix.Open(h.KubeletDir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: h.KubeletDir, Err: err}
@@ -68,8 +68,8 @@ func (h *HostMounts) openBeneath(path string, flags uint64) (*os.File, error) {
 	}
 }
 
-// Bind implements Mounter. The mount is made of the opened directory, whatever
-// its path has become, and set on the opened target.
+// Bind implements Mounter. It mounts the open source directory on the open target directory, so a concurrent change of
+// either path has no effect.
 func (h *HostMounts) Bind(ctx context.Context, source *os.File, target string, attributes uint64) error {
 	_, err := volume.Run(ctx, h.calls, "bind", func(context.Context) (struct{}, error) {
 		return struct{}{}, h.bind(source, target, attributes)
@@ -102,7 +102,7 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 	}
 	defer func() { _ = unix.Close(tree) }()
 
-	// Private, or what somebody mounts in the pod would appear in all others.
+	// Make the mount private. Otherwise a mount created inside one pod would propagate to all the others.
 	attr := unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_PRIVATE}
 	if attributes&(unix.MOUNT_ATTR_NOATIME|unix.MOUNT_ATTR_RELATIME) != 0 {
 		attr.Attr_clr = unix.MOUNT_ATTR__ATIME
@@ -120,8 +120,7 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 	return nil
 }
 
-// maxStackedMounts bounds the mounts taken off one path: more means that somebody
-// puts them back.
+// maxStackedMounts limits the unmounts of one path. More than that means that another process keeps remounting it.
 const maxStackedMounts = 16
 
 // Unmount implements Mounter.
@@ -134,7 +133,7 @@ func (h *HostMounts) Unmount(ctx context.Context, target string) error {
 }
 
 func (h *HostMounts) unmount(target string) error {
-	// That there is no link on the way to it.
+	// Opening the parent verifies that the path contains no symlink.
 	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -155,16 +154,15 @@ func (h *HostMounts) unmount(target string) error {
 			return nil
 		}
 
-		// A plain one: it fails while a program has something open there, and
-		// what still writes must not be let out of sight. By the opened directory:
-		// nobody can put a link into the way meanwhile.
+		// Do not unmount lazily. A plain unmount fails while a process has files open, so an active writer cannot go
+		// unnoticed. Resolve the path through the open parent, so that a symlink cannot be swapped in concurrently.
 		path := fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), filepath.Base(target))
 		if err := unix.Unmount(path, unix.UMOUNT_NOFOLLOW); err != nil {
-			return fmt.Errorf("is it still in use? %w", err)
+			return fmt.Errorf("the mount may still be in use: %w", err)
 		}
 	}
 
-	return fmt.Errorf("after %d unmounts something is still mounted", maxStackedMounts)
+	return fmt.Errorf("the path is still a mount point after %d unmounts", maxStackedMounts)
 }
 
 func containsMount(mounts []Mount, path string) bool {
@@ -177,8 +175,8 @@ func containsMount(mounts []Mount, path string) bool {
 	return false
 }
 
-// Remove implements Mounter. A directory that isn't empty stays, and is an
-// error: nothing should ever have been written there.
+// Remove implements Mounter. It keeps a non-empty directory and returns an error, because nothing should ever have
+// been written there.
 func (h *HostMounts) Remove(ctx context.Context, target string) error {
 	_, err := volume.Run(ctx, h.calls, "remove", func(context.Context) (struct{}, error) {
 		return struct{}{}, h.remove(target)
@@ -206,8 +204,7 @@ func (h *HostMounts) remove(target string) error {
 	return nil
 }
 
-// List implements Mounter. It reads /proc/self/mountinfo, which never waits for
-// a file system.
+// List implements Mounter. It reads /proc/self/mountinfo, which never blocks on a file system.
 func (h *HostMounts) List() ([]Mount, error) {
 	kubelet, err := filepath.EvalSymlinks(h.KubeletDir)
 	if err != nil {
@@ -216,7 +213,7 @@ func (h *HostMounts) List() ([]Mount, error) {
 
 	var (
 		infos []*mountinfo.Info
-		// liveDevices are the file systems that mfsmount serves now.
+		// liveDevices are the file systems that mfsmount currently serves.
 		liveDevices = map[string]bool{}
 	)
 
@@ -231,13 +228,13 @@ func (h *HostMounts) List() ([]Mount, error) {
 		return true, false
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the mounts: %w", err)
+		return nil, fmt.Errorf("read mountinfo: %w", err)
 	}
 
 	out := make([]Mount, 0, len(infos))
 
 	for _, i := range infos {
-		// Pods have other mounts there as well: they are nobody's volume.
+		// Pods also have other mounts here. Their Root matches no volume.
 		m := Mount{Path: h.KubeletDir + strings.TrimPrefix(i.Mountpoint, kubelet), Root: "(" + i.FSType + ")"}
 		if isFuse(i) {
 			m.Root, m.PerVolume = mooseFSRoot(i)
@@ -250,17 +247,16 @@ func (h *HostMounts) List() ([]Mount, error) {
 	return out, nil
 }
 
-// isMooseFSMount reports whether it is the node's mount of MooseFS, or one of a single
-// volume.
+// isMooseFSMount reports whether i is the node-wide mount or a per-volume mount.
 func (h *HostMounts) isMooseFSMount(i *mountinfo.Info) bool {
 	return isFuse(i) && (i.Mountpoint == h.SharedMount || filepath.Dir(i.Mountpoint) == h.VolumeMountDir)
 }
 
 func isFuse(i *mountinfo.Info) bool { return strings.HasPrefix(i.FSType, "fuse") }
 
-// mooseFSRoot returns what of MooseFS is mounted, and whether its mount shows a
-// directory of MooseFS only. mfsmount's source is mfs#HOST:PORT, or HOST:PORT where
-// its type is fuse.mfs, with that directory behind it (make_fsname in mfsmount.c).
+// mooseFSRoot returns the MooseFS path that is mounted, and whether the underlying mfsmount mounts only a
+// subdirectory. The source of an mfsmount is mfs#HOST:PORT, or HOST:PORT if its type is fuse.mfs, followed by that
+// subdirectory (make_fsname in mfsmount.c).
 func mooseFSRoot(i *mountinfo.Info) (string, bool) {
 	address, named := strings.CutPrefix(i.Source, "mfs#")
 

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountNamespaceEnv tells a test that it runs in a mount namespace of its own.
+// mountNamespaceEnv is set in a test process that runs in its own mount namespace.
 const mountNamespaceEnv = "ANTLER_TEST_OWN_MOUNTS"
 
-// inMountNamespace runs the test in another process, whose mounts nobody else sees.
-// It returns false in this one.
+// inMountNamespace reruns the test in a child process with a private mount namespace. It returns true in the child and
+// false in the parent.
 func inMountNamespace(t *testing.T) bool {
 	t.Helper()
 
@@ -26,7 +26,7 @@ func inMountNamespace(t *testing.T) bool {
 	}
 
 	if os.Getuid() != 0 {
-		t.Skip("only root can mount")
+		t.Skip("mounting requires root")
 	}
 
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
@@ -39,7 +39,7 @@ func inMountNamespace(t *testing.T) bool {
 	return false
 }
 
-func TestBindsOnThisHost(t *testing.T) {
+func TestHostMounterBindsAndUnmounts(t *testing.T) {
 	if !inMountNamespace(t) {
 		return
 	}
@@ -61,12 +61,12 @@ func TestBindsOnThisHost(t *testing.T) {
 	require.Len(t, mounts, 2)
 	require.True(t, containsMount(mounts, target))
 
-	// What a pod has open keeps it mounted, and that is an error.
+	// Unmount fails while a pod has a file open.
 	file := open(t, filepath.Join(target, "f"))
 	require.ErrorIs(t, h.Unmount(t.Context(), target), unix.EBUSY)
 	require.NoError(t, file.Close())
 
-	// Mounted twice, by a call that was repeated: both go.
+	// A retried call mounted the target twice. Unmount removes both mounts.
 	require.NoError(t, h.Bind(t.Context(), data, target, 0))
 
 	for range 2 {
@@ -74,13 +74,13 @@ func TestBindsOnThisHost(t *testing.T) {
 	}
 
 	require.NoError(t, h.Unmount(t.Context(), readOnly))
-	require.FileExists(t, filepath.Join(source, "f"), "the volume's data stays")
+	require.FileExists(t, filepath.Join(source, "f"), "the volume's data is kept")
 
 	mounts, err = h.List()
 	require.NoError(t, err)
 	require.Empty(t, mounts)
 
-	// What was written to the local disk is never deleted.
+	// Data written to the local disk is never deleted.
 	require.NoError(t, os.WriteFile(filepath.Join(target, "local"), nil, 0o644))
 	require.Error(t, h.Remove(t.Context(), target))
 	require.FileExists(t, filepath.Join(target, "local"))
@@ -94,8 +94,8 @@ func TestBindsOnThisHost(t *testing.T) {
 	require.NoError(t, h.Remove(t.Context(), filepath.Join(kubelet, "no", "such")))
 }
 
-// A link below kubelet's directory leads nowhere, at no step.
-func TestLinksOnTheWayToATarget(t *testing.T) {
+// No operation follows a symlink below kubelet's directory.
+func TestHostMounterRejectsSymlinks(t *testing.T) {
 	if !inMountNamespace(t) {
 		return
 	}
@@ -129,15 +129,14 @@ func TestLinksOnTheWayToATarget(t *testing.T) {
 
 	require.NoError(t, unix.Stat(filepath.Join(outside, "pod"), &mountStat))
 	require.NoError(t, unix.Stat(source, &sourceStat))
-	require.Equal(t, sourceStat.Ino, mountStat.Ino, "what is mounted elsewhere stays")
+	require.Equal(t, sourceStat.Ino, mountStat.Ino, "the mount outside kubelet's directory is kept")
 	require.NoError(t, unix.Unmount(filepath.Join(outside, "pod"), 0))
 }
 
-// What mfsmount's lines in /proc/self/mountinfo say (149 is recorded from 4.57.5, as
-// Debian's libfuse has it; those of type fuse.mfs are by its source): the directory that
-// its mount shows stands behind the master's address, and that of a bind is below
-// it.
-func TestMountsOfMooseFS(t *testing.T) {
+// The cases are mfsmount's lines in /proc/self/mountinfo. The one with mount ID 149 was recorded from 4.57.5 with
+// Debian's libfuse; those of type fuse.mfs are derived from the mfsmount source. The mounted subdirectory follows the
+// master's address, and the root of a bind mount is relative to it.
+func TestMooseFSRootParsesMountinfo(t *testing.T) {
 	h := NewHostMounts("/var/lib/kubelet", "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 
 	for line, want := range map[string]Mount{
@@ -162,8 +161,8 @@ func TestMountsOfMooseFS(t *testing.T) {
 	}
 }
 
-// Kubelet's directory itself may be a link.
-func TestKubeletDirectoryIsALink(t *testing.T) {
+// Kubelet's directory itself may be a symlink.
+func TestHostMounterAllowsSymlinkedKubeletDir(t *testing.T) {
 	if !inMountNamespace(t) {
 		return
 	}

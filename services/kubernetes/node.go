@@ -14,73 +14,68 @@ import (
 	"antler/services/volume"
 )
 
-// VolumeReader is what a node reads of volumes, through its own mount.
+// VolumeReader reads volumes through the node-wide mount.
 type VolumeReader interface {
-	// OpenData opens a volume's directory after checking that it is that, on a
-	// live mount.
+	// OpenData opens a volume's data directory. It first checks that the mount is alive and that the directory belongs
+	// to the volume.
 	OpenData(ctx context.Context, name, id string) (*os.File, error)
 	Quota(ctx context.Context, name, id string) (volume.Quota, error)
-	// OpenDirectory and DirectoryQuota are for directories that are no volumes.
+	// OpenDirectory and DirectoryQuota are the equivalents for directories that are not volumes.
 	OpenDirectory(ctx context.Context, path string) (*os.File, error)
 	DirectoryQuota(ctx context.Context, path string) (volume.Quota, error)
 }
 
-// Mounter makes and removes binds below kubelet's directory. All of its methods
-// return at their deadline.
+// Mounter creates and removes bind mounts below kubelet's directory. All methods return by their deadline.
 type Mounter interface {
-	// Bind makes target show the opened directory, with attributes of
-	// mount_setattr(2). The directory above target must exist.
+	// Bind bind-mounts the open directory source at target with the given mount_setattr(2) attributes. The parent
+	// directory of target must exist.
 	Bind(ctx context.Context, source *os.File, target string, attributes uint64) error
-	// Unmount takes away what is mounted at target and verifies that nothing is
-	// any more. Nothing there is no error.
+	// Unmount unmounts target and verifies that nothing is left mounted there. It is idempotent.
 	Unmount(ctx context.Context, target string) error
-	// Remove removes the empty directory target, on which nothing is mounted. One
-	// that isn't there is no error.
+	// Remove removes target, which must be an empty directory and not a mount point. It is idempotent.
 	Remove(ctx context.Context, target string) error
-	// List returns what is mounted below kubelet's directory.
+	// List returns the mounts below kubelet's directory.
 	List() ([]Mount, error)
 }
 
-// Mount is something mounted.
+// Mount describes a mount below kubelet's directory.
 type Mount struct {
-	// Path where it is, Root what of MooseFS is there, from MooseFS's own root.
+	// Path is the mount point. Root is the mounted directory, relative to the MooseFS root.
 	Path, Root string
-	// PerVolume: it is a bind of the volume's own mount, and not of the node-wide one.
+	// PerVolume is set for a bind mount from a per-volume mount rather than from the node-wide mount.
 	PerVolume bool
-	// Stale: it is of no mount of this node any more, since mfsmount was started
-	// anew.
+	// Stale is set if the source mount no longer exists on this node because mfsmount was restarted.
 	Stale bool
 }
 
-// VolumeMounts are mounts of single volumes, for MountVolume. They outlive
-// antlerd. All of its methods return at their deadline.
+// VolumeMounts manages the per-volume mounts of mode MountVolume, which survive antlerd restarts. All methods return
+// by their deadline.
 type VolumeMounts interface {
-	// Ensure makes the mount of a volume, if there is none, with these options of
-	// mfsmount, and waits until it lives.
+	// Ensure creates the volume's mount with the given mfsmount options if it does not exist, and waits until it is
+	// alive.
 	Ensure(ctx context.Context, name, id string, options []string) error
-	// Open opens the root of a mount that Ensure made, after checking that it is
-	// live and the volume's.
+	// Open opens the root of a mount that Ensure created. It first checks that the mount is alive and belongs to the
+	// volume.
 	Open(ctx context.Context, name, id string) (*os.File, error)
-	// Remove ends the mount and verifies that it did. None is no error.
+	// Remove unmounts the volume and verifies that the mount is gone. It is idempotent.
 	Remove(ctx context.Context, id string) error
 }
 
-// Attacher records which node uses a volume, on the node that serves. It is CSI's
-// controller client.
+// Attacher records and removes attachments on the active node. It is a client of the CSI controller service.
 type Attacher interface {
 	ControllerPublishVolume(ctx context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error)
 	ControllerUnpublishVolume(ctx context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error)
 }
 
-// Node is CSI's node service.
+// NodeServer implements the CSI node service.
 type Node struct {
 	csi.UnimplementedNodeServer
 
-	// Name of this node in the cluster, and the cluster's id.
+	// Name is this node's name in the cluster. Cluster is the cluster ID.
 	Name, Cluster string
-	// Password that MooseFS asks of every client (cluster.password).
+	// Password is the password that MooseFS requires from every client (cluster.password).
 	Password string
-	// Kubelet is kubelet's directory; every path must be below it.
+	// KubeletDir is kubelet's directory. Every staging and target path must be below it.
 	Kubelet    string
 	Data       VolumeReader
 	Mounter    Mounter
@@ -88,7 +83,7 @@ type Node struct {
 	Uses       Attacher
 	MaxVolumes int
 
-	// inFlight are the volumes that a call works on.
+	// inFlight tracks the volumes that have an operation in progress.
 	inFlight inFlight
 }
 
@@ -119,18 +114,18 @@ func (n *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeG
 	}, nil
 }
 
-// volumeRoot is what a bind of the volume shows of MooseFS. It is also what
-// /proc/self/mountinfo says of the bind, as long as nobody renames the volume.
+// volumeRoot returns the MooseFS path of a volume's data. /proc/self/mountinfo reports the same path for a bind mount
+// of the volume, unless the volume is renamed.
 func volumeRoot(name string) string { return volume.PathOf(name) }
 
-// mountAt returns what is mounted at path.
+// mountAt returns the topmost mount at path, and whether there is one.
 func (n *Node) mountAt(path string) (Mount, bool, error) {
 	mounts, err := n.Mounter.List()
 	if err != nil {
-		return Mount{}, false, status.Errorf(codes.Internal, "look for mounts: %v", err)
+		return Mount{}, false, status.Errorf(codes.Internal, "list mounts: %v", err)
 	}
 
-	// The last one is on top.
+	// Later mounts cover earlier ones.
 	for _, m := range slices.Backward(mounts) {
 		if m.Path == path {
 			return m, true, nil
@@ -140,8 +135,8 @@ func (n *Node) mountAt(path string) (Mount, bool, error) {
 	return Mount{}, false, nil
 }
 
-// NodeGetVolumeStats implements csi.NodeServer. Used is what counts against the
-// quota, without walking the tree.
+// NodeGetVolumeStats implements csi.NodeServer. It reports the usage that counts against the quota, so it does not
+// walk the directory tree.
 func (n *Node) NodeGetVolumeStats(ctx context.Context, r *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
 	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
@@ -150,7 +145,7 @@ func (n *Node) NodeGetVolumeStats(ctx context.Context, r *csi.NodeGetVolumeStats
 
 	usage := []*csi.VolumeUsage{newUsage(csi.VolumeUsage_BYTES, q.Used, q.Limit)}
 
-	// Without a limit there is no number of inodes that could be called the total.
+	// Without an inode limit there is no total to report.
 	if q.InodeLimit > 0 {
 		usage = append(usage, newUsage(csi.VolumeUsage_INODES, q.UsedInodes, q.InodeLimit))
 	}
@@ -169,14 +164,14 @@ func newUsage(unit csi.VolumeUsage_Unit, used, limit uint64) *csi.VolumeUsage {
 	return &csi.VolumeUsage{Unit: unit, Total: int64(limit), Used: int64(used), Available: int64(limit - used)}
 }
 
-// mountedQuota returns the quota of the volume or directory, which must be mounted at path.
+// mountedQuota returns the quota of a volume or directory, which must be mounted at path.
 func (n *Node) mountedQuota(ctx context.Context, id, path string) (volume.Quota, error) {
 	if id == "" {
-		return volume.Quota{}, invalid("volume_id: is missing")
+		return volume.Quota{}, invalid("volume_id is required")
 	}
 
 	if path == "" {
-		return volume.Quota{}, invalid("volume_path: is missing")
+		return volume.Quota{}, invalid("volume_path is required")
 	}
 
 	m, found, err := n.mountAt(path)
@@ -198,8 +193,8 @@ func (n *Node) mountedQuota(ctx context.Context, id, path string) (volume.Quota,
 	return q, toStatus(err)
 }
 
-// directoryQuota returns the quota of what is mounted by a handle that is no volume's, and err
-// where that is no directory either.
+// directoryQuota returns the quota of a mount whose volume ID is not a volume handle. It returns err if m is not a
+// mount of a valid directory either.
 func (n *Node) directoryQuota(ctx context.Context, m Mount, err error) (volume.Quota, error) {
 	q, quotaErr := n.Data.DirectoryQuota(ctx, m.Root)
 	if errors.Is(quotaErr, volume.ErrInvalid) {
@@ -209,8 +204,7 @@ func (n *Node) directoryQuota(ctx context.Context, m Mount, err error) (volume.Q
 	return q, toStatus(quotaErr)
 }
 
-// NodeExpandVolume implements csi.NodeServer: a quota holds at once, so it only
-// looks.
+// NodeExpandVolume implements csi.NodeServer. A quota takes effect immediately, so it only reports the current size.
 func (n *Node) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
 	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
@@ -237,11 +231,11 @@ func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHeal
 
 	mounts, err := n.Mounter.List()
 	if err != nil {
-		return nil, status.Errorf(codes.Internal, "look for mounts: %v", err)
+		return nil, status.Errorf(codes.Internal, "list mounts: %v", err)
 	}
 
 	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Stale && m.Root == volumeRoot(h.Name) }) {
-		add("StaleMount", "mfsmount was started anew since the pod was: start the pod anew")
+		add("StaleMount", "mfsmount was restarted after the pod started: restart the pod")
 	}
 
 	mode := MountShared
@@ -259,7 +253,7 @@ func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHeal
 	return &csi.NodeGetVolumeHealthResponse{VolumeHealth: out}, nil
 }
 
-// healthTimeout for the answer of a mount.
+// healthTimeout is how long a storage health check waits for the mount to respond.
 const healthTimeout = 2 * time.Second
 
 // NodeGetStorageHealth implements csi.NodeServer.
@@ -267,7 +261,7 @@ func (n *Node) NodeGetStorageHealth(ctx context.Context, _ *csi.NodeGetStorageHe
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
-	// Any name does: what is asked is whether there is an answer.
+	// The name is arbitrary: NotFound shows that the mount responds.
 	_, err := n.Data.OpenData(ctx, "none", "")
 	if status.Code(toStatus(err)) == codes.NotFound {
 		return &csi.NodeGetStorageHealthResponse{}, nil

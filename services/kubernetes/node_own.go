@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// openSource opens what binds are made of, checked. That it is this volume is said by
-// its mark, which lies above its data: only the node-wide mount shows it, and a master
-// must answer there in either mode.
+// openSource verifies and opens the source directory of a bind mount. A volume's identity is in its marker, which is
+// stored above the data directory and is visible only through the node-wide mount. mfsmaster must therefore respond on
+// that mount in both modes.
 func (n *Node) openSource(ctx context.Context, src mountSource, mode MountMode) (*os.File, error) {
 	if src.path != "" {
 		data, err := n.Data.OpenDirectory(ctx, src.path)
@@ -32,7 +32,7 @@ func (n *Node) openSource(ctx context.Context, src mountSource, mode MountMode) 
 	return root, toStatus(err)
 }
 
-// ensureVolumeMount gives the volume its own mount, where the mode asks for one.
+// ensureVolumeMount creates the per-volume mount if the mount mode requires one.
 func (n *Node) ensureVolumeMount(ctx context.Context, h Handle, want mountRequest) error {
 	if want.mode != MountVolume {
 		return nil
@@ -58,12 +58,12 @@ func (n *Node) ensureVolumeMount(ctx context.Context, h Handle, want mountReques
 	return root.Close()
 }
 
-// removeVolumeMount ends the volume's own mount, if it has one. What is still bound from
-// it would lose its file system, so that is an error.
+// removeVolumeMount removes the per-volume mount, if there is one. It fails while bind mounts from it exist, because
+// they would lose their file system.
 func (n *Node) removeVolumeMount(ctx context.Context, h Handle) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
-		return status.Errorf(codes.Internal, "look for mounts: %v", err)
+		return status.Errorf(codes.Internal, "list mounts: %v", err)
 	}
 
 	for _, m := range mounts {
@@ -75,11 +75,12 @@ func (n *Node) removeVolumeMount(ctx context.Context, h Handle) error {
 	return toStatus(n.Own.Remove(ctx, h.ID))
 }
 
-// checkPublishedMode refuses a volume that pods have in the other mode: they would go on with what they have.
+// checkPublishedMode rejects a volume that is already published in the other mount mode, because those pods would keep
+// their existing mounts.
 func (n *Node) checkPublishedMode(src mountSource, mode MountMode, staging string) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
-		return status.Errorf(codes.Internal, "look for mounts: %v", err)
+		return status.Errorf(codes.Internal, "list mounts: %v", err)
 	}
 
 	for _, m := range mounts {
@@ -100,6 +101,6 @@ func checkMountMode(m Mount, src mountSource, mode MountMode) error {
 		return nil
 	}
 
-	return status.Errorf(codes.AlreadyExists, "%s is mounted at %s in the other %s than %s: stop the pods that use it first",
+	return status.Errorf(codes.AlreadyExists, "%s is already mounted at %s with a %s other than %s: stop the pods that use it first",
 		src, m.Path, paramMountMode, mode)
 }

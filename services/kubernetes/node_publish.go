@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// inFlight lets one call at a time work on a volume. A second one is told to
-// come back, as CSI asks for: it would wait for a mount that hangs.
+// inFlight allows one operation per volume at a time. A concurrent call fails with Aborted, as CSI specifies, rather
+// than wait behind a hung mount.
 type inFlight struct {
 	mu  sync.Mutex
 	ids map[string]bool
@@ -25,7 +25,7 @@ func (f *inFlight) begin(id string) (func(), error) {
 	defer f.mu.Unlock()
 
 	if f.ids[id] {
-		return nil, status.Errorf(codes.Aborted, "another call works on volume %s: try again", id)
+		return nil, status.Errorf(codes.Aborted, "an operation on volume %s is already in progress: retry later", id)
 	}
 
 	if f.ids == nil {
@@ -42,12 +42,12 @@ func (f *inFlight) begin(id string) (func(), error) {
 	}, nil
 }
 
-// checkPath refuses what isn't a clean path below kubelet's directory. Links on
-// the way are refused where it is opened.
+// checkPath requires a clean absolute path below kubelet's directory. Symlinks are rejected later, when the path is
+// opened.
 func (n *Node) checkPath(field, path string) error {
 	switch {
 	case path == "":
-		return invalid("%s: is missing", field)
+		return invalid("%s is required", field)
 	case strings.ContainsRune(path, 0) || !filepath.IsAbs(path) || filepath.Clean(path) != path:
 		return invalid("%s: %.300q is not a clean absolute path", field, path)
 	case !strings.HasPrefix(path, strings.TrimSuffix(n.Kubelet, "/")+"/"):
@@ -57,8 +57,8 @@ func (n *Node) checkPath(field, path string) error {
 	return nil
 }
 
-// NodeStageVolume implements csi.NodeServer. It records the use of the volume on
-// this node first, so that a volume for one node is refused to a second one.
+// NodeStageVolume implements csi.NodeServer. It records the attachment before it mounts, so that a second node cannot
+// stage a single-node volume.
 func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
 	src, want, done, err := n.beginMount("staging_target_path", r.GetStagingTargetPath(), r)
 	if err != nil {
@@ -87,9 +87,9 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 	}
 
 	if err == nil {
-		// The attributes are the pod's, and come with its bind. What is staged is always a part of
-		// the node-wide mount: kubelet doesn't unstage what is mounted outside its directory as
-		// well, as the volume's own mount is.
+		// Mount attributes apply only to the pod's bind mount. The staging mount always comes from the node-wide
+		// mount: kubelet does not unstage a directory that is also mounted outside kubelet's directory, and a
+		// per-volume mount is.
 		err = n.bind(ctx, src, MountShared, r.GetStagingTargetPath(), 0)
 	}
 
@@ -100,10 +100,10 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 	return &csi.NodeStageVolumeResponse{}, nil
 }
 
-// rollbackStage ends the use of a volume that could not be staged, unless it is
-// mounted somewhere on this node: kubelet need not unstage what was never
-// staged, and a volume for one node would be refused to all others. It returns
-// err. Where trying again may help, kubelet does, or unstages.
+// rollbackStage removes the attachment after a failed stage, unless the volume is mounted elsewhere on this node.
+// Kubelet need not unstage a volume that was never staged, and a leftover attachment would keep all other nodes from
+// staging a single-node volume. After a retryable error the attachment stays, because kubelet then retries or
+// unstages. rollbackStage returns err.
 func (n *Node) rollbackStage(ctx context.Context, h Handle, err error) error {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Aborted, codes.DeadlineExceeded, codes.Canceled, codes.ResourceExhausted:
@@ -122,23 +122,24 @@ func (n *Node) rollbackStage(ctx context.Context, h Handle, err error) error {
 	}
 
 	if detachErr != nil {
-		return status.Errorf(status.Code(err), "%s; and its use on this node could not be ended: %v", status.Convert(err).Message(), detachErr)
+		return status.Errorf(status.Code(err), "%s; removing this node's attachment also failed: %v", status.Convert(err).Message(), detachErr)
 	}
 
 	return err
 }
 
-// volumeRequest is what NodeStageVolume and NodePublishVolume are both asked.
+// volumeRequest is the common part of the NodeStageVolume and NodePublishVolume requests.
 type volumeRequest interface {
 	GetVolumeId() string
 	GetVolumeCapability() *csi.VolumeCapability
 	GetVolumeContext() map[string]string
 }
 
-// beginMount checks what stage and publish have in common.
+// beginMount validates a stage or publish request and marks the volume as in flight. The caller must call the returned
+// function when it has finished.
 func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mountRequest, func(), error) {
 	if r.GetVolumeId() == "" {
-		return mountSource{}, mountRequest{}, nil, invalid("volume_id: is missing")
+		return mountSource{}, mountRequest{}, nil, invalid("volume_id is required")
 	}
 
 	if err := n.checkPath(field, path); err != nil {
@@ -165,10 +166,10 @@ func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mou
 	return src, want, done, err
 }
 
-// bind makes path show the volume or directory, unless it does already.
+// bind bind-mounts the volume or directory at path. It is idempotent, and replaces a stale mount.
 func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path string, attributes uint64) error {
-	// Also where it is mounted already: what is there must be this volume, and
-	// its session must live.
+	// Open the source even if it is already mounted: this verifies the volume's identity and that the session is
+	// alive.
 	source, err := n.openSource(ctx, src, mode)
 	if err != nil {
 		return err
@@ -185,12 +186,12 @@ func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path s
 	}
 
 	if found && !m.Stale {
-		return status.Errorf(codes.AlreadyExists, "something else is mounted at %s: %s", path, m.Root)
+		return status.Errorf(codes.AlreadyExists, "%s is already a mount point of %s", path, m.Root)
 	}
 
 	if found {
 		if err := n.Mounter.Unmount(ctx, path); err != nil {
-			return status.Errorf(codes.Internal, "take away the stale mount at %s: %v", path, err)
+			return status.Errorf(codes.Internal, "unmount stale mount at %s: %v", path, err)
 		}
 	}
 
@@ -201,8 +202,8 @@ func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path s
 	return nil
 }
 
-// NodeUnstageVolume implements csi.NodeServer. The use of the volume on this node
-// ends only after the unmount was verified.
+// NodeUnstageVolume implements csi.NodeServer. It removes this node's attachment only after it has verified the
+// unmount.
 func (n *Node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
 	done, err := n.unmount(ctx, r.GetVolumeId(), "staging_target_path", r.GetStagingTargetPath())
 	if err != nil {
@@ -212,8 +213,8 @@ func (n *Node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 
 	h, err := ParseHandle(r.GetVolumeId())
 	if err != nil {
-		// A directory, or nothing at all: there is no record of its use.
-		return &csi.NodeUnstageVolumeResponse{}, nil //nolint:nilerr // as said
+		// The ID refers to a directory or to nothing, so there is no attachment to remove.
+		return &csi.NodeUnstageVolumeResponse{}, nil //nolint:nilerr // see above
 	}
 
 	if err := n.removeVolumeMount(ctx, h); err != nil {
@@ -242,7 +243,7 @@ func (n *Node) NodeUnpublishVolume(ctx context.Context, r *csi.NodeUnpublishVolu
 
 func (n *Node) unmount(ctx context.Context, id, field, path string) (func(), error) {
 	if id == "" {
-		return nil, invalid("volume_id: is missing")
+		return nil, invalid("volume_id is required")
 	}
 
 	if err := n.checkPath(field, path); err != nil {
@@ -292,7 +293,7 @@ func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 	return &csi.NodePublishVolumeResponse{}, n.bind(ctx, src, want.mode, r.GetTargetPath(), want.attributes)
 }
 
-// checkStaged refuses a volume that wasn't: its use is not recorded.
+// checkStaged rejects a volume that is not staged at path, because no attachment is recorded for it.
 func (n *Node) checkStaged(src mountSource, path string) error {
 	m, found, err := n.mountAt(path)
 	if err != nil {
@@ -306,16 +307,16 @@ func (n *Node) checkStaged(src mountSource, path string) error {
 	return nil
 }
 
-// checkSinglePath refuses a second path for a volume that may have only one.
+// checkSinglePath rejects a second target path for a volume that allows only one.
 func (n *Node) checkSinglePath(src mountSource, r *csi.NodePublishVolumeRequest) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
-		return status.Errorf(codes.Internal, "look for mounts: %v", err)
+		return status.Errorf(codes.Internal, "list mounts: %v", err)
 	}
 
 	for _, m := range mounts {
 		if m.Root == src.root() && m.Path != r.GetStagingTargetPath() && m.Path != r.GetTargetPath() {
-			return status.Errorf(codes.FailedPrecondition, "%s is for one pod, and is mounted at %s", src, m.Path)
+			return status.Errorf(codes.FailedPrecondition, "%s is limited to one pod and is already mounted at %s", src, m.Path)
 		}
 	}
 

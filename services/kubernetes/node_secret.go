@@ -9,20 +9,19 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// secretPassword is the key of a volume's secret. The node has MooseFS's password anyway; a class
-// that names a secret in the claim's namespace asks that those who use its volumes have it too.
+// secretPassword is the key of the password in a node-stage secret. The node already knows the MooseFS password. A
+// StorageClass that names a secret in the claim's namespace requires the users of its volumes to know it too.
 const secretPassword = "password"
 
-// checkSecrets refuses a volume whose secret has another password than the cluster. What is in it is
-// never repeated.
+// checkSecrets rejects a secret whose password differs from the cluster's. Errors never include secret values.
 func (n *Node) checkSecrets(secrets map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(secrets)) {
 		if key != secretPassword {
-			return invalid("secrets: %.100q is unknown: the only key is %s", key, secretPassword)
+			return invalid("secrets: unknown key %.100q: the only valid key is %s", key, secretPassword)
 		}
 
 		if subtle.ConstantTimeCompare([]byte(secrets[key]), []byte(n.Password)) != 1 {
-			return status.Errorf(codes.PermissionDenied, "secrets.%s: is not the one of this MooseFS: write what stands as cluster.password in a node's configuration", secretPassword)
+			return status.Errorf(codes.PermissionDenied, "secrets.%s: wrong MooseFS password: use the value of cluster.password in the node configuration", secretPassword)
 		}
 	}
 

@@ -65,40 +65,40 @@ func TestAccessModesAcrossNodes(t *testing.T) {
 		"ROX, ROX":               {rox, rox, codes.OK},
 		"RWX, ROX":               {rwx, rox, codes.OK},
 		"RWO, RWO":               {rwo, rwo, codes.FailedPrecondition},
-		"RWO as kubelet says it": {multi, multi, codes.FailedPrecondition},
+		"RWO as sent by kubelet": {multi, multi, codes.FailedPrecondition},
 		"RWOP, RWOP":             {rwop, rwop, codes.FailedPrecondition},
 		"RWX, RWO":               {rwx, rwo, codes.FailedPrecondition},
 		"RWOP, ROX":              {rwop, rox, codes.FailedPrecondition},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newFixture(t)
-			handle := b.create(t, "pvc-1", nil)
+			fx := newFixture(t)
+			handle := fx.create(t, "pvc-1", nil)
 
-			require.NoError(t, stage(t, b.n1, handle, c.first))
-			requireCode(t, c.want, stage(t, b.n2, handle, c.second))
+			require.NoError(t, stage(t, fx.n1, handle, c.first))
+			requireCode(t, c.want, stage(t, fx.n2, handle, c.second))
 
 			if c.want == codes.OK {
 				return
 			}
 
-			// It follows the pod: n1 lets go, n2 gets it.
-			require.NoError(t, unstage(t, b.n1, handle))
-			require.NoError(t, stage(t, b.n2, handle, c.second))
-			requireCode(t, codes.FailedPrecondition, stage(t, b.n1, handle, c.first))
+			// The volume follows the pod: n1 unstages it and n2 stages it.
+			require.NoError(t, unstage(t, fx.n1, handle))
+			require.NoError(t, stage(t, fx.n2, handle, c.second))
+			requireCode(t, codes.FailedPrecondition, stage(t, fx.n1, handle, c.first))
 		})
 	}
 }
 
-func TestSecretOfAVolume(t *testing.T) {
-	b := newFixture(t)
-	b.n1.Password = "moose"
-	handle := b.create(t, "pvc-1", nil)
+func TestStageChecksSecret(t *testing.T) {
+	fx := newFixture(t)
+	fx.n1.Password = "moose"
+	handle := fx.create(t, "pvc-1", nil)
 
 	for want, secrets := range map[codes.Code]map[string]string{
 		codes.PermissionDenied: {"password": "elk"}, codes.InvalidArgument: {"pasword": "moose"}, codes.OK: {"password": "moose"},
 	} {
-		_, err := b.n1.NodeStageVolume(t.Context(), &csi.NodeStageVolumeRequest{
-			VolumeId: handle, StagingTargetPath: filepath.Join(b.n1.Kubelet, "staging"), VolumeCapability: capability(rwx), Secrets: secrets,
+		_, err := fx.n1.NodeStageVolume(t.Context(), &csi.NodeStageVolumeRequest{
+			VolumeId: handle, StagingTargetPath: filepath.Join(fx.n1.Kubelet, "staging"), VolumeCapability: capability(rwx), Secrets: secrets,
 		})
 		requireCode(t, want, err)
 		require.NotContains(t, status.Convert(err).Message(), "elk")
@@ -107,101 +107,100 @@ func TestSecretOfAVolume(t *testing.T) {
 
 func TestAccessModesOnOneNode(t *testing.T) {
 	for m, want := range map[mode]codes.Code{rwo: codes.OK, rwx: codes.OK, rwop: codes.FailedPrecondition} {
-		b := newFixture(t)
-		handle := b.create(t, "pvc-1", nil)
+		fx := newFixture(t)
+		handle := fx.create(t, "pvc-1", nil)
 
-		require.NoError(t, stage(t, b.n1, handle, m))
-		require.NoError(t, publish(t, b.n1, handle, "pod-1", m))
-		require.NoError(t, publish(t, b.n1, handle, "pod-1", m), "idempotent")
-		requireCode(t, want, publish(t, b.n1, handle, "pod-2", m), m)
+		require.NoError(t, stage(t, fx.n1, handle, m))
+		require.NoError(t, publish(t, fx.n1, handle, "pod-1", m))
+		require.NoError(t, publish(t, fx.n1, handle, "pod-1", m), "idempotent")
+		requireCode(t, want, publish(t, fx.n1, handle, "pod-2", m), m)
 
-		require.NoError(t, unpublish(t, b.n1, handle, "pod-1"))
-		require.NoError(t, unpublish(t, b.n1, handle, "pod-1"), "idempotent")
-		require.NoError(t, publish(t, b.n1, handle, "pod-2", m))
+		require.NoError(t, unpublish(t, fx.n1, handle, "pod-1"))
+		require.NoError(t, unpublish(t, fx.n1, handle, "pod-1"), "idempotent")
+		require.NoError(t, publish(t, fx.n1, handle, "pod-2", m))
 	}
 }
 
-func TestReadOnlyModesAreMountedSo(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rox))
-	require.NoError(t, publish(t, b.n1, handle, "pod-1", rox))
-	require.EqualValues(t, unix.MOUNT_ATTR_RDONLY, b.mounter.attributes[filepath.Join(b.n1.Kubelet, "pod-1")])
+func TestReadOnlyModeMountsReadOnly(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rox))
+	require.NoError(t, publish(t, fx.n1, handle, "pod-1", rox))
+	require.EqualValues(t, unix.MOUNT_ATTR_RDONLY, fx.mounter.attributes[filepath.Join(fx.n1.Kubelet, "pod-1")])
 }
 
-func TestStatsAreOfTheVolume(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwx))
-	require.NoError(t, publish(t, b.n1, handle, "pod-1", rwx))
-	require.NoError(t, os.WriteFile(filepath.Join(b.dataDir(t, handle), "f"), []byte("12345"), 0o644))
+func TestVolumeStatsReportQuota(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwx))
+	require.NoError(t, publish(t, fx.n1, handle, "pod-1", rwx))
+	require.NoError(t, os.WriteFile(filepath.Join(fx.dataDir(t, handle), "f"), []byte("12345"), 0o644))
 
-	_, err := b.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 << 30}})
+	_, err := fx.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 << 30}})
 	require.NoError(t, err)
 
-	path := filepath.Join(b.n1.Kubelet, "pod-1")
-	stats, err := b.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: path})
+	path := filepath.Join(fx.n1.Kubelet, "pod-1")
+	stats, err := fx.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: path})
 	require.NoError(t, err)
 	require.EqualValues(t, 2<<30, stats.GetUsage()[0].GetTotal())
 	require.EqualValues(t, 5, stats.GetUsage()[0].GetUsed())
-	require.Len(t, stats.GetUsage(), 1, "without a limit there is no total")
+	require.Len(t, stats.GetUsage(), 1, "no inode usage is reported without an inode limit")
 
-	_, err = b.controller.ControllerModifyVolume(t.Context(), &csi.ControllerModifyVolumeRequest{VolumeId: handle, MutableParameters: map[string]string{"inodeLimit": "10"}})
+	_, err = fx.controller.ControllerModifyVolume(t.Context(), &csi.ControllerModifyVolumeRequest{VolumeId: handle, MutableParameters: map[string]string{"inodeLimit": "10"}})
 	require.NoError(t, err)
 
-	stats, err = b.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: path})
+	stats, err = fx.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: path})
 	require.NoError(t, err)
 
 	inodes := stats.GetUsage()[1]
 	require.Equal(t, csi.VolumeUsage_INODES, inodes.GetUnit())
 	require.Equal(t, []int64{10, 1, 9}, []int64{inodes.GetTotal(), inodes.GetUsed(), inodes.GetAvailable()})
 
-	grown, err := b.n1.NodeExpandVolume(t.Context(), &csi.NodeExpandVolumeRequest{VolumeId: handle, VolumePath: path})
+	grown, err := fx.n1.NodeExpandVolume(t.Context(), &csi.NodeExpandVolumeRequest{VolumeId: handle, VolumePath: path})
 	require.NoError(t, err)
 	require.EqualValues(t, 2<<30, grown.GetCapacityBytes())
 }
 
-func TestPublishNeedsStage(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	requireCode(t, codes.FailedPrecondition, publish(t, b.n1, handle, "pod-1", rwo))
-	require.Empty(t, b.mounter.mounts)
+func TestPublishRequiresStage(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	requireCode(t, codes.FailedPrecondition, publish(t, fx.n1, handle, "pod-1", rwo))
+	require.Empty(t, fx.mounter.mounts)
 }
 
-// A mount that is missing or doesn't answer is an error, never a bind of what is
-// below it.
-func TestNothingIsBoundWithoutALiveMount(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwo))
+// A missing or unresponsive mount is an error. The directory below the mount point is never bind-mounted.
+func TestBindRequiresLiveMount(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwo))
 
-	// Both the serving node's mount and this one's are the same directory here.
-	b.verifyErr = volume.VerifyMooseFS(open(t, b.root))
-	require.Error(t, b.verifyErr)
+	// In this fixture the active node and this node share one mount.
+	fx.verifyErr = volume.VerifyMooseFS(open(t, fx.root))
+	require.Error(t, fx.verifyErr)
 
-	requireCode(t, codes.Unavailable, publish(t, b.n1, handle, "pod-1", rwo))
-	requireCode(t, codes.Unavailable, stage(t, b.n1, handle, rwo))
-	require.Len(t, b.mounter.mounts, 1)
+	requireCode(t, codes.Unavailable, publish(t, fx.n1, handle, "pod-1", rwo))
+	requireCode(t, codes.Unavailable, stage(t, fx.n1, handle, rwo))
+	require.Len(t, fx.mounter.mounts, 1)
 
-	require.NoError(t, unpublish(t, b.n1, handle, "pod-1"), "unmounting needs no master")
+	require.NoError(t, unpublish(t, fx.n1, handle, "pod-1"), "unmounting needs no master")
 
-	health, err := b.n1.NodeGetVolumeHealth(t.Context(), &csi.NodeGetVolumeHealthRequest{VolumeId: handle})
+	health, err := fx.n1.NodeGetVolumeHealth(t.Context(), &csi.NodeGetVolumeHealthRequest{VolumeId: handle})
 	require.NoError(t, err)
 	require.Equal(t, "NotReachable", health.GetVolumeHealth().GetHealthStatuses()[0].GetReason())
 }
 
-// Another volume of the same name, made later, is another one.
-func TestHandleOfAnEarlierVolume(t *testing.T) {
-	b := newFixture(t)
-	old := b.create(t, "pvc-1", nil)
+// A volume that is recreated with the same name does not match the old handle.
+func TestStaleHandleDoesNotMatchRecreatedVolume(t *testing.T) {
+	fx := newFixture(t)
+	old := fx.create(t, "pvc-1", nil)
 
-	_, err := b.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: old})
+	_, err := fx.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: old})
 	require.NoError(t, err)
 
-	handle := b.create(t, "pvc-1", nil)
+	handle := fx.create(t, "pvc-1", nil)
 	require.NotEqual(t, old, handle)
 
-	for name, err := range b.callEachControllerRPC(t, old) {
+	for name, err := range fx.callEachControllerRPC(t, old) {
 		switch name {
 		case "delete", "unpublish", "deleteSnapshot":
 			require.NoError(t, err, name)
@@ -210,77 +209,76 @@ func TestHandleOfAnEarlierVolume(t *testing.T) {
 		}
 	}
 
-	requireCode(t, codes.NotFound, stage(t, b.n1, old, rwo))
+	requireCode(t, codes.NotFound, stage(t, fx.n1, old, rwo))
 
-	_, err = b.store.Get(t.Context(), "pvc-1")
+	_, err = fx.store.Get(t.Context(), "pvc-1")
 	require.NoError(t, err)
 }
 
-// A volume that could not be staged is free for other nodes: kubelet need not
-// unstage it.
-func TestFailedStageEndsTheUse(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	b.mounter.fail = errors.New("no such mount point")
+// A failed stage leaves the volume available to other nodes, because kubelet need not unstage it.
+func TestFailedStageRemovesAttachment(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	fx.mounter.fail = errors.New("no such mount point")
 
-	requireCode(t, codes.Internal, stage(t, b.n1, handle, rwo))
-	require.NoError(t, stage(t, b.n2, handle, rwo))
+	requireCode(t, codes.Internal, stage(t, fx.n1, handle, rwo))
+	require.NoError(t, stage(t, fx.n2, handle, rwo))
 }
 
-// The use ends only when the volume is surely unmounted.
-func TestFailedUnstageKeepsTheUse(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwo))
+// The attachment is removed only after a verified unmount.
+func TestFailedUnstageKeepsAttachment(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwo))
 
-	b.mounter.fail = errors.New("device or resource busy")
-	requireCode(t, codes.Internal, unstage(t, b.n1, handle))
-	requireCode(t, codes.FailedPrecondition, stage(t, b.n2, handle, rwo))
+	fx.mounter.fail = errors.New("device or resource busy")
+	requireCode(t, codes.Internal, unstage(t, fx.n1, handle))
+	requireCode(t, codes.FailedPrecondition, stage(t, fx.n2, handle, rwo))
 
-	b.mounter.fail = nil
-	b.leaseErr = errors.New("nobody serves")
-	requireCode(t, codes.Unavailable, unstage(t, b.n1, handle))
+	fx.mounter.fail = nil
+	fx.leaseErr = errors.New("no active node")
+	requireCode(t, codes.Unavailable, unstage(t, fx.n1, handle))
 
-	b.leaseErr = nil
-	require.NoError(t, unstage(t, b.n1, handle), "kubelet tries again")
-	require.NoError(t, stage(t, b.n2, handle, rwo))
+	fx.leaseErr = nil
+	require.NoError(t, unstage(t, fx.n1, handle), "kubelet retries")
+	require.NoError(t, stage(t, fx.n2, handle, rwo))
 }
 
-func TestUsedVolumeIsNotDeleted(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwx))
+func TestDeleteRejectsAttachedVolume(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwx))
 
-	_, err := b.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: handle})
+	_, err := fx.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: handle})
 	requireCode(t, codes.FailedPrecondition, err)
 	require.ErrorContains(t, err, "it is used on n1")
 }
 
-// A bind of a mount that mfsmount has left is replaced by one of the new mount.
+// After mfsmount restarts, a stale bind mount is replaced by one from the new mount.
 func TestStaleBindIsReplaced(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwo))
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwo))
 
-	b.mounter.mounts[0].Stale = true
+	fx.mounter.mounts[0].Stale = true
 
-	require.NoError(t, stage(t, b.n1, handle, rwo))
-	require.Len(t, b.mounter.mounts, 1)
-	require.False(t, b.mounter.mounts[0].Stale)
+	require.NoError(t, stage(t, fx.n1, handle, rwo))
+	require.Len(t, fx.mounter.mounts, 1)
+	require.False(t, fx.mounter.mounts[0].Stale)
 }
 
-func TestSomethingElseAtThePathIsLeftAlone(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	foreign := Mount{Path: filepath.Join(b.n1.Kubelet, "staging"), Root: "(tmpfs)"}
-	b.mounter.mounts = []Mount{foreign}
+func TestStageKeepsForeignMount(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	foreign := Mount{Path: filepath.Join(fx.n1.Kubelet, "staging"), Root: "(tmpfs)"}
+	fx.mounter.mounts = []Mount{foreign}
 
-	requireCode(t, codes.AlreadyExists, stage(t, b.n1, handle, rwo))
-	require.Equal(t, []Mount{foreign}, b.mounter.mounts)
-	require.NoError(t, stage(t, b.n2, handle, rwo), "and the volume is free")
+	requireCode(t, codes.AlreadyExists, stage(t, fx.n1, handle, rwo))
+	require.Equal(t, []Mount{foreign}, fx.mounter.mounts)
+	require.NoError(t, stage(t, fx.n2, handle, rwo), "the attachment was rolled back")
 }
 
-func TestOneCallAtATimeForAVolume(t *testing.T) {
+func TestInFlightRejectsConcurrentOperation(t *testing.T) {
 	var f inFlight
 
 	done, err := f.begin("a")

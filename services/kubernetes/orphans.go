@@ -9,36 +9,35 @@ import (
 	"go.uber.org/zap"
 )
 
-// VolumeLister lists the volumes on the node that serves.
+// VolumeLister lists the volumes through the active node.
 type VolumeLister interface {
 	ListVolumes(ctx context.Context, r *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error)
 }
 
-// Orphans ends the recorded uses of this node that no mount stands behind: a
-// node that lost its power comes back without its mounts, and kubelet unstages
-// only what it remembers. Until then a volume for one node would be refused to
-// all others.
+// OrphanCollector removes this node's attachments that have no mount. A node that lost power restarts without its
+// mounts, and kubelet unstages only the volumes that it remembers. An orphaned attachment would keep all other nodes
+// from staging a single-node volume.
 type Orphans struct {
 	Node    *Node
 	Volumes VolumeLister
 	Logger  *zap.Logger
 
-	// candidates were without a mount in the last pass.
+	// candidates are the volumes that had no mount in the previous pass.
 	candidates map[string]bool
 }
 
-// orphanInterval is between two passes. A use ends after the second that finds
-// nothing mounted.
+// orphanInterval is the time between passes. An attachment is removed by the second consecutive pass that finds no
+// mount.
 const orphanInterval = 2 * time.Minute
 
-// Run makes passes until ctx ends.
+// Run calls Collect periodically until ctx is canceled.
 func (o *Orphans) Run(ctx context.Context) error {
 	ticker := time.NewTicker(orphanInterval)
 	defer ticker.Stop()
 
 	for {
 		if err := o.Collect(ctx); err != nil {
-			o.Logger.Info("look for uses of volumes that nothing stands behind", zap.Error(err))
+			o.Logger.Info("failed to collect orphaned volume attachments", zap.Error(err))
 		}
 
 		select {
@@ -49,7 +48,7 @@ func (o *Orphans) Run(ctx context.Context) error {
 	}
 }
 
-// Collect ends the uses that were without a mount in this pass and in the last.
+// Collect removes the attachments that had no mount in both this pass and the previous one.
 func (o *Orphans) Collect(ctx context.Context) error {
 	all, err := o.Volumes.ListVolumes(ctx, &csi.ListVolumesRequest{})
 	if err != nil {
@@ -79,9 +78,9 @@ func (o *Orphans) Collect(ctx context.Context) error {
 	return nil
 }
 
-// detachIfUnmounted reports whether nothing of the volume is mounted on this
-// node, and ends its use then if sure is set. A call that works on the volume
-// may be about to mount it: then it counts as mounted.
+// detachIfUnmounted reports whether the volume has no mount on this node. In that case it also removes the attachment
+// if confirmed is set. A volume with an operation in progress counts as mounted, because that operation may be about
+// to mount it.
 func (n *Node) detachIfUnmounted(ctx context.Context, id string, confirmed bool) (bool, error) {
 	h, err := ParseHandle(id)
 	if err != nil {
@@ -90,7 +89,7 @@ func (n *Node) detachIfUnmounted(ctx context.Context, id string, confirmed bool)
 
 	done, err := n.inFlight.begin(id)
 	if err != nil {
-		return false, nil //nolint:nilerr // another call works on it
+		return false, nil //nolint:nilerr // another operation is in progress
 	}
 	defer done()
 

@@ -8,18 +8,18 @@ import (
 	"go.uber.org/zap"
 )
 
-func TestUsesWithoutAMountEnd(t *testing.T) {
-	b := newFixture(t)
-	handle := b.create(t, "pvc-1", nil)
-	require.NoError(t, stage(t, b.n1, handle, rwo))
+func TestOrphanedAttachmentIsRemoved(t *testing.T) {
+	fx := newFixture(t)
+	handle := fx.create(t, "pvc-1", nil)
+	require.NoError(t, stage(t, fx.n1, handle, rwo))
 
-	orphans := &Orphans{Node: b.n1, Volumes: b.controller, Logger: zap.NewNop()}
+	orphans := &Orphans{Node: fx.n1, Volumes: fx.controller, Logger: zap.NewNop()}
 	pass := func() {
 		t.Helper()
 		require.NoError(t, orphans.Collect(t.Context()))
 	}
 	users := func() []string {
-		v, err := b.store.Get(t.Context(), "pvc-1")
+		v, err := fx.store.Get(t.Context(), "pvc-1")
 		require.NoError(t, err)
 
 		return v.Users()
@@ -29,12 +29,12 @@ func TestUsesWithoutAMountEnd(t *testing.T) {
 		pass()
 	}
 
-	require.Equal(t, []string{"n1"}, users(), "it is mounted")
+	require.Equal(t, []string{"n1"}, users(), "the volume is mounted")
 
-	// The power goes; a call that works on the volume may be about to mount it.
-	b.mounter.mounts = nil
+	// The node loses power. An operation in progress may be about to mount the volume.
+	fx.mounter.mounts = nil
 
-	done, err := b.n1.inFlight.begin(handle)
+	done, err := fx.n1.inFlight.begin(handle)
 	require.NoError(t, err)
 
 	for range 3 {
@@ -45,20 +45,20 @@ func TestUsesWithoutAMountEnd(t *testing.T) {
 	require.Equal(t, []string{"n1"}, users())
 
 	pass()
-	require.Equal(t, []string{"n1"}, users(), "once may be by chance")
+	require.Equal(t, []string{"n1"}, users(), "one pass without a mount is not enough")
 
-	// Neither the mounts nor the serving node can be asked: nothing is concluded.
-	b.leaseErr = errors.New("nobody serves")
+	// A pass that cannot reach the active node changes nothing.
+	fx.leaseErr = errors.New("no active node")
 	require.Error(t, orphans.Collect(t.Context()))
-	b.leaseErr = nil
+	fx.leaseErr = nil
 
 	pass()
 	require.Empty(t, users())
-	require.NoError(t, stage(t, b.n2, handle, rwo))
+	require.NoError(t, stage(t, fx.n2, handle, rwo))
 
 	for range 3 {
 		pass()
 	}
 
-	require.Equal(t, []string{"n2"}, users(), "another node's use is its own business")
+	require.Equal(t, []string{"n2"}, users(), "another node's attachment is kept")
 }

@@ -11,8 +11,7 @@ import (
 	"antler/services/volume"
 )
 
-// Parameters of a StorageClass, or of a VolumeAttributesClass, as they may be
-// written there.
+// Parameter keys of a StorageClass or VolumeAttributesClass.
 const (
 	paramCopies       = "copies"
 	paramStorageClass = "moosefsStorageClass"
@@ -23,7 +22,7 @@ const (
 	paramMountMode    = "mountMode"
 )
 
-// Set by whoever provisions for Kubernetes (the names are external-provisioner's).
+// Parameter keys that the provisioner sets. The names are those of external-provisioner.
 const (
 	reservedPrefix = "csi.storage.k8s.io/"
 	paramClaim     = reservedPrefix + "pvc/name"
@@ -31,20 +30,19 @@ const (
 	paramPV        = reservedPrefix + "pv/name"
 )
 
-// Labels that a volume keeps.
+// Labels stored with a volume.
 const (
 	labelName    = "csi/name"
 	labelArchive = "csi/archive-time"
 )
 
-// FieldError is one thing that is wrong with parameters.
+// FieldError describes one invalid parameter.
 type FieldError struct{ Path, Reason string }
 
-// FieldErrors is everything that is wrong with parameters; an error if there is
-// anything.
+// FieldErrors lists all invalid parameters. A non-empty list is an error.
 type FieldErrors []FieldError
 
-// Error lists all problems.
+// Error joins the messages of all field errors.
 func (p FieldErrors) Error() string {
 	texts := make([]string, len(p))
 	for i, problem := range p {
@@ -54,27 +52,25 @@ func (p FieldErrors) Error() string {
 	return strings.Join(texts, "; ")
 }
 
-// Parameters are what a StorageClass asks for.
+// Parameters are the parsed parameters of a StorageClass.
 type Parameters struct {
-	// Copies or StorageClass; neither: the cluster's default.
+	// Copies and StorageClass are mutually exclusive. If neither is set, the cluster default applies.
 	Copies       int
 	StorageClass string
-	// TrashTime of deleted files; nil: the cluster's default.
+	// TrashTime is how long MooseFS keeps deleted files. nil means the cluster default.
 	TrashTime *time.Duration
-	// ArchiveTime for which a deleted volume can come back; 0:
-	// volume.DefaultKeep.
+	// ArchiveTime is how long a deleted volume can be restored. 0 means volume.DefaultKeep.
 	ArchiveTime time.Duration
-	// InodeLimit is how many files and directories it may hold; 0: any number, or
-	// as many as its source.
+	// InodeLimit is the maximum number of files and directories. 0 means unlimited, or the source's limit for a copy.
 	InodeLimit uint64
-	// Template of the volume's name; empty: the name of the persistent volume.
+	// Template generates the volume name. If it is empty, the volume is named after its persistent volume.
 	Template Template
-	// MountMode on the nodes; empty: MountShared.
+	// MountMode selects how nodes mount the volume. Empty means MountShared.
 	MountMode MountMode
 }
 
-// ParseParameters reads parameters and reports all that is wrong with them at
-// once (Problems). at is where they stand, for the message.
+// ParseParameters parses parameters and reports all invalid ones together as FieldErrors. field is the path of the
+// parameters in error messages.
 func ParseParameters(field string, parameters map[string]string) (Parameters, error) {
 	var (
 		out      Parameters
@@ -92,7 +88,7 @@ func ParseParameters(field string, parameters map[string]string) (Parameters, er
 	}
 
 	if out.Copies != 0 && out.StorageClass != "" {
-		problems = append(problems, FieldError{field + "." + paramCopies, "can't be together with " + paramStorageClass + ": remove one"})
+		problems = append(problems, FieldError{field + "." + paramCopies, "cannot be combined with " + paramStorageClass + ": remove one"})
 	}
 
 	if len(problems) > 0 {
@@ -136,14 +132,14 @@ func (p *Parameters) set(key, value string) (err error) {
 
 		return err
 	default:
-		return fmt.Errorf("is unknown: the parameters are %s, %s, %s, %s, %s, %s and %s",
+		return fmt.Errorf("unknown parameter: use %s, %s, %s, %s, %s, %s or %s",
 			paramCopies, paramStorageClass, paramTrashTime, paramArchiveTime, paramInodeLimit, paramNameTemplate, paramMountMode)
 	}
 
 	return nil
 }
 
-// parseDuration reads a duration, with "d" for days.
+// parseDuration parses a duration within a range. It also accepts a whole number of days with the suffix "d".
 func parseDuration(value string, minimum, maximum time.Duration) (time.Duration, error) {
 	d, err := time.ParseDuration(value)
 
@@ -159,22 +155,22 @@ func parseDuration(value string, minimum, maximum time.Duration) (time.Duration,
 	}
 
 	if err != nil || d < minimum || d > maximum {
-		return 0, fmt.Errorf("%.50q is not a time from %s to %s: write for example 36h or 7d", value, minimum, maximum)
+		return 0, fmt.Errorf("%.50q is not a duration between %s and %s, such as 36h or 7d", value, minimum, maximum)
 	}
 
 	return d, nil
 }
 
-// Mutable checks that only what may change later is set.
+// checkMutable rejects parameters that cannot be changed after the volume is created.
 func (p Parameters) checkMutable(field string) error {
 	var problems FieldErrors
 
 	if len(p.Template) > 0 {
-		problems = append(problems, FieldError{field + "." + paramNameTemplate, "can't be changed: a volume keeps its name"})
+		problems = append(problems, FieldError{field + "." + paramNameTemplate, "is immutable: a volume cannot be renamed"})
 	}
 
 	if p.MountMode != "" {
-		problems = append(problems, FieldError{field + "." + paramMountMode, "can't be changed: set it in the StorageClass"})
+		problems = append(problems, FieldError{field + "." + paramMountMode, "is immutable: set it in the StorageClass"})
 	}
 
 	if len(problems) > 0 {
@@ -184,7 +180,7 @@ func (p Parameters) checkMutable(field string) error {
 	return nil
 }
 
-// labels that the volume of CSI's name keeps.
+// labels returns the labels to store with the volume that has the given CSI name.
 func (p Parameters) labels(name string) map[string]string {
 	labels := map[string]string{labelName: name}
 	if p.ArchiveTime != 0 {
@@ -194,7 +190,7 @@ func (p Parameters) labels(name string) map[string]string {
 	return labels
 }
 
-// archiveTime is what labels says, 0 if nothing.
+// archiveTime returns the archive time stored in labels, or 0 if there is none.
 func archiveTime(labels map[string]string) time.Duration {
 	d, err := time.ParseDuration(labels[labelArchive])
 	if err != nil {

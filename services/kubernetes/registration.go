@@ -9,27 +9,26 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
-// Registration tells kubelet of the driver: kubelet watches a directory for
-// sockets, asks each what it is, and calls the driver's own socket from then on.
+// RegistrationServer registers the driver with kubelet. Kubelet watches a directory for sockets, queries each for its
+// plugin information, and then calls the driver on the CSI socket.
 type Registration struct {
 	registerapi.UnimplementedRegistrationServer
 
-	// Kubelet is kubelet's directory.
+	// KubeletDir is kubelet's directory.
 	Kubelet string
 	Logger  *zap.Logger
 
-	// rejected: kubelet has failed to take the driver, and will not try again before
-	// it sees a new socket. One that has just started does: its node isn't known to
-	// it yet.
+	// rejected is set when kubelet fails to register the driver. Kubelet does not retry until it sees a new socket.
+	// Registration fails if kubelet has just started and does not know its Node object yet.
 	rejected atomic.Bool
 }
 
-// SocketPath is where the driver listens for kubelet.
+// SocketPath returns the path of the CSI socket below kubelet's directory.
 func SocketPath(kubelet string) string {
 	return filepath.Join(kubelet, "plugins", DriverName, "csi.sock")
 }
 
-// RegistrationPath is the socket by which kubelet learns of the driver.
+// RegistrationPath returns the path of the socket through which kubelet discovers the driver.
 func RegistrationPath(kubelet string) string {
 	return filepath.Join(kubelet, "plugins_registry", DriverName+"-reg.sock")
 }
@@ -44,10 +43,10 @@ func (r *Registration) GetInfo(context.Context, *registerapi.InfoRequest) (*regi
 // NotifyRegistrationStatus implements registerapi.RegistrationServer.
 func (r *Registration) NotifyRegistrationStatus(_ context.Context, s *registerapi.RegistrationStatus) (*registerapi.RegistrationStatusResponse, error) {
 	if s.GetPluginRegistered() {
-		r.Logger.Info("kubelet knows the driver", zap.String("driver", DriverName))
+		r.Logger.Info("kubelet registered the CSI driver", zap.String("driver", DriverName))
 	} else {
 		r.rejected.Store(true)
-		r.Logger.Error("kubelet refused the driver, it is asked again", zap.String("driver", DriverName), zap.String("reason", s.GetError()))
+		r.Logger.Error("kubelet rejected the CSI driver, will retry registration", zap.String("driver", DriverName), zap.String("reason", s.GetError()))
 	}
 
 	return &registerapi.RegistrationStatusResponse{}, nil

@@ -16,29 +16,28 @@ import (
 	"antler/services/volume"
 )
 
-// AttachmentStore are volumes whose uses can be ended.
+// AttachmentStore lists volumes and releases the attachments of dead nodes.
 type AttachmentStore interface {
 	List(ctx context.Context) ([]volume.Volume, error)
 	ReleaseUse(ctx context.Context, name, id, node string, dead func() bool) (bool, error)
 }
 
-// ReleaseController gives the volumes of nodes that the quorum has recorded as dead
-// to others, and the file locks that their programs had. It works where the master
-// serves, and nowhere else.
+// ReleaseController releases the volume attachments and file locks of nodes that the quorum has recorded as dead, so
+// that other nodes can use the volumes. It acts only on the active node.
 type ReleaseController struct {
 	Volumes AttachmentStore
-	// EndSessions has the master forget the node's clients, and with them their locks.
-	// Those that it thinks are connected stay, and are counted.
+	// EndSessions removes the node's client sessions from mfsmaster, which releases their locks. Sessions that
+	// mfsmaster considers connected are kept and counted.
 	EndSessions func(ctx context.Context, node string) (ended, connected int, err error)
-	// Nodes are the names of those that use volumes.
+	// Nodes are the names of the nodes that can attach volumes.
 	Nodes []string
-	// Dead is the quorum's record as this node knows it now.
+	// IsDead reports whether a node is dead according to this node's current copy of the replicated state.
 	Dead   func(node string) bool
 	Events events.Emitter
 }
 
-// releaseInterval is between two passes while a node is dead: a call that it made
-// before may have been carried out after the last one.
+// releaseInterval is the time between passes while a node is dead. Passes repeat because a call that the node sent
+// before it died may be executed after the previous pass.
 const releaseInterval = 10 * time.Second
 
 // Name implements controller.Controller.
@@ -88,11 +87,11 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 			continue
 		}
 
-		// First: who gets a volume finds nothing locked in it.
+		// Remove the sessions first, so that the next node to attach a volume finds no stale locks in it.
 		if err := errors.Join(c.endSessions(ctx, master.Epoch, dead), c.release(ctx, master.Epoch, dead)); err != nil {
-			logger.Warn("volumes of dead nodes are not free yet", zap.Strings("nodes", dead), zap.Error(err))
+			logger.Warn("failed to release the volumes of dead nodes, will retry", zap.Strings("nodes", dead), zap.Error(err))
 
-			continue // the ticker comes back to it
+			continue // retry on the next tick
 		}
 
 		handled, handledEpoch = dead, master.Epoch
@@ -101,7 +100,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 	}
 }
 
-// endSessions ends what the master knows of the nodes' clients.
+// endSessions removes the nodes' client sessions from mfsmaster.
 func (c *ReleaseController) endSessions(ctx context.Context, epoch uint64, nodes []string) error {
 	var errs []error
 
@@ -112,14 +111,14 @@ func (c *ReleaseController) endSessions(ctx context.Context, epoch uint64, nodes
 		}
 
 		if ended > 0 {
-			c.Events.Emit("sessions.ended", epoch, fmt.Sprintf("ended %d sessions of %s, which is dead: its file locks are free", ended, node))
+			c.Events.Emit("sessions.ended", epoch, fmt.Sprintf("removed %d sessions of dead node %s and released its file locks", ended, node))
 		}
 	}
 
 	return errors.Join(errs...)
 }
 
-// release ends all uses of the nodes, as far as it can.
+// release removes all attachments of the nodes. It continues after an error and returns all errors.
 func (c *ReleaseController) release(ctx context.Context, epoch uint64, nodes []string) error {
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
@@ -140,7 +139,7 @@ func (c *ReleaseController) release(ctx context.Context, epoch uint64, nodes []s
 			}
 
 			if released {
-				c.Events.Emit("volume.released", epoch, fmt.Sprintf("volume %s is free for other nodes: %s, which used it, is dead", v.Name, node))
+				c.Events.Emit("volume.released", epoch, fmt.Sprintf("released volume %s from dead node %s: other nodes can attach it", v.Name, node))
 			}
 		}
 	}

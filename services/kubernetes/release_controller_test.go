@@ -24,7 +24,7 @@ import (
 	"antler/services/volume"
 )
 
-// fakeCluster is the quorum's, the event log, and the master's of how many sessions nodes have.
+// fakeCluster emulates the quorum's record of dead nodes, the event log, and mfsmaster's session count per node.
 type fakeCluster struct {
 	mu       sync.Mutex
 	dead     string
@@ -61,22 +61,22 @@ func (r *fakeCluster) Emit(kind events.Kind, epoch uint64, message string) {
 	r.events <- fmt.Sprintf("%s@%d: %s", kind, epoch, message)
 }
 
-func TestADeadNodesVolumesGoToOthers(t *testing.T) {
+func TestReleaseControllerReleasesDeadNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newFixture(t)
+		fx := newFixture(t)
 		quorum := &fakeCluster{events: make(chan string, 9)}
-		b.controller.Dead = quorum.isDead
-		handle := b.create(t, "pvc-1", nil)
+		fx.controller.Dead = quorum.isDead
+		handle := fx.create(t, "pvc-1", nil)
 
-		require.NoError(t, stage(t, b.n1, handle, rwo))
-		require.Equal(t, codes.FailedPrecondition, status.Code(stage(t, b.n2, handle, rwo)), "n1 is only not heard of")
+		require.NoError(t, stage(t, fx.n1, handle, rwo))
+		require.Equal(t, codes.FailedPrecondition, status.Code(stage(t, fx.n2, handle, rwo)), "n1 is not recorded as dead yet")
 
 		st := state.WrapCore(namespaced.NewState(inmem.Build))
 		rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 		require.NoError(t, err)
 		quorum.sessions = map[string]int{"n1": 2, "n2": 1}
 		require.NoError(t, rt.RegisterController(&ReleaseController{
-			Volumes: b.store, EndSessions: quorum.endSessions, Nodes: []string{"n1", "n2"}, Dead: quorum.isDead, Events: quorum,
+			Volumes: fx.store, EndSessions: quorum.endSessions, Nodes: []string{"n1", "n2"}, Dead: quorum.isDead, Events: quorum,
 		}))
 
 		go func() { _ = rt.Run(t.Context()) }()
@@ -88,7 +88,7 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 		quorum.setDead("n1")
 		require.NoError(t, st.Create(t.Context(), resources.NewAuthorityStatus()))
 		synctest.Wait()
-		require.Empty(t, quorum.events, "mfsmaster doesn't answer yet")
+		require.Empty(t, quorum.events, "mfsmaster is not responding yet")
 
 		_, err = safe.StateUpdateWithConflicts(t.Context(), st, master.Metadata(), func(m *resources.MasterStatus) error {
 			m.TypedSpec().Answering = true
@@ -96,46 +96,46 @@ func TestADeadNodesVolumesGoToOthers(t *testing.T) {
 			return nil
 		})
 		require.NoError(t, err)
-		require.Equal(t, "sessions.ended@5: ended 2 sessions of n1, which is dead: its file locks are free", <-quorum.events)
-		require.Equal(t, "volume.released@5: volume pvc-1 is free for other nodes: n1, which used it, is dead", <-quorum.events)
+		require.Equal(t, "sessions.ended@5: removed 2 sessions of dead node n1 and released its file locks", <-quorum.events)
+		require.Equal(t, "volume.released@5: released volume pvc-1 from dead node n1: other nodes can attach it", <-quorum.events)
 
-		require.NoError(t, stage(t, b.n2, handle, rwo))
+		require.NoError(t, stage(t, fx.n2, handle, rwo))
 
-		_, err = b.controller.ControllerPublishVolume(t.Context(), &csi.ControllerPublishVolumeRequest{VolumeId: handle, NodeId: "n1", VolumeCapability: capability(rwo)})
-		require.Equal(t, codes.Unavailable, status.Code(err), "it has to be heard of first")
+		_, err = fx.controller.ControllerPublishVolume(t.Context(), &csi.ControllerPublishVolumeRequest{VolumeId: handle, NodeId: "n1", VolumeCapability: capability(rwo)})
+		require.Equal(t, codes.Unavailable, status.Code(err), "a dead node must contact the quorum first")
 		synctest.Wait()
-		require.Empty(t, quorum.events, "n2's use is its own")
+		require.Empty(t, quorum.events, "n2 keeps its attachment")
 
 		left, _, err := quorum.endSessions(t.Context(), "n2")
 		require.NoError(t, err)
-		require.Equal(t, 1, left, "nobody has ended its session")
+		require.Equal(t, 1, left, "n2 keeps its session")
 
-		// What n1 asked for while it lived is carried out only now.
-		late, err := b.store.Create(t.Context(), volume.Spec{Name: "pvc-2", Size: 1 << 20})
+		// A call that n1 sent before it died is executed only now.
+		late, err := fx.store.Create(t.Context(), volume.Spec{Name: "pvc-2", Size: 1 << 20})
 		require.NoError(t, err)
-		_, err = b.store.Use(t.Context(), late.Name, late.ID, "n1", volume.Use{Alone: true})
+		_, err = fx.store.Use(t.Context(), late.Name, late.ID, "n1", volume.Use{Alone: true})
 		require.NoError(t, err)
 
 		time.Sleep(releaseInterval)
 		synctest.Wait()
 		require.Len(t, quorum.events, 1)
-		require.Equal(t, "volume.released@5: volume pvc-2 is free for other nodes: n1, which used it, is dead", <-quorum.events)
+		require.Equal(t, "volume.released@5: released volume pvc-2 from dead node n1: other nodes can attach it", <-quorum.events)
 	})
 }
 
-// A node that is back while its uses are being ended keeps what it began since.
-func TestANodeThatIsBackKeepsItsVolumes(t *testing.T) {
-	b := newFixture(t)
-	require.NoError(t, stage(t, b.n1, b.create(t, "pvc-1", nil), rwo))
+// A node that returns during a release pass keeps the attachments that it has created since.
+func TestRecoveredNodeKeepsAttachments(t *testing.T) {
+	fx := newFixture(t)
+	require.NoError(t, stage(t, fx.n1, fx.create(t, "pvc-1", nil), rwo))
 
-	v, err := b.store.Get(t.Context(), "pvc-1")
+	v, err := fx.store.Get(t.Context(), "pvc-1")
 	require.NoError(t, err)
 
-	released, err := b.store.ReleaseUse(t.Context(), v.Name, v.ID, "n1", func() bool { return false })
+	released, err := fx.store.ReleaseUse(t.Context(), v.Name, v.ID, "n1", func() bool { return false })
 	require.NoError(t, err)
 	require.False(t, released)
 
-	v, err = b.store.Get(t.Context(), "pvc-1")
+	v, err = fx.store.Get(t.Context(), "pvc-1")
 	require.NoError(t, err)
 	require.Equal(t, []string{"n1"}, v.Users())
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 )
 
-// Remote is the controller on the node that serves, wherever that is.
+// RemoteClient calls the CSI controller service on the active node.
 type Remote struct{ Controller csi.ControllerClient }
 
-// remoteTimeout for an answer. Kubelet asks again after an error.
+// remoteTimeout limits each call. Kubelet retries after an error.
 const remoteTimeout = 30 * time.Second
 
-// ControllerPublishVolume implements Uses.
+// ControllerPublishVolume implements Attacher.
 func (r Remote) ControllerPublishVolume(ctx context.Context, in *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -21,7 +21,7 @@ func (r Remote) ControllerPublishVolume(ctx context.Context, in *csi.ControllerP
 	return r.Controller.ControllerPublishVolume(ctx, in)
 }
 
-// ListVolumes implements Lister.
+// ListVolumes implements VolumeLister.
 func (r Remote) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -29,7 +29,7 @@ func (r Remote) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*c
 	return r.Controller.ListVolumes(ctx, in)
 }
 
-// ControllerUnpublishVolume implements Uses.
+// ControllerUnpublishVolume implements Attacher.
 func (r Remote) ControllerUnpublishVolume(ctx context.Context, in *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()

@@ -10,15 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSanity runs the whole of csi-sanity. None of it may be skipped.
+// TestSanity runs the full csi-sanity suite and fails if any spec is skipped.
 func TestSanity(t *testing.T) {
-	b := newFixture(t)
-	b.controller.MaxVolumes, b.n1.MaxVolumes = 3, 3
+	fx := newFixture(t)
+	fx.controller.MaxVolumes, fx.n1.MaxVolumes = 3, 3
 
 	config := sanity.NewTestConfig()
-	config.Address = b.serve(t)
-	config.TargetPath = filepath.Join(b.n1.Kubelet, "target")
-	config.StagingPath = filepath.Join(b.n1.Kubelet, "staging")
+	config.Address = fx.serve(t)
+	config.TargetPath = filepath.Join(fx.n1.Kubelet, "target")
+	config.StagingPath = filepath.Join(fx.n1.Kubelet, "staging")
 	config.TestNodeVolumeAttachLimit = true
 	config.TestVolumeParameters = map[string]string{"copies": "2"}
 	config.TestVolumeMutableParameters = map[string]string{"trashTime": "2h", "archiveTime": "1d"}
@@ -38,10 +38,10 @@ func TestSanity(t *testing.T) {
 		case spec.State == types.SpecStateSkipped:
 			t.Errorf("skipped: %s: %s", spec.FullText(), spec.Failure.Message)
 		case spec.State == types.SpecStatePending:
-			// csi-test itself has switched it off.
+			// csi-test itself disables this spec.
 		}
 	}
 
-	require.Greater(t, ran, 90, "csi-sanity ran")
+	require.Greater(t, ran, 90, "too few csi-sanity specs ran")
 	t.Logf("csi-sanity: %d passed", ran)
 }

@@ -15,22 +15,20 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
-// Sockets are the two below kubelet's directory: the driver's own, and the one
-// by which kubelet learns of it.
+// KubeletSockets maintains the two sockets below kubelet's directory: the CSI socket and the registration socket.
 type Sockets struct {
 	Registration *Registration
-	// Serve answers the driver's calls on a listener until that is closed.
+	// Serve serves CSI calls on a listener until the listener is closed.
 	Serve func(net.Listener) error
-	// Interval at which is looked whether the sockets are still there: kubelet's
-	// directory may come later than antlerd, or be emptied. At the same interval
-	// kubelet is asked again when it refused the driver. 10 s if 0.
+	// Interval is how often the sockets are checked and recreated: kubelet's directory may appear after antlerd
+	// starts, or be emptied. A rejected registration is retried at the same interval. 0 means 10 s.
 	Interval time.Duration
 }
 
 const socketInterval = 10 * time.Second
 
-// Run serves until ctx ends. It never gives up: kubelet is not what storage
-// depends on.
+// Run serves the sockets until ctx is canceled. It retries errors indefinitely instead of returning them, because
+// storage must not depend on kubelet.
 func (s *Sockets) Run(ctx context.Context) error {
 	interval := s.Interval
 	if interval == 0 {
@@ -42,7 +40,7 @@ func (s *Sockets) Run(ctx context.Context) error {
 
 	defer server.Stop()
 
-	// Kubelet calls the driver as soon as it knows of it, so that one comes first.
+	// Create the CSI socket first: kubelet calls the driver as soon as it discovers it.
 	sockets := []*socket{
 		{path: SocketPath(s.Registration.Kubelet), serve: s.Serve},
 		{path: RegistrationPath(s.Registration.Kubelet), serve: server.Serve},
@@ -52,14 +50,14 @@ func (s *Sockets) Run(ctx context.Context) error {
 	defer ticker.Stop()
 
 	for {
-		// A new socket is what kubelet registers anew.
+		// Kubelet retries registration only for a new socket.
 		if s.Registration.rejected.Swap(false) {
 			sockets[1].close()
 		}
 
 		for _, sock := range sockets {
 			if err := sock.ensure(ctx); err != nil {
-				s.Registration.Logger.Warn("listen for kubelet", zap.String("socket", sock.path), zap.Error(err))
+				s.Registration.Logger.Warn("failed to listen for kubelet", zap.String("socket", sock.path), zap.Error(err))
 			}
 		}
 
@@ -84,7 +82,7 @@ type socket struct {
 	done     chan error
 }
 
-// ensure listens, unless it does already.
+// ensure creates the listener unless it is already listening.
 func (s *socket) ensure(ctx context.Context) error {
 	if s.isListening() {
 		return nil
@@ -96,7 +94,7 @@ func (s *socket) ensure(ctx context.Context) error {
 		return err
 	}
 
-	// One left behind would be taken for a driver that doesn't answer.
+	// Remove a leftover socket, which kubelet would mistake for an unresponsive driver.
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -106,7 +104,7 @@ func (s *socket) ensure(ctx context.Context) error {
 		return fmt.Errorf("listen: %w", err)
 	}
 
-	// Who connects before this is turned away by the directory's mode.
+	// Until the chmod, the directory's mode keeps other users from connecting.
 	err = os.Chmod(s.path, 0o600)
 	if err == nil {
 		s.fileInfo, err = os.Lstat(s.path)
@@ -125,7 +123,7 @@ func (s *socket) ensure(ctx context.Context) error {
 	return nil
 }
 
-// isListening reports whether the socket is served and is the one at its path.
+// isListening reports whether the listener is being served and its socket file is still at path.
 func (s *socket) isListening() bool {
 	if s.listener == nil {
 		return false
@@ -144,14 +142,13 @@ func (s *socket) isListening() bool {
 	return err == nil && os.SameFile(current, s.fileInfo)
 }
 
-// close stops listening. Calls under way go on.
+// close closes the listener. Calls in progress continue.
 func (s *socket) close() {
 	if s.listener == nil {
 		return
 	}
 
-	// Closing removes whatever is at the path, which may be somebody else's by
-	// now.
+	// Closing a listener unlinks its path. Prevent that if the file has been replaced.
 	if current, err := os.Lstat(s.path); err != nil || !os.SameFile(current, s.fileInfo) {
 		if local, ok := s.listener.(*net.UnixListener); ok {
 			local.SetUnlinkOnClose(false)

@@ -20,7 +20,7 @@ import (
 func serveSockets(t *testing.T) (kubelet string) {
 	t.Helper()
 
-	// The path of a socket must be short.
+	// Socket paths have a length limit.
 	kubelet, err := os.MkdirTemp("", "k")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(kubelet) })
@@ -53,7 +53,7 @@ func serveSockets(t *testing.T) (kubelet string) {
 	return kubelet
 }
 
-// discover does what kubelet does when it finds a socket.
+// discover makes the calls that kubelet makes when it finds a registration socket.
 func discover(t *testing.T, kubelet string) {
 	t.Helper()
 
@@ -80,7 +80,7 @@ func discover(t *testing.T, kubelet string) {
 	}
 }
 
-func TestKubeletLearnsOfTheDriver(t *testing.T) {
+func TestKubeletDiscoversDriver(t *testing.T) {
 	kubelet := serveSockets(t)
 	discover(t, kubelet)
 
@@ -89,16 +89,15 @@ func TestKubeletLearnsOfTheDriver(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// The configuration bounds kubelet's directory for it (config.maxSocketDir).
-func TestSocketPathsAreShortEnough(t *testing.T) {
+// The configuration limits the length of kubelet's directory so that these paths fit (config.maxSocketDir).
+func TestSocketPathsFitLengthLimit(t *testing.T) {
 	dir := "/" + strings.Repeat("k", 61)
 	require.Len(t, RegistrationPath(dir), 107)
 	require.LessOrEqual(t, len(SocketPath(dir)), 107)
 }
 
-// Kubelet's directory may be emptied, or hold what an antlerd that was killed
-// has left.
-func TestSocketsComeBack(t *testing.T) {
+// Kubelet's directory may be emptied, or contain files left by a killed antlerd.
+func TestSocketsAreRecreated(t *testing.T) {
 	kubelet := serveSockets(t)
 	discover(t, kubelet)
 
@@ -113,8 +112,8 @@ func TestSocketsComeBack(t *testing.T) {
 	discover(t, kubelet)
 }
 
-// Kubelet doesn't come back by itself to a driver that it failed to take.
-func TestKubeletThatRefusedFindsANewSocket(t *testing.T) {
+// Kubelet does not retry a failed registration until it sees a new socket.
+func TestRejectedRegistrationRecreatesSocket(t *testing.T) {
 	kubelet := serveSockets(t)
 	discover(t, kubelet)
 

@@ -9,29 +9,28 @@ import (
 	"antler/services/volume"
 )
 
-// Template makes the name of a volume of the names of what it is for, for
-// example "${pvc.namespace}-${pvc.name}-${pv.name}". The zero value has no
-// parts.
+// Template generates a volume name from the names of its claim and persistent volume, for example
+// "${pvc.namespace}-${pvc.name}-${pv.name}". The zero value is the empty template.
 type Template []templatePart
 
-// templatePart is text, or the name of a variable.
+// templatePart is either literal text or the name of a variable.
 type templatePart struct{ text, variable string }
 
-// The variables of a template.
+// Template variables.
 const (
 	varClaim     = "pvc.name"
 	varNamespace = "pvc.namespace"
 	varPV        = "pv.name"
 )
 
-// MaxTemplateLength is the longest template in bytes.
+// MaxTemplateLength is the maximum length of a template in bytes.
 const MaxTemplateLength = 256
 
-// ParseTemplate reads a template. It must tell any two volumes apart: by the
-// persistent volume's name, which no two have.
+// ParseTemplate parses a template. The template must contain the persistent volume's name, which is unique, so that no
+// two volumes get the same name.
 func ParseTemplate(text string) (Template, error) {
 	if len(text) > MaxTemplateLength {
-		return nil, fmt.Errorf("has %d bytes: write at most %d", len(text), MaxTemplateLength)
+		return nil, fmt.Errorf("is %d bytes long: the maximum is %d", len(text), MaxTemplateLength)
 	}
 
 	var (
@@ -52,11 +51,11 @@ func ParseTemplate(text string) (Template, error) {
 
 		name, tail, closed := strings.Cut(after, "}")
 		if !closed {
-			return nil, fmt.Errorf("%q has a \"${\" without its \"}\"", text)
+			return nil, fmt.Errorf("%q has a \"${\" without a closing \"}\"", text)
 		}
 
 		if name != varClaim && name != varNamespace && name != varPV {
-			return nil, fmt.Errorf("${%.50s} is no variable: use ${%s}, ${%s} and ${%s}", name, varPV, varNamespace, varClaim)
+			return nil, fmt.Errorf("unknown variable ${%.50s}: use ${%s}, ${%s} or ${%s}", name, varPV, varNamespace, varClaim)
 		}
 
 		pv = pv || name == varPV
@@ -64,26 +63,25 @@ func ParseTemplate(text string) (Template, error) {
 	}
 
 	if !pv {
-		return nil, fmt.Errorf("%q has no ${%s}, so two claims could get the same volume: add it", text, varPV)
+		return nil, fmt.Errorf("%q does not contain ${%s}, so two claims could get the same volume: add it", text, varPV)
 	}
 
-	// What it can't be with harmless values it can never be.
+	// A template that fails with minimal valid values can never produce a valid name.
 	if _, err := out.render(map[string]string{paramPV: "pvc-" + uuid.Nil.String(), paramClaim: "a", paramNamespace: "a"}); err != nil {
-		return nil, fmt.Errorf("%q makes no name that a volume can have: %w", text, err)
+		return nil, fmt.Errorf("%q cannot produce a valid volume name: %w", text, err)
 	}
 
 	return out, nil
 }
 
-// render returns the volume's name for the parameters that the provisioner sets. Of a name
-// that would be too long the beginning of the claim's is left out, and then that of its
-// namespace: ${pv.name} alone tells volumes apart.
+// render returns the volume name for the parameters that the provisioner sets. If the name is too long, it drops the
+// start of the claim name, and then the start of the namespace. ${pv.name} alone keeps the name unique.
 func (t Template) render(parameters map[string]string) (string, error) {
 	values := map[string]string{varClaim: parameters[paramClaim], varNamespace: parameters[paramNamespace], varPV: parameters[paramPV]}
 
 	for _, p := range t {
 		if p.variable != "" && values[p.variable] == "" {
-			return "", fmt.Errorf("nobody says what ${%s} is", p.variable)
+			return "", fmt.Errorf("the request has no value for ${%s}", p.variable)
 		}
 	}
 
@@ -96,7 +94,7 @@ func (t Template) render(parameters map[string]string) (string, error) {
 		}
 	}
 
-	// A name with this beginning stands for another one.
+	// This prefix is reserved for hashed names.
 	if strings.HasPrefix(name, hashPrefix) {
 		return "", fmt.Errorf("volume name %q must not begin with %q", name, hashPrefix)
 	}
@@ -104,7 +102,7 @@ func (t Template) render(parameters map[string]string) (string, error) {
 	return name, volume.CheckName(name)
 }
 
-// substitute is the template with its variables' values.
+// substitute replaces the template's variables with their values.
 func (t Template) substitute(values map[string]string) string {
 	var b strings.Builder
 
@@ -115,8 +113,8 @@ func (t Template) substitute(values map[string]string) string {
 	return b.String()
 }
 
-// truncateLeft returns at most the last length bytes of a value, at least one, and begins them as a
-// name may begin.
+// truncateLeft keeps the last length bytes of value, or one byte if length is smaller. It then trims leading
+// characters that cannot start a name.
 func truncateLeft(value string, length int) string {
 	return strings.TrimLeft(value[max(0, len(value)-max(length, 1)):], "-.")
 }

@@ -9,7 +9,7 @@ import (
 	"antler/services/volume"
 )
 
-func TestTemplateOfOrdinaryNames(t *testing.T) {
+func TestTemplateRendersAndTruncatesNames(t *testing.T) {
 	const (
 		pv   = "pvc-4f0b6e0a-7a3b-4a44-9d1e-0f8d5a3f6a11"
 		long = "prometheus-kube-prometheus-stack-prometheus-db-prometheus-kube-prometheus-stack-prometheus-0"
@@ -27,14 +27,14 @@ func TestTemplateOfOrdinaryNames(t *testing.T) {
 		name, err := template.render(map[string]string{paramNamespace: c.namespace, paramClaim: c.claim, paramPV: pv})
 		require.NoError(t, err)
 		require.Equal(t, c.want, name)
-		require.LessOrEqual(t, len(Handle{Name: name, ID: "4f0b6e0a-7a3b-4a44-9d1e-0f8d5a3f6a11"}.String()), 128, "CSI allows no more")
+		require.LessOrEqual(t, len(Handle{Name: name, ID: "4f0b6e0a-7a3b-4a44-9d1e-0f8d5a3f6a11"}.String()), 128, "CSI limits IDs to 128 bytes")
 	}
 }
 
-// Not only when the first claim comes.
-func TestTemplateThatCanNeverWork(t *testing.T) {
+// An unusable template is rejected when it is parsed, not when the first claim arrives.
+func TestParseTemplateRejectsUnusableTemplates(t *testing.T) {
 	for template, want := range map[string]string{
-		strings.Repeat("x", volume.MaxName-39) + "${pv.name}": "makes no name that a volume can have",
+		strings.Repeat("x", volume.MaxName-39) + "${pv.name}": "cannot produce a valid volume name",
 		"${pv.name}-${pvc.name}-":                             "must begin and end with a letter or digit",
 		"Shop-${pv.name}":                                     "byte 0 is not a lower-case letter",
 		"${pvc.name}":                                         "two claims could get the same volume",

@@ -13,8 +13,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// Annotations by which the controller manager and the scheduler say what they
-// want (component-helpers/storage/volume, and external-provisioner).
+// Annotations that kube-controller-manager and the scheduler use to direct provisioning
+// (component-helpers/storage/volume and external-provisioner).
 const (
 	annotationProvisioner     = "volume.kubernetes.io/storage-provisioner"
 	annotationProvisionerBeta = "volume.beta.kubernetes.io/storage-provisioner"
@@ -23,15 +23,14 @@ const (
 	annotationProvisionedBy   = "pv.kubernetes.io/provisioned-by"
 )
 
-// claimFinalizer is on a claim while its volume may exist and its persistent
-// volume doesn't.
+// claimFinalizer protects a claim while its volume may exist but its persistent volume does not.
 const claimFinalizer = kubernetes.DriverName + "/provisioning"
 
-// pvName is the name of a claim's persistent volume, and what CSI calls the
-// volume: the same whoever asks, and no other claim's, ever.
+// pvName returns the name of a claim's persistent volume, which is also the CSI name of its volume. The name is the
+// same on every node and is never reused for another claim.
 func pvName(claim *corev1.PersistentVolumeClaim) string { return "pvc-" + string(claim.UID) }
 
-// isOurClaim reports whether a claim is for this driver to provision.
+// isOurClaim reports whether this driver is the claim's provisioner.
 func isOurClaim(claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Annotations[annotationProvisioner] == kubernetes.DriverName ||
 		claim.Annotations[annotationProvisionerBeta] == kubernetes.DriverName
@@ -41,12 +40,12 @@ func hasFinalizer(meta metav1.ObjectMeta, finalizer string) bool {
 	return slices.Contains(meta.Finalizers, finalizer)
 }
 
-// claimNeedsSync reports whether there may be something to do about a claim.
+// claimNeedsSync reports whether a claim may need reconciling.
 func claimNeedsSync(claim *corev1.PersistentVolumeClaim) bool {
 	return hasFinalizer(claim.ObjectMeta, claimFinalizer) || claim.DeletionTimestamp == nil && (claim.Spec.VolumeName == "" && isOurClaim(claim) || needsExpansion(claim) || needsModification(claim))
 }
 
-// syncClaim does what is to be done about a claim.
+// syncClaim reconciles a claim.
 func (p *Provisioner) syncClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	if claim.DeletionTimestamp == nil && claim.Spec.VolumeName == "" {
 		if !isOurClaim(claim) {
@@ -69,8 +68,8 @@ func (p *Provisioner) syncClaim(ctx context.Context, claim *corev1.PersistentVol
 	return p.updateVolume(ctx, claim)
 }
 
-// updateVolume gives a bound claim what it asks for by now. What can't be had of one
-// kind doesn't keep the other waiting.
+// updateVolume expands and modifies the volume of a bound claim as requested. A failure of one operation does not
+// block the other.
 func (p *Provisioner) updateVolume(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	var errs eventErrors
 
@@ -93,13 +92,13 @@ func (p *Provisioner) updateVolume(ctx context.Context, claim *corev1.Persistent
 	return errs
 }
 
-// finalizeClaim ends the provisioning of a claim that is bound or deleted. A volume
-// that no persistent volume tells of would be forgotten, so it goes first. A
-// claim that was bound to another persistent volume meanwhile has one, too.
+// finalizeClaim removes the finalizer from a claim that is bound or deleted, or whose provisioning failed for good. It
+// first deletes the claim's volume if no persistent volume refers to it, because that volume would leak. This includes
+// a claim that was bound to a different persistent volume in the meantime.
 func (p *Provisioner) finalizeClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	_, err := p.Volumes.Get(ctx, pvName(claim), metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("look for persistent volume %s: %w", pvName(claim), err)
+		return fmt.Errorf("get persistent volume %s: %w", pvName(claim), err)
 	}
 
 	if apierrors.IsNotFound(err) {
@@ -118,12 +117,12 @@ func (p *Provisioner) finalizeClaim(ctx context.Context, claim *corev1.Persisten
 	return p.removeClaimFinalizer(ctx, claim)
 }
 
-// addClaimFinalizer puts the finalizer on and returns the claim as it is now. A claim of
-// the same name that is another one is refused by the API server.
+// addClaimFinalizer adds the finalizer and returns the updated claim. The API server rejects the patch if the claim
+// has been recreated with the same name.
 func (p *Provisioner) addClaimFinalizer(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolumeClaim, error) {
 	patched, err := p.patchClaim(ctx, claim, finalizerPatch(claim.UID, claimFinalizer, true))
 	if err != nil {
-		return nil, fmt.Errorf("put the finalizer on claim %s/%s: %w", claim.Namespace, claim.Name, err)
+		return nil, fmt.Errorf("add finalizer to claim %s/%s: %w", claim.Namespace, claim.Name, err)
 	}
 
 	return patched, nil
@@ -132,13 +131,13 @@ func (p *Provisioner) addClaimFinalizer(ctx context.Context, claim *corev1.Persi
 func (p *Provisioner) removeClaimFinalizer(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	_, err := p.patchClaim(ctx, claim, finalizerPatch(claim.UID, claimFinalizer, false))
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("take the finalizer off claim %s/%s: %w", claim.Namespace, claim.Name, err)
+		return fmt.Errorf("remove finalizer from claim %s/%s: %w", claim.Namespace, claim.Name, err)
 	}
 
 	return nil
 }
 
-// storageClassName is the name of a claim's StorageClass.
+// storageClassName returns the name of a claim's StorageClass.
 func storageClassName(claim *corev1.PersistentVolumeClaim) string {
 	if name, set := claim.Annotations[annotationClassBeta]; set {
 		return name

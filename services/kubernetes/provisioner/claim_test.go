@@ -18,13 +18,13 @@ import (
 	"antler/services/kubernetes"
 )
 
-func TestClaimBecomesAPersistentVolume(t *testing.T) {
+func TestProvisionCreatesPV(t *testing.T) {
 	claim := newClaim(nil)
-	b := newFixture(claim, newStorageClass(nil))
+	fx := newFixture(claim, newStorageClass(nil))
 
-	require.NoError(t, b.syncClaim(t.Context(), claim))
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
 
-	pvs := b.volumes(t)
+	pvs := fx.volumes(t)
 	require.Len(t, pvs, 1)
 
 	pv := pvs[0]
@@ -39,20 +39,19 @@ func TestClaimBecomesAPersistentVolume(t *testing.T) {
 	require.Equal(t, "pvc-u1:id", pv.Spec.CSI.VolumeHandle)
 	require.Equal(t, kubernetes.TopologyKey, pv.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Key)
 
-	request := b.driver.requests[0]
+	request := fx.driver.requests[0]
 	require.Equal(t, "pvc-u1", request.GetName())
 	require.Equal(t, map[string]string{
 		"copies": "2", parameterClaim: "db", parameterNamespace: "shop", parameterVolume: "pvc-u1",
 	}, request.GetParameters())
 	require.Len(t, request.GetVolumeCapabilities(), 2)
 
-	require.Empty(t, b.claim(t).Finalizers)
-	require.Contains(t, <-b.events.Events, "ProvisioningSucceeded")
-	require.EqualValues(t, 1, b.Counts.Provisioned.Load())
+	require.Empty(t, fx.claim(t).Finalizers)
+	require.Contains(t, <-fx.events.Events, "ProvisioningSucceeded")
+	require.EqualValues(t, 1, fx.Counts.Provisioned.Load())
 }
 
-// A second provisioner that knows nothing of the first makes nothing twice.
-func TestPodsGetTheWidestAccessModeOfAClaim(t *testing.T) {
+func TestPVListsMostPermissiveAccessModeFirst(t *testing.T) {
 	for _, modes := range [][]corev1.PersistentVolumeAccessMode{
 		{corev1.ReadWriteMany, corev1.ReadWriteOnce},
 		{corev1.ReadWriteOnce, corev1.ReadOnlyMany},
@@ -66,42 +65,43 @@ func TestPodsGetTheWidestAccessModeOfAClaim(t *testing.T) {
 		asked := slices.Clone(claim.Spec.AccessModes)
 
 		require.Equal(t, modes, newTestPV(claim, newStorageClass(nil), corev1.VolumeBound).Spec.AccessModes)
-		require.Equal(t, asked, claim.Spec.AccessModes, "the claim is a cache's")
+		require.Equal(t, asked, claim.Spec.AccessModes, "the cached claim must not be modified")
 	}
 }
 
-func TestProvisioningAgainFindsWhatIsThere(t *testing.T) {
+// A second provisioner that knows nothing of the first creates no duplicates.
+func TestProvisionIsIdempotent(t *testing.T) {
 	claim := newClaim(nil)
-	b := newFixture(claim, newStorageClass(nil))
+	fx := newFixture(claim, newStorageClass(nil))
 
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Len(t, b.volumes(t), 1)
-	require.Len(t, b.driver.volumes, 1)
-	require.Empty(t, b.claim(t).Finalizers)
-	require.EqualValues(t, 1, b.Counts.Provisioned.Load())
-	require.Len(t, b.events.Events, 1)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Len(t, fx.volumes(t), 1)
+	require.Len(t, fx.driver.volumes, 1)
+	require.Empty(t, fx.claim(t).Finalizers)
+	require.EqualValues(t, 1, fx.Counts.Provisioned.Load())
+	require.Len(t, fx.events.Events, 1)
 }
 
-func TestWhatIsNotOursIsLeftAlone(t *testing.T) {
+func TestProvisionIgnoresUnrelatedClaims(t *testing.T) {
 	for name, change := range map[string]func(*corev1.PersistentVolumeClaim){
-		"of another provisioner": func(c *corev1.PersistentVolumeClaim) { c.Annotations[annotationProvisioner] = "other" },
-		"bound":                  markBound,
+		"another provisioner": func(c *corev1.PersistentVolumeClaim) { c.Annotations[annotationProvisioner] = "other" },
+		"bound":               markBound,
 		"being deleted": func(c *corev1.PersistentVolumeClaim) {
 			c.DeletionTimestamp = &metav1.Time{}
 			c.Finalizers = []string{"other"}
 		},
 	} {
 		claim := newClaim(change)
-		b := newFixture(claim, newStorageClass(nil))
+		fx := newFixture(claim, newStorageClass(nil))
 
-		require.NoError(t, b.syncClaim(t.Context(), claim), name)
-		require.Empty(t, b.driver.requests, name)
-		require.Empty(t, b.api.Actions(), name)
+		require.NoError(t, fx.syncClaim(t.Context(), claim), name)
+		require.Empty(t, fx.driver.requests, name)
+		require.Empty(t, fx.api.Actions(), name)
 	}
 }
 
-func TestWrongRequestsAreRefusedAndLeaveNothing(t *testing.T) {
+func TestProvisionRejectsInvalidClaims(t *testing.T) {
 	group := snapshotGroup
 	other := "elsewhere"
 
@@ -110,14 +110,14 @@ func TestWrongRequestsAreRefusedAndLeaveNothing(t *testing.T) {
 		claim func(*corev1.PersistentVolumeClaim)
 		fail  error
 	}{
-		"copies in 1..9":           {class: newStorageClass(nil), fail: errBadParameter},
-		`StorageClass "moosefs"`:   {},
-		"its provisioner is other": {class: newStorageClass(func(c *storagev1.StorageClass) { c.Provisioner = "other" })},
-		"claim.spec.selector":      {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) { c.Spec.Selector = &metav1.LabelSelector{} }},
-		"a Backup can't": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
+		"copies in 1..9":               {class: newStorageClass(nil), fail: errBadParameter},
+		`StorageClass "moosefs"`:       {},
+		"its provisioner is now other": {class: newStorageClass(func(c *storagev1.StorageClass) { c.Provisioner = "other" })},
+		"claim.spec.selector":          {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) { c.Spec.Selector = &metav1.LabelSelector{} }},
+		"kind Backup is not supported": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
 			c.Spec.DataSource = &corev1.TypedLocalObjectReference{APIGroup: &group, Kind: "Backup", Name: "s"}
 		}},
-		"volumes of other namespaces": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
+		"cannot copy from another namespace": {class: newStorageClass(nil), claim: func(c *corev1.PersistentVolumeClaim) {
 			c.Spec.DataSourceRef = &corev1.TypedObjectReference{Kind: "PersistentVolumeClaim", Name: "s", Namespace: &other}
 		}},
 	} {
@@ -128,60 +128,58 @@ func TestWrongRequestsAreRefusedAndLeaveNothing(t *testing.T) {
 			objects = append(objects, c.class)
 		}
 
-		b := newFixture(objects...)
-		b.driver.fail = c.fail
+		fx := newFixture(objects...)
+		fx.driver.fail = c.fail
 
-		require.ErrorContains(t, b.syncClaim(t.Context(), claim), want)
-		require.Empty(t, b.volumes(t), want)
-		require.Empty(t, b.claim(t).Finalizers, want)
+		require.ErrorContains(t, fx.syncClaim(t.Context(), claim), want)
+		require.Empty(t, fx.volumes(t), want)
+		require.Empty(t, fx.claim(t).Finalizers, want)
 	}
 }
 
-// When MooseFS doesn't answer it may have made the volume all the same, so the
-// claim keeps its finalizer.
-func TestInterruptedProvisioningIsNotForgotten(t *testing.T) {
+// If MooseFS does not respond, the volume may have been created anyway, so the claim keeps its finalizer.
+func TestInterruptedProvisionDoesNotLeakVolume(t *testing.T) {
 	claim := newClaim(nil)
-	b := newFixture(claim, newStorageClass(nil))
-	b.driver.fail = status.Error(codes.Unavailable, "MooseFS does not answer")
+	fx := newFixture(claim, newStorageClass(nil))
+	fx.driver.fail = status.Error(codes.Unavailable, "MooseFS does not answer")
 
-	require.Error(t, b.syncClaim(t.Context(), claim))
-	require.Equal(t, []string{claimFinalizer}, b.claim(t).Finalizers)
+	require.Error(t, fx.syncClaim(t.Context(), claim))
+	require.Equal(t, []string{claimFinalizer}, fx.claim(t).Finalizers)
 
-	// The volume is made and the persistent volume is not.
-	b.driver.fail = nil
-	b.api.PrependReactor("create", "persistentvolumes", func(clienttesting.Action) (bool, runtime.Object, error) {
+	// The volume is created, but creating the persistent volume fails.
+	fx.driver.fail = nil
+	fx.api.PrependReactor("create", "persistentvolumes", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewInternalError(errNoLease)
 	})
-	require.Error(t, b.syncClaim(t.Context(), claim))
-	require.Len(t, b.driver.volumes, 1)
+	require.Error(t, fx.syncClaim(t.Context(), claim))
+	require.Len(t, fx.driver.volumes, 1)
 
-	// Whoever comes next finds a claim that was deleted meanwhile.
-	claim = b.claim(t)
+	// The next provisioner finds that the claim was deleted in the meantime.
+	claim = fx.claim(t)
 	claim.DeletionTimestamp = &metav1.Time{}
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Empty(t, b.driver.volumes)
-	require.Equal(t, []string{"pvc-u1:id"}, b.driver.deleted)
-	require.Empty(t, b.claim(t).Finalizers)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Empty(t, fx.driver.volumes)
+	require.Equal(t, []string{"pvc-u1:id"}, fx.driver.deleted)
+	require.Empty(t, fx.claim(t).Finalizers)
 }
 
-// A claim that is deleted once its persistent volume is there has its volume
-// deleted by way of that, or kept.
-func TestSettlingLeavesAPersistentVolumeAlone(t *testing.T) {
+// Once the persistent volume exists, its reclaim policy decides whether the volume is deleted.
+func TestFinalizeClaimKeepsVolumeWithPV(t *testing.T) {
 	claim := newClaim(func(c *corev1.PersistentVolumeClaim) { markBound(c); c.Finalizers = []string{claimFinalizer} })
-	b := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
-	b.driver.volumes["pvc-u1"] = &csi.Volume{VolumeId: "pvc-u1:id"}
+	fx := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
+	fx.driver.volumes["pvc-u1"] = &csi.Volume{VolumeId: "pvc-u1:id"}
 
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Empty(t, b.claim(t).Finalizers)
-	require.Empty(t, b.driver.deleted)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Empty(t, fx.claim(t).Finalizers)
+	require.Empty(t, fx.driver.deleted)
 }
 
-func TestPersistentVolumeOfSomebodyElseIsNoSuccess(t *testing.T) {
+func TestProvisionRejectsForeignPV(t *testing.T) {
 	claim := newClaim(nil)
-	b := newFixture(claim, newStorageClass(nil), &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pvc-u1"}})
+	fx := newFixture(claim, newStorageClass(nil), &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pvc-u1"}})
 
-	require.ErrorContains(t, b.syncClaim(t.Context(), claim), "somebody else")
-	require.Equal(t, []string{claimFinalizer}, b.claim(t).Finalizers)
+	require.ErrorContains(t, fx.syncClaim(t.Context(), claim), "was not provisioned for this claim")
+	require.Equal(t, []string{claimFinalizer}, fx.claim(t).Finalizers)
 }
 
 func TestWaitForFirstConsumer(t *testing.T) {
@@ -193,21 +191,21 @@ func TestWaitForFirstConsumer(t *testing.T) {
 	foreign := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "x1"}}
 
 	claim := newClaim(nil)
-	b := newFixture(claim, class, member, foreign)
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Empty(t, b.volumes(t), "nobody needs it yet")
+	fx := newFixture(claim, class, member, foreign)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Empty(t, fx.volumes(t), "no node is selected yet")
 
 	for _, node := range []string{"x1", "gone"} {
 		claim = newClaim(chosen(node))
-		b = newFixture(claim, class, member, foreign)
-		require.ErrorContains(t, b.syncClaim(t.Context(), claim), "the scheduler is asked for another one")
-		require.NotContains(t, b.claim(t).Annotations, annotationSelectedNode)
+		fx = newFixture(claim, class, member, foreign)
+		require.ErrorContains(t, fx.syncClaim(t.Context(), claim), "rescheduling requested")
+		require.NotContains(t, fx.claim(t).Annotations, annotationSelectedNode)
 	}
 
 	claim = newClaim(chosen("n1"))
-	b = newFixture(claim, class, member, foreign)
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Len(t, b.volumes(t), 1)
+	fx = newFixture(claim, class, member, foreign)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Len(t, fx.volumes(t), 1)
 }
 
 func TestClone(t *testing.T) {
@@ -216,16 +214,16 @@ func TestClone(t *testing.T) {
 		c.Spec.DataSourceRef = &corev1.TypedObjectReference{Kind: "PersistentVolumeClaim", Name: "old"}
 	})
 
-	b := newFixture(claim, from, newStorageClass(nil), newTestPV(from, newStorageClass(nil), corev1.VolumeBound))
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Equal(t, "pvc-u0:id", b.driver.requests[0].GetVolumeContentSource().GetVolume().GetVolumeId())
+	fx := newFixture(claim, from, newStorageClass(nil), newTestPV(from, newStorageClass(nil), corev1.VolumeBound))
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Equal(t, "pvc-u0:id", fx.driver.requests[0].GetVolumeContentSource().GetVolume().GetVolumeId())
 
-	// A claim that says it is bound to somebody else's volume gets no copy of it.
+	// A claim that pretends to be bound to another user's volume cannot be cloned.
 	pv := newTestPV(from, newStorageClass(nil), corev1.VolumeBound)
 	pv.Spec.ClaimRef.UID = "u9"
-	b = newFixture(claim, from, newStorageClass(nil), pv)
-	require.ErrorContains(t, b.syncClaim(t.Context(), claim), "is not bound to claim shop/old")
-	require.Empty(t, b.driver.requests)
+	fx = newFixture(claim, from, newStorageClass(nil), pv)
+	require.ErrorContains(t, fx.syncClaim(t.Context(), claim), "is not bound to claim shop/old")
+	require.Empty(t, fx.driver.requests)
 }
 
 func TestAttributesClass(t *testing.T) {
@@ -235,8 +233,8 @@ func TestAttributesClass(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: kubernetes.DriverName, Parameters: map[string]string{"trashTime": "2h"},
 	}
 
-	b := newFixture(claim, newStorageClass(nil), attributes)
-	require.NoError(t, b.syncClaim(t.Context(), claim))
-	require.Equal(t, map[string]string{"trashTime": "2h"}, b.driver.requests[0].GetMutableParameters())
-	require.Equal(t, &name, b.volumes(t)[0].Spec.VolumeAttributesClassName)
+	fx := newFixture(claim, newStorageClass(nil), attributes)
+	require.NoError(t, fx.syncClaim(t.Context(), claim))
+	require.Equal(t, map[string]string{"trashTime": "2h"}, fx.driver.requests[0].GetMutableParameters())
+	require.Equal(t, &name, fx.volumes(t)[0].Spec.VolumeAttributesClassName)
 }

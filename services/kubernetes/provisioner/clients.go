@@ -17,9 +17,8 @@ import (
 	"k8s.io/client-go/tools/record"
 )
 
-// Clients are what the provisioner needs of the API server, each as client-go
-// has it. client-go's own set of all clients knows every kind that there is, and
-// doubles antlerd.
+// Clients are the API server clients that the provisioner needs, as subsets of client-go's interfaces. The full
+// client-go clientset covers every kind and would double the size of antlerd.
 type Clients struct {
 	Claims            func(namespace string) Claims
 	Volumes           Volumes
@@ -33,7 +32,7 @@ type Clients struct {
 	Events            record.EventSink
 }
 
-// Claims of a namespace, or of all of them.
+// Claims is a client for the PersistentVolumeClaims of one namespace or of all namespaces.
 type Claims interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (*corev1.PersistentVolumeClaim, error)
 	List(ctx context.Context, o metav1.ListOptions) (*corev1.PersistentVolumeClaimList, error)
@@ -41,7 +40,7 @@ type Claims interface {
 	Patch(ctx context.Context, name string, kind types.PatchType, data []byte, o metav1.PatchOptions, subresources ...string) (*corev1.PersistentVolumeClaim, error)
 }
 
-// Volumes are persistent volumes.
+// Volumes is a client for PersistentVolumes.
 type Volumes interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (*corev1.PersistentVolume, error)
 	List(ctx context.Context, o metav1.ListOptions) (*corev1.PersistentVolumeList, error)
@@ -51,36 +50,36 @@ type Volumes interface {
 	Delete(ctx context.Context, name string, o metav1.DeleteOptions) error
 }
 
-// Classes are StorageClasses.
+// Classes is a client for StorageClasses.
 type Classes interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (*storagev1.StorageClass, error)
 	List(ctx context.Context, o metav1.ListOptions) (*storagev1.StorageClassList, error)
 }
 
-// AttributesClasses are VolumeAttributesClasses.
+// AttributesClasses is a client for VolumeAttributesClasses.
 type AttributesClasses interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (*storagev1.VolumeAttributesClass, error)
 }
 
-// Nodes of Kubernetes.
+// Nodes is a client for Kubernetes Nodes.
 type Nodes interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (*corev1.Node, error)
 	List(ctx context.Context, o metav1.ListOptions) (*corev1.NodeList, error)
 	Patch(ctx context.Context, name string, kind types.PatchType, data []byte, o metav1.PatchOptions, subresources ...string) (*corev1.Node, error)
 }
 
-// CSINodes say by which name a driver knows a node of Kubernetes.
+// CSINodes is a client for CSINodes, which map a Kubernetes node to each driver's node ID.
 type CSINodes interface {
 	List(ctx context.Context, o metav1.ListOptions) (*storagev1.CSINodeList, error)
 }
 
-// MetadataList has what all objects have of the VolumeSnapshots, or of their contents.
+// MetadataList is a metadata-only client for VolumeSnapshots or VolumeSnapshotContents.
 type MetadataList interface {
 	List(ctx context.Context, o metav1.ListOptions) (*metav1.PartialObjectMetadataList, error)
 	Watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error)
 }
 
-// newScheme are the kinds that are read or written, and no others.
+// newScheme returns a scheme with only the kinds that the provisioner reads or writes.
 func newScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
 
@@ -98,7 +97,7 @@ func newScheme() *runtime.Scheme {
 	return scheme
 }
 
-// newClients returns the clients that speak to the API server by config.
+// newClients creates the clients for the API server in config.
 func newClients(config *rest.Config) (Clients, error) {
 	scheme := newScheme()
 	parameters := runtime.NewParameterCodec(scheme)
@@ -159,7 +158,7 @@ func newClients(config *rest.Config) (Clients, error) {
 
 func newObject[T any]() *T { return new(T) }
 
-// eventSink writes events where their objects are.
+// eventSink writes each event to the namespace of its object.
 type eventSink struct {
 	core       rest.Interface
 	parameters runtime.ParameterCodec

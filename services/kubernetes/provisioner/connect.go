@@ -14,22 +14,21 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// Requests to the API server per second, on average and at once: a claim takes
-// five, and its own fairness settings decide when it is busy. The limit is there
-// for a fault of ours.
+// Client-side rate limit for the API server. A claim takes five requests, and a busy API server applies its own
+// fairness settings, so this limit only guards against a bug in the provisioner.
 const (
 	requestsPerSecond = 300
 	requestBurst      = 500
 )
 
-// contentTypeProtobuf costs a small node less than JSON.
+// contentTypeProtobuf is preferred because protobuf is cheaper than JSON on a small node.
 const contentTypeProtobuf = "application/vnd.kubernetes.protobuf"
 
-// LoadKubeconfig reads a kubeconfig. What would run a program on the node, or send
-// credentials to somebody unknown, is refused.
+// LoadKubeconfig reads a kubeconfig. It rejects settings that would run a program on the node or send credentials to
+// an unverified server.
 func LoadKubeconfig(path string) (*rest.Config, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("kubeconfig %s: is not there: `antlerctl kubeconfig set` gives the node one, with the rights in deploy/kubernetes", path)
+		return nil, fmt.Errorf("kubeconfig %s does not exist: run `antlerctl kubeconfig set` with credentials that have the RBAC permissions in deploy/kubernetes", path)
 	}
 
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(
@@ -48,7 +47,8 @@ func LoadKubeconfig(path string) (*rest.Config, error) {
 	return config, nil
 }
 
-// rejectUnsafeConfig what would run a program on the node, or send credentials to somebody unknown.
+// rejectUnsafeConfig rejects settings that would run a program on the node or send credentials to an unverified
+// server.
 func rejectUnsafeConfig(config *rest.Config) error {
 	switch {
 	case config.ExecProvider != nil:
@@ -56,13 +56,13 @@ func rejectUnsafeConfig(config *rest.Config) error {
 	case config.AuthProvider != nil:
 		return fmt.Errorf("users[].user.auth-provider: %.100q is not supported: use a client certificate or a token", config.AuthProvider.Name)
 	case config.Insecure:
-		return errors.New("clusters[].cluster.insecure-skip-tls-verify: would give the credentials to anybody: write certificate-authority-data instead")
+		return errors.New("clusters[].cluster.insecure-skip-tls-verify: would send the credentials to an unverified server: use certificate-authority-data instead")
 	}
 
 	return nil
 }
 
-// Connect returns clients that change nothing once serving returns an error.
+// Connect returns API server clients whose write requests fail while checkLease returns an error.
 func Connect(config *rest.Config, checkLease func() error) (Clients, error) {
 	fenced := rest.CopyConfig(config)
 	fenced.Wrap(func(next http.RoundTripper) http.RoundTripper { return fencingTransport{next, checkLease} })
@@ -70,8 +70,7 @@ func Connect(config *rest.Config, checkLease func() error) (Clients, error) {
 	return newClients(fenced)
 }
 
-// fencingTransport keeps a request that would change something from leaving this node when
-// another one may be serving.
+// fencingTransport blocks write requests when this node has no valid lease, because another node may be active.
 type fencingTransport struct {
 	next       http.RoundTripper
 	checkLease func() error
@@ -85,18 +84,18 @@ func (f fencingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 				_ = r.Body.Close()
 			}
 
-			return nil, fmt.Errorf("this node doesn't serve now: %w", err)
+			return nil, fmt.Errorf("this node is not the active node: %w", err)
 		}
 	}
 
 	return f.next.RoundTrip(r)
 }
 
-// requestTimeout is how long the API server may take for a single answer.
+// requestTimeout limits a single request to the API server.
 const requestTimeout = 10 * time.Second
 
-// Check asks whether the API server answers and lets the provisioner see what it
-// has to: one entry of each kind is enough.
+// Check verifies that the API server responds and that the provisioner may list the kinds that it needs. It lists one
+// object of each kind.
 func (c Clients) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

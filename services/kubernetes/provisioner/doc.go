@@ -1,26 +1,21 @@
-// Package provisioner makes Kubernetes's claims into volumes: what the sidecars
-// external-provisioner and external-resizer do elsewhere.
+// Package provisioner creates, expands, modifies and deletes volumes and snapshots for Kubernetes objects. It does the
+// work of CSI sidecars such as external-provisioner and external-resizer.
 //
-// # Where it works
+// # Where it runs
 //
-// On the node whose master serves, in the epoch in which it does, and nowhere
-// else. There is no election of Kubernetes's: the quorum has decided already.
-// Each request to the API server that changes anything asks once more whether
-// the lease is valid, on its way out (fence), and each call of the driver does
-// the same.
+// The provisioner runs only on the active node, and only for the epoch in which that node is active. It does not use
+// Kubernetes leader election, because the quorum has already chosen the node. Every write request to the API server
+// checks the lease again just before it is sent (fencingTransport), and so does every driver call.
 //
-// # What an interruption leaves
+// # Recovery after an interruption
 //
-// Nothing is remembered outside of the API server and MooseFS. A claim's volume
-// and persistent volume are named after the claim's UID, and both are made in a
-// way that finds what is there already, so whoever continues makes no second
-// one. From before the volume is made until its persistent volume is there the
-// claim has a finalizer (claimFinalizer): a claim that is deleted in between
-// stays until somebody has deleted its volume.
+// All state is in the API server and in MooseFS. A claim's volume and persistent volume are named after the claim's
+// UID and are created idempotently, so the next provisioner never creates a duplicate. The claim carries a finalizer
+// (claimFinalizer) from before its volume is created until its persistent volume exists. A claim that is deleted in
+// between therefore remains until a provisioner has deleted its volume.
 //
-// # What it leaves to others
+// # Out of scope
 //
-// Binding is the controller manager's. So is telling when a persistent volume
-// is released. Persistent volumes that this driver has not provisioned are
-// never deleted.
+// kube-controller-manager binds claims and decides when a persistent volume is released. Persistent volumes that this
+// driver did not provision are never deleted.
 package provisioner

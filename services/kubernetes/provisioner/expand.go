@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// needsExpansion reports whether a bound claim asks for more than it has. One that did
-// and no longer does has an attempt in its status that must come to its end.
+// needsExpansion reports whether a bound claim requests more than its capacity. It is also true if the request was
+// reverted and the status still records an attempt, which must be completed.
 func needsExpansion(claim *corev1.PersistentVolumeClaim) bool {
 	capacity, known := claim.Status.Capacity[corev1.ResourceStorage]
 	if !known || claim.Status.Phase != corev1.ClaimBound {
@@ -24,8 +24,8 @@ func needsExpansion(claim *corev1.PersistentVolumeClaim) bool {
 	return order > 0 || inProgress && order == 0
 }
 
-// expand makes a bound claim's volume larger, if it is this driver's. Whether its
-// class allows it was the API server's question when the claim was changed.
+// expand expands a bound claim's volume, if it belongs to this driver. The API server has already checked, when the
+// claim was updated, that the StorageClass allows expansion.
 func (p *Provisioner) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	pv, err := p.getBoundPV(ctx, claim)
 	if err != nil || pv == nil {
@@ -34,7 +34,7 @@ func (p *Provisioner) expand(ctx context.Context, claim *corev1.PersistentVolume
 
 	want := *claim.Spec.Resources.Requests.Storage()
 
-	// A quota counts what is allocated from here on.
+	// From here on, a ResourceQuota counts the allocated size.
 	if err := p.markResizeInProgress(ctx, claim, want); err != nil {
 		return err
 	}
@@ -47,14 +47,14 @@ func (p *Provisioner) expand(ctx context.Context, claim *corev1.PersistentVolume
 	}
 
 	if resp.GetNodeExpansionRequired() {
-		return fmt.Errorf("the driver wants the node to expand volume %s, which it never should", pv.Spec.CSI.VolumeHandle)
+		return fmt.Errorf("the driver unexpectedly requires node expansion of volume %s", pv.Spec.CSI.VolumeHandle)
 	}
 
 	size := *resource.NewQuantity(resp.GetCapacityBytes(), resource.BinarySI)
 
 	err = p.patchVolume(ctx, pv, newPatch(pv.UID, nil, patch{"spec": patch{"capacity": corev1.ResourceList{corev1.ResourceStorage: size}}}))
 	if err != nil {
-		return wrapError(err, "write the new size of persistent volume", pv.Name)
+		return wrapError(err, "update capacity of persistent volume", pv.Name)
 	}
 
 	if err := p.markResizeFinished(ctx, claim, size); err != nil {
@@ -62,12 +62,12 @@ func (p *Provisioner) expand(ctx context.Context, claim *corev1.PersistentVolume
 	}
 
 	p.Counts.Expanded.Add(1)
-	p.Recorder.Eventf(claim, corev1.EventTypeNormal, "VolumeResizeSuccessful", "the volume has %s now", size.String())
+	p.Recorder.Eventf(claim, corev1.EventTypeNormal, "VolumeResizeSuccessful", "expanded volume to %s", size.String())
 
 	return nil
 }
 
-// markResizeInProgress says in the claim's status that its volume is being expanded.
+// markResizeInProgress records in the claim's status that its volume is being expanded.
 func (p *Provisioner) markResizeInProgress(ctx context.Context, claim *corev1.PersistentVolumeClaim, want resource.Quantity) error {
 	return p.patchStatus(ctx, claim, patch{
 		"allocatedResources":        corev1.ResourceList{corev1.ResourceStorage: want},
@@ -76,11 +76,11 @@ func (p *Provisioner) markResizeInProgress(ctx context.Context, claim *corev1.Pe
 	})
 }
 
-// markResizeFailed says why it was not.
+// markResizeFailed records the cause of a failed expansion in the claim's status.
 func (p *Provisioner) markResizeFailed(ctx context.Context, claim *corev1.PersistentVolumeClaim, cause error) error {
 	change := patch{"conditions": []any{p.newCondition(corev1.PersistentVolumeClaimControllerResizeError, errorMessage(cause))}}
 
-	// Then the claim may be made smaller again.
+	// An infeasible resize allows the user to reduce the request again.
 	if isFinalError(cause) {
 		change["allocatedResourceStatuses"] = patch{string(corev1.ResourceStorage): corev1.PersistentVolumeClaimControllerResizeInfeasible}
 	}
@@ -88,8 +88,8 @@ func (p *Provisioner) markResizeFailed(ctx context.Context, claim *corev1.Persis
 	return p.patchStatus(ctx, claim, change)
 }
 
-// markResizeFinished says that it was. There is nothing to do on the nodes: a quota holds
-// at once everywhere.
+// markResizeFinished records the new capacity in the claim's status. No node expansion is needed, because a quota
+// takes effect everywhere immediately.
 func (p *Provisioner) markResizeFinished(ctx context.Context, claim *corev1.PersistentVolumeClaim, size resource.Quantity) error {
 	return p.patchStatus(ctx, claim, patch{
 		"capacity":                  corev1.ResourceList{corev1.ResourceStorage: size},
@@ -107,7 +107,7 @@ func (p *Provisioner) newCondition(kind corev1.PersistentVolumeClaimConditionTyp
 	}
 }
 
-// deleteCondition takes a condition away.
+// deleteCondition returns a patch entry that removes a condition.
 func deleteCondition(kind corev1.PersistentVolumeClaimConditionType) patch {
 	return patch{"$patch": "delete", "type": kind}
 }
@@ -115,5 +115,5 @@ func deleteCondition(kind corev1.PersistentVolumeClaimConditionType) patch {
 func (p *Provisioner) patchStatus(ctx context.Context, claim *corev1.PersistentVolumeClaim, change patch) error {
 	_, err := p.patchClaim(ctx, claim, newPatch(claim.UID, nil, patch{"status": change}), "status")
 
-	return wrapError(err, "write the status of claim", claim.Namespace+"/"+claim.Name)
+	return wrapError(err, "update status of claim", claim.Namespace+"/"+claim.Name)
 }

@@ -9,7 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Reasons of events about what did not work.
+// Reasons of the Kubernetes events that report failures.
 const (
 	reasonProvision = "ProvisioningFailed"
 	reasonDelete    = "VolumeFailedDelete"
@@ -18,7 +18,7 @@ const (
 	reasonSnapshot  = "SnapshotFailed"
 )
 
-// eventError is an error with another reason than its queue's.
+// eventError is an error whose event reason overrides the default of its queue.
 type eventError struct {
 	reason string
 	err    error
@@ -28,7 +28,7 @@ func (f eventError) Error() string { return f.err.Error() }
 
 func (f eventError) Unwrap() error { return f.err }
 
-// eventErrors are several at once.
+// eventErrors combines the errors of independent operations.
 type eventErrors []eventError
 
 func (f eventErrors) Error() string { return errors.Join(f.Unwrap()...).Error() }
@@ -42,8 +42,7 @@ func (f eventErrors) Unwrap() []error {
 	return out
 }
 
-// toEventErrors returns what there is to tell about err, with reason where it has no
-// other one.
+// toEventErrors splits err into the events to record. reason applies if err carries none.
 func toEventErrors(err error, reason string) eventErrors {
 	var (
 		multiple eventErrors
@@ -60,13 +59,13 @@ func toEventErrors(err error, reason string) eventErrors {
 	}
 }
 
-// withFollowUp returns err, which is not nil, with what else went wrong if anything did.
+// withFollowUp returns err, which must not be nil, combined with the error of a follow-up step, if there is one.
 func withFollowUp(err, followUp error) error {
 	if followUp == nil {
 		return err
 	}
 
-	return fmt.Errorf("%w (and then: %w)", err, followUp)
+	return fmt.Errorf("%w (follow-up also failed: %w)", err, followUp)
 }
 
 func wrapError(err error, operation, object string) error {
@@ -77,7 +76,7 @@ func wrapError(err error, operation, object string) error {
 	return fmt.Errorf("%s %s: %w", operation, object, err)
 }
 
-// errorMessage is an error as people should read it: of a call's the message alone.
+// errorMessage formats an error for users. For a gRPC status, it returns only the message.
 func errorMessage(err error) string {
 	if s, ok := status.FromError(err); ok {
 		return s.Message()
@@ -86,11 +85,11 @@ func errorMessage(err error) string {
 	return err.Error()
 }
 
-// errAwaitingDeletion is for what waits until another object is gone.
-var errAwaitingDeletion = errors.New("another object is being deleted first")
+// errAwaitingDeletion requeues an object until another object has been deleted.
+var errAwaitingDeletion = errors.New("waiting for another object to be deleted")
 
-// isTransient reports whether an error is no news to anybody: somebody else has
-// changed the object, or another one is just going, or this node's time is over.
+// isTransient reports whether an error is routine and needs no event: an update conflict, a wait for another object's
+// deletion, or cancellation because this node is no longer active.
 func isTransient(err error) bool {
 	return apierrors.IsConflict(err) || errors.Is(err, context.Canceled) || errors.Is(err, errAwaitingDeletion)
 }

@@ -25,18 +25,18 @@ import (
 	"antler/services/kubernetes"
 )
 
-// fakeDriver keeps volumes by name.
+// fakeDriver stores volumes by name.
 type fakeDriver struct {
 	mu      sync.Mutex
 	volumes map[string]*csi.Volume
-	// requests are all that volumes were made for, deleted the handles.
+	// requests records every CreateVolume request, and deleted the handles of the deleted volumes.
 	requests []*csi.CreateVolumeRequest
 	deleted  []string
-	// modified are the parameters that volumes were to get.
+	// modified records the parameters of every ControllerModifyVolume request.
 	modified []map[string]string
-	// snapshots are handles by name.
+	// snapshots maps snapshot names to handles.
 	snapshots map[string]string
-	// fail is what each call fails with.
+	// fail is the error that every CSI call returns.
 	fail error
 }
 
@@ -158,7 +158,7 @@ func (d *fakeDriver) FindVolumeHandle(_ context.Context, name string) (string, e
 	return d.volumes[name].GetVolumeId(), nil
 }
 
-// noWatchListClaims are client-go's fake: it can't stream a list.
+// noWatchListClaims wraps client-go's fake, which does not support streaming lists.
 type noWatchListClaims struct{ Claims }
 
 func (noWatchListClaims) IsWatchListSemanticsUnSupported() bool { return true }
@@ -173,20 +173,20 @@ type fixture struct {
 }
 
 func newFixture(objects ...runtime.Object) *fixture {
-	b := &fixture{api: fake.NewClientset(objects...), driver: &fakeDriver{volumes: map[string]*csi.Volume{}, snapshots: map[string]string{}}, events: record.NewFakeRecorder(100)}
-	core, storage := b.api.CoreV1(), b.api.StorageV1()
+	fx := &fixture{api: fake.NewClientset(objects...), driver: &fakeDriver{volumes: map[string]*csi.Volume{}, snapshots: map[string]string{}}, events: record.NewFakeRecorder(100)}
+	core, storage := fx.api.CoreV1(), fx.api.StorageV1()
 
-	b.Provisioner = &Provisioner{
+	fx.Provisioner = &Provisioner{
 		Clients: Clients{
 			Claims:  func(namespace string) Claims { return noWatchListClaims{core.PersistentVolumeClaims(namespace)} },
 			Volumes: core.PersistentVolumes(), Classes: storage.StorageClasses(),
 			AttributesClasses: storage.VolumeAttributesClasses(), Nodes: core.Nodes(), CSINodes: storage.CSINodes(),
 		},
-		Driver: b.driver, Cluster: "cluster-1", Recorder: b.events, Counts: &Counts{}, Backoff: DefaultBackoff(),
+		Driver: fx.driver, Cluster: "cluster-1", Recorder: fx.events, Counts: &Counts{}, Backoff: DefaultBackoff(),
 		Now: func() time.Time { return time.Unix(1000, 0) }, OnWatchError: func(error) {},
 	}
 
-	return b
+	return fx
 }
 
 func newStorageClass(change func(*storagev1.StorageClass)) *storagev1.StorageClass {
@@ -203,7 +203,7 @@ func newStorageClass(change func(*storagev1.StorageClass)) *storagev1.StorageCla
 	return class
 }
 
-// newClaim is a claim as the controller manager leaves it for a provisioner.
+// newClaim returns a claim that kube-controller-manager has annotated for this provisioner.
 func newClaim(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolumeClaim {
 	class := "moosefs"
 	claim := &corev1.PersistentVolumeClaim{
@@ -227,14 +227,14 @@ func storageSize(size string) corev1.ResourceList {
 	return corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)}
 }
 
-// markBound makes a claim one that is bound to its persistent volume.
+// markBound binds a claim to its persistent volume.
 func markBound(claim *corev1.PersistentVolumeClaim) {
 	claim.Spec.VolumeName = pvName(claim)
 	claim.Status.Phase = corev1.ClaimBound
 	claim.Status.Capacity = claim.Spec.Resources.Requests.DeepCopy()
 }
 
-// newTestPV is the persistent volume of a claim, in a phase.
+// newTestPV returns the persistent volume of a claim in the given phase.
 func newTestPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, phase corev1.PersistentVolumePhase) *corev1.PersistentVolume {
 	pv := newPV(claim, class, &csi.Volume{VolumeId: pvName(claim) + ":id", CapacityBytes: 1 << 30}, &csi.CreateVolumeRequest{
 		VolumeCapabilities: []*csi.VolumeCapability{{}},
@@ -244,19 +244,19 @@ func newTestPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClas
 	return pv
 }
 
-func (b *fixture) claim(t *testing.T) *corev1.PersistentVolumeClaim {
+func (fx *fixture) claim(t *testing.T) *corev1.PersistentVolumeClaim {
 	t.Helper()
 
-	claim, err := b.api.CoreV1().PersistentVolumeClaims("shop").Get(t.Context(), "db", metav1.GetOptions{})
+	claim, err := fx.api.CoreV1().PersistentVolumeClaims("shop").Get(t.Context(), "db", metav1.GetOptions{})
 	require.NoError(t, err)
 
 	return claim
 }
 
-func (b *fixture) volumes(t *testing.T) []corev1.PersistentVolume {
+func (fx *fixture) volumes(t *testing.T) []corev1.PersistentVolume {
 	t.Helper()
 
-	list, err := b.api.CoreV1().PersistentVolumes().List(t.Context(), metav1.ListOptions{})
+	list, err := fx.api.CoreV1().PersistentVolumes().List(t.Context(), metav1.ListOptions{})
 	require.NoError(t, err)
 
 	return list.Items
@@ -264,5 +264,5 @@ func (b *fixture) volumes(t *testing.T) []corev1.PersistentVolume {
 
 var (
 	errBadParameter = status.Error(codes.InvalidArgument, "parameters.copies: \"12\" is not a number of copies in 1..9")
-	errNoLease      = errors.New("it has no lease with the quorum")
+	errNoLease      = errors.New("the node holds no lease")
 )

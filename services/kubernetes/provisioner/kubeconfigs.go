@@ -14,29 +14,29 @@ import (
 	"k8s.io/client-go/tools/clientcmd/api"
 )
 
-// Kubeconfigs are the files of a node that say where Kubernetes is.
+// Kubeconfigs manages a node's kubeconfig files.
 type Kubeconfigs struct {
-	// Servers is what a k3s server on this node writes; "" where none is configured.
+	// K3sPath is the kubeconfig that the k3s server on this node writes, or "" if no server is configured.
 	Servers string
-	// Ours is the one with which volumes are made for claims; "" where none is configured.
+	// ProvisionerPath is the kubeconfig that the provisioner uses, or "" if none is configured.
 	Ours string
-	// Address of this node.
+	// Address is this node's address.
 	Address netip.Addr
 }
 
-// Server returns the one of the k3s server here, with an address at which others reach it.
+// Server returns the kubeconfig of the local k3s server, with a server address that other machines can reach.
 func (k Kubeconfigs) Server() ([]byte, error) {
 	if k.Servers == "" {
-		return nil, errors.New("no k3s server is configured on this node: ask one that has k3s: {role: server} in the cluster file (--node)")
+		return nil, errors.New("no k3s server is configured on this node: use --node to select a node that has k3s: {role: server} in the cluster file")
 	}
 
 	config, err := clientcmd.LoadFromFile(k.Servers)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("k3s has not written its kubeconfig yet: wait until it runs, or see `antlerctl logs system` of this node")
+		return nil, errors.New("k3s has not written its kubeconfig yet: wait until k3s is running, or check `antlerctl logs system` on this node")
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("read k3s's kubeconfig: %w", err)
+		return nil, fmt.Errorf("read k3s kubeconfig: %w", err)
 	}
 
 	for _, cluster := range config.Clusters {
@@ -49,11 +49,11 @@ func (k Kubeconfigs) Server() ([]byte, error) {
 	return clientcmd.Write(*config)
 }
 
-// externalURL another machine a server that calls itself 127.0.0.1 is at this node's address.
+// externalURL replaces a loopback host in a server URL with this node's address.
 func (k Kubeconfigs) externalURL(server string) (string, error) {
 	u, err := url.Parse(server)
 	if err != nil {
-		return "", fmt.Errorf("k3s's kubeconfig: %w", err)
+		return "", fmt.Errorf("parse server URL in k3s kubeconfig: %w", err)
 	}
 
 	if ip, err := netip.ParseAddr(u.Hostname()); err == nil && ip.IsLoopback() {
@@ -63,11 +63,11 @@ func (k Kubeconfigs) externalURL(server string) (string, error) {
 	return u.String(), nil
 }
 
-// Replace ours by another one, which has all that it needs inside, and return its path. One that k3s
-// writes is kept.
+// Replace replaces the provisioner's kubeconfig with raw, which must be self-contained, and returns its path. If k3s
+// writes that file, Replace keeps it and sets kept.
 func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 	if k.Ours == "" {
-		return "", false, errors.New("by its configuration this node makes no volumes for claims: add kubernetes: {enabled: true, kubeconfig: /var/lib/antler/kubeconfig} to the cluster file first")
+		return "", false, errors.New("the provisioner is not configured on this node: add kubernetes: {enabled: true, kubeconfig: /var/lib/antler/kubeconfig} to the cluster file first")
 	}
 
 	err = validateKubeconfig(raw)
@@ -83,20 +83,20 @@ func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 	return k.Ours, false, writeSecret(k.Ours, raw)
 }
 
-// validateKubeconfig on a node that has nothing but it.
+// validateKubeconfig checks that a kubeconfig is valid, safe and self-contained.
 func validateKubeconfig(raw []byte) error {
 	parsed, err := clientcmd.Load(raw)
 	if err != nil {
-		return fmt.Errorf("this is no kubeconfig: %w", err)
+		return fmt.Errorf("parse kubeconfig: %w", err)
 	}
 
 	for _, path := range referencedFiles(parsed) {
-		return fmt.Errorf("it names the file %s, which is not on the node: `kubectl config view --flatten --minify --raw` prints one that has all inside", path)
+		return fmt.Errorf("the kubeconfig refers to the file %s, which is not on the node: `kubectl config view --flatten --minify --raw` prints a self-contained kubeconfig", path)
 	}
 
 	config, err := clientcmd.NewDefaultClientConfig(*parsed, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
-		return fmt.Errorf("this kubeconfig can't be used: %w", err)
+		return fmt.Errorf("invalid kubeconfig: %w", err)
 	}
 
 	return rejectUnsafeConfig(config)
@@ -124,9 +124,9 @@ func referencedFiles(config *api.Config) []string {
 	return paths
 }
 
-// writeSecret durably puts content in the place of a file, if there is one.
+// writeSecret atomically creates or replaces a file. It syncs the content before the rename.
 func writeSecret(path string, content []byte) error {
-	file, err := os.CreateTemp(filepath.Dir(path), ".kubeconfig-*") // for its owner alone
+	file, err := os.CreateTemp(filepath.Dir(path), ".kubeconfig-*") // mode 0600
 	if err != nil {
 		return err
 	}

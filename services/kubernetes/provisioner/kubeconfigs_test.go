@@ -18,7 +18,7 @@ contexts: [{name: default, context: {cluster: default, user: default}}]
 current-context: default
 `
 
-func TestServersKubeconfigIsForOthers(t *testing.T) {
+func TestServerKubeconfigUsesNodeAddress(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "k3s.yaml")
 	files := Kubeconfigs{Servers: path, Address: netip.MustParseAddr("10.5.0.1")}
 
@@ -30,7 +30,7 @@ func TestServersKubeconfigIsForOthers(t *testing.T) {
 	raw, err := files.Server()
 	require.NoError(t, err)
 	require.Contains(t, string(raw), "https://10.5.0.1:6443")
-	require.NoError(t, validateKubeconfig(raw), "another node can work with it")
+	require.NoError(t, validateKubeconfig(raw), "the kubeconfig is usable on another node")
 
 	_, err = Kubeconfigs{}.Server()
 	require.ErrorContains(t, err, "no k3s server is configured on this node")
@@ -41,8 +41,8 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 	files := Kubeconfigs{Ours: path}
 
 	for wrong, want := range map[string]string{
-		"photos": "this is no kubeconfig",
-		strings.Replace(k3sKubeconfig, "certificate-authority-data: Y2E=", "certificate-authority: /home/ann/ca.crt", 1):                               "it names the file /home/ann/ca.crt",
+		"photos": "parse kubeconfig",
+		strings.Replace(k3sKubeconfig, "certificate-authority-data: Y2E=", "certificate-authority: /home/ann/ca.crt", 1):                               "refers to the file /home/ann/ca.crt",
 		strings.Replace(k3sKubeconfig, "certificate-authority-data: Y2E=", "insecure-skip-tls-verify: true", 1):                                        "insecure-skip-tls-verify",
 		strings.Replace(k3sKubeconfig, "token: secret", "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Never}", 1): "would run \"sh\" on this node",
 	} {
@@ -71,7 +71,7 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 
 	_, kept, err := Kubeconfigs{Ours: path, Servers: path}.Replace([]byte(k3sKubeconfig))
 	require.NoError(t, err)
-	require.True(t, kept, "k3s writes it")
+	require.True(t, kept, "the kubeconfig of k3s is kept")
 
 	_, _, err = Kubeconfigs{}.Replace([]byte(k3sKubeconfig))
 	require.ErrorContains(t, err, "kubernetes: {enabled: true")

@@ -13,8 +13,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// desiredAttributesClass and attributesHad are the names of a claim's
-// VolumeAttributesClasses, empty for none.
+// desiredAttributesClass and currentAttributesClass return the VolumeAttributesClass names in a claim's spec and
+// status, or "" if unset.
 func desiredAttributesClass(claim *corev1.PersistentVolumeClaim) string {
 	return deref(claim.Spec.VolumeAttributesClassName)
 }
@@ -31,9 +31,8 @@ func deref(name *string) string {
 	return *name
 }
 
-// needsModification reports whether a bound claim asks for another
-// VolumeAttributesClass than it has, or has an attempt in its status that must
-// come to its end. None is nothing to ask for: it wouldn't say what to change.
+// needsModification reports whether a bound claim requests a different VolumeAttributesClass, or its status records an
+// attempt that must be completed. An empty class name requests nothing, because it specifies no parameters.
 func needsModification(claim *corev1.PersistentVolumeClaim) bool {
 	if claim.Status.Phase != corev1.ClaimBound {
 		return false
@@ -44,10 +43,8 @@ func needsModification(claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Status.ModifyVolumeStatus != nil || want != "" && want != currentAttributesClass(claim)
 }
 
-// modify gives a bound claim's volume the parameters of the claim's
-// VolumeAttributesClass, if the volume is this driver's. What was begun with
-// another class may be half done, so that is carried out first, as
-// external-resizer does.
+// modify applies the claim's VolumeAttributesClass to its volume, if the volume belongs to this driver. An interrupted
+// modification to another class may be partly applied, so modify completes that one first, as external-resizer does.
 func (p *Provisioner) modify(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	pv, err := p.getBoundPV(ctx, claim)
 	if err != nil || pv == nil {
@@ -69,8 +66,7 @@ func (p *Provisioner) modify(ctx context.Context, claim *corev1.PersistentVolume
 	return p.applyAttributesClass(ctx, claim, pv, want)
 }
 
-// getBoundPV returns the persistent volume of a bound claim, nil if it is another
-// driver's.
+// getBoundPV returns the persistent volume of a bound claim, or nil if it belongs to another driver.
 func (p *Provisioner) getBoundPV(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolume, error) {
 	pv, err := p.Volumes.Get(ctx, claim.Spec.VolumeName, metav1.GetOptions{})
 	if err != nil {
@@ -88,8 +84,7 @@ func (p *Provisioner) getBoundPV(ctx context.Context, claim *corev1.PersistentVo
 	return pv, nil
 }
 
-// applyAttributesClass carries out one class, and says so in the claim's status from the
-// beginning to the end.
+// applyAttributesClass applies one VolumeAttributesClass and records each step in the claim's status.
 func (p *Provisioner) applyAttributesClass(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, name string) error {
 	class, err := p.AttributesClasses.Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -110,10 +105,10 @@ func (p *Provisioner) applyAttributesClass(ctx context.Context, claim *corev1.Pe
 		return withFollowUp(err, p.markModifyFailed(ctx, claim, name, err))
 	}
 
-	// The claim is the last to say so: as long as it doesn't, all of it is done again.
+	// Update the claim last: until its status names the new class, the whole operation is retried.
 	err = p.patchVolume(ctx, pv, newPatch(pv.UID, nil, patch{"spec": patch{"volumeAttributesClassName": name}}))
 	if err != nil {
-		return wrapError(err, "write the VolumeAttributesClass of persistent volume", pv.Name)
+		return wrapError(err, "update VolumeAttributesClass of persistent volume", pv.Name)
 	}
 
 	if err := p.markModifyFinished(ctx, claim, patch{"currentVolumeAttributesClassName": name}); err != nil {
@@ -123,7 +118,7 @@ func (p *Provisioner) applyAttributesClass(ctx context.Context, claim *corev1.Pe
 	claim.Status.CurrentVolumeAttributesClassName, claim.Status.ModifyVolumeStatus = &name, nil
 
 	p.Counts.Modified.Add(1)
-	p.Recorder.Eventf(claim, corev1.EventTypeNormal, "VolumeModifySuccessful", "the volume is as VolumeAttributesClass %s says now", name)
+	p.Recorder.Eventf(claim, corev1.EventTypeNormal, "VolumeModifySuccessful", "applied VolumeAttributesClass %s to the volume", name)
 
 	return nil
 }
@@ -140,7 +135,7 @@ func (p *Provisioner) callModify(ctx context.Context, class *storagev1.VolumeAtt
 	return err
 }
 
-// setModifyStatus says in the claim's status how far a modification is.
+// setModifyStatus records the progress of a modification in the claim's status.
 func (p *Provisioner) setModifyStatus(ctx context.Context, claim *corev1.PersistentVolumeClaim, target string,
 	state corev1.PersistentVolumeClaimModifyVolumeStatus, conditions ...corev1.PersistentVolumeClaimCondition,
 ) error {
@@ -152,8 +147,8 @@ func (p *Provisioner) setModifyStatus(ctx context.Context, claim *corev1.Persist
 	return p.patchStatus(ctx, claim, change)
 }
 
-// markModifyFailed says why it was not. What the driver refuses for good is
-// infeasible: then the claim may go back to the class that it has.
+// markModifyFailed records the cause of a failed modification. A final error marks it infeasible, which allows the
+// claim to revert to its current class.
 func (p *Provisioner) markModifyFailed(ctx context.Context, claim *corev1.PersistentVolumeClaim, target string, cause error) error {
 	state := corev1.PersistentVolumeClaimModifyVolumeInProgress
 	if isFinalError(cause) {
@@ -163,8 +158,7 @@ func (p *Provisioner) markModifyFailed(ctx context.Context, claim *corev1.Persis
 	return p.setModifyStatus(ctx, claim, target, state, p.newCondition(corev1.PersistentVolumeClaimVolumeModifyVolumeError, errorMessage(cause)))
 }
 
-// cancelModification ends an attempt that nobody asks for any more and that changed
-// nothing.
+// cancelModification clears an attempt that is no longer requested and that changed nothing.
 func (p *Provisioner) cancelModification(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	if claim.Status.ModifyVolumeStatus == nil {
 		return nil
@@ -173,8 +167,7 @@ func (p *Provisioner) cancelModification(ctx context.Context, claim *corev1.Pers
 	return p.markModifyFinished(ctx, claim, patch{})
 }
 
-// markModifyFinished takes the signs of an attempt out of the claim's status, and makes
-// the change to it.
+// markModifyFinished clears the attempt from the claim's status and applies change in the same patch.
 func (p *Provisioner) markModifyFinished(ctx context.Context, claim *corev1.PersistentVolumeClaim, change patch) error {
 	change["modifyVolumeStatus"] = nil
 	change["conditions"] = []any{

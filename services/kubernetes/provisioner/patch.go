@@ -9,12 +9,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// patch is a strategic merge patch: lists like finalizers and conditions are
-// merged by the API server, so that nobody else's entries are lost.
+// patch is a strategic merge patch. The API server merges lists such as finalizers and conditions, so the entries of
+// other clients are preserved.
 type patch map[string]any
 
-// newPatch returns a patch with the parts, which the API server refuses for another
-// object than the one with this UID.
+// newPatch returns a patch with the given metadata and top-level parts. The API server rejects it unless the object
+// has this UID.
 func newPatch(uid types.UID, metadata map[string]any, parts patch) patch {
 	if metadata == nil {
 		metadata = map[string]any{}
@@ -30,7 +30,7 @@ func newPatch(uid types.UID, metadata map[string]any, parts patch) patch {
 	return out
 }
 
-// finalizerPatch puts a finalizer on or takes it off.
+// finalizerPatch returns a patch that adds or removes a finalizer.
 func finalizerPatch(uid types.UID, finalizer string, add bool) patch {
 	if add {
 		return newPatch(uid, map[string]any{"finalizers": []string{finalizer}}, nil)

@@ -14,12 +14,11 @@ import (
 	"antler/services/kubernetes"
 )
 
-// volumeFinalizer is on a persistent volume whose volume is to be deleted with
-// it, until it is. It has external-provisioner's name, so that either can take
-// over from the other.
+// volumeFinalizer protects a persistent volume with reclaim policy Delete until its volume has been deleted. It has
+// the same name as external-provisioner's, so that either can take over from the other.
 const volumeFinalizer = "external-provisioner.volume.kubernetes.io/finalizer"
 
-// newPV is what tells Kubernetes of a volume.
+// newPV builds the persistent volume object for a newly created volume.
 func newPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, resp *csi.Volume, request *csi.CreateVolumeRequest) *corev1.PersistentVolume {
 	reclaim := corev1.PersistentVolumeReclaimDelete
 	if class.ReclaimPolicy != nil {
@@ -57,9 +56,8 @@ func newPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, r
 	return pv
 }
 
-// sortAccessModes returns access modes in the order of how much they let pods do. kubelet mounts
-// a volume by the first one only (csi_mounter.go): one that nobody may write to would never
-// have anything in it.
+// sortAccessModes returns the access modes with the most permissive first. Kubelet mounts a volume with the first mode
+// only (csi_mounter.go), so a volume with a read-only mode first could never be written.
 func sortAccessModes(modes []corev1.PersistentVolumeAccessMode) []corev1.PersistentVolumeAccessMode {
 	order := []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod, corev1.ReadOnlyMany}
 
@@ -68,7 +66,7 @@ func sortAccessModes(modes []corev1.PersistentVolumeAccessMode) []corev1.Persist
 	})
 }
 
-// nodeAffinity to the nodes from which the volume is to be had.
+// nodeAffinity returns the affinity to the nodes from which the volume is accessible.
 func nodeAffinity(topologies []*csi.Topology) *corev1.VolumeNodeAffinity {
 	var terms []corev1.NodeSelectorTerm
 

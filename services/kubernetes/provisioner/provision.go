@@ -17,8 +17,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// Parameters that tell the driver what a volume is for, and the one of a
-// StorageClass that is a capability (external-provisioner's names).
+// Parameter keys, as in external-provisioner. The first three identify the claim and persistent volume to the driver.
+// parameterFSType is a StorageClass parameter that becomes part of the volume capability.
 const (
 	parameterClaim     = "csi.storage.k8s.io/pvc/name"
 	parameterNamespace = "csi.storage.k8s.io/pvc/namespace"
@@ -26,7 +26,7 @@ const (
 	parameterFSType    = "csi.storage.k8s.io/fstype"
 )
 
-// provision makes a claim's volume and its persistent volume.
+// provision creates a claim's volume and its persistent volume.
 func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	class, err := p.getStorageClass(ctx, claim)
 	if err != nil {
@@ -53,14 +53,14 @@ func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVol
 		return err
 	}
 
-	// What was known of it may have been old.
+	// The cached claim may have been stale.
 	if claim.Spec.VolumeName != "" {
 		return p.finalizeClaim(ctx, claim)
 	}
 
 	resp, err := p.Driver.CreateVolume(ctx, request)
 	if isFinalError(err) {
-		// A claim for which nothing was made must not wait for us to be deleted.
+		// Nothing was created, so the finalizer must not block deletion of the claim.
 		return withFollowUp(err, p.finalizeClaim(ctx, claim))
 	}
 
@@ -76,17 +76,16 @@ func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVol
 		return err
 	}
 
-	// Until it is bound a claim may be looked at more than once.
+	// A claim may be reconciled more than once before it is bound.
 	if isNew {
 		p.Counts.Provisioned.Add(1)
-		p.Recorder.Eventf(claim, corev1.EventTypeNormal, "ProvisioningSucceeded", "made volume %s", resp.GetVolume().GetVolumeId())
+		p.Recorder.Eventf(claim, corev1.EventTypeNormal, "ProvisioningSucceeded", "created volume %s", resp.GetVolume().GetVolumeId())
 	}
 
 	return p.removeClaimFinalizer(ctx, claim)
 }
 
-// isFinalError reports whether the driver surely has not done what it was asked for, nor
-// would if it were asked the same again.
+// isFinalError reports whether the driver has definitely not executed the request, and would reject a retry too.
 func isFinalError(err error) bool {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.OutOfRange, codes.NotFound, codes.AlreadyExists, codes.FailedPrecondition, codes.ResourceExhausted:
@@ -106,15 +105,15 @@ func (p *Provisioner) getStorageClass(ctx context.Context, claim *corev1.Persist
 	}
 
 	if class.Provisioner != kubernetes.DriverName {
-		return nil, fmt.Errorf("StorageClass %s: its provisioner is %s by now: make a new claim", name, class.Provisioner)
+		return nil, fmt.Errorf("StorageClass %s: its provisioner is now %s: create a new claim", name, class.Provisioner)
 	}
 
 	return class, nil
 }
 
-// checkSelectedNode reports whether the claim need not wait for the scheduler, which with
-// WaitForFirstConsumer names a node. If none of this cluster's it is asked for
-// another one.
+// checkSelectedNode reports whether the claim is ready for provisioning. With WaitForFirstConsumer, the scheduler must
+// first select a node. If that node is not in this cluster, checkSelectedNode clears the selection so that the
+// scheduler picks another.
 func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (bool, error) {
 	if class.VolumeBindingMode == nil || *class.VolumeBindingMode != storagev1.VolumeBindingWaitForFirstConsumer {
 		return true, nil
@@ -127,7 +126,7 @@ func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.Persi
 
 	node, err := p.Nodes.Get(ctx, name, metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return false, fmt.Errorf("get node %s, which the scheduler has chosen: %w", name, err)
+		return false, fmt.Errorf("get selected node %s: %w", name, err)
 	}
 
 	if err == nil && node.Labels[kubernetes.TopologyKey] == p.Cluster {
@@ -136,17 +135,17 @@ func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.Persi
 
 	_, err = p.patchClaim(ctx, claim, newPatch(claim.UID, map[string]any{"annotations": map[string]any{annotationSelectedNode: nil}}, nil))
 	if err != nil {
-		return false, fmt.Errorf("ask the scheduler for another node than %s: %w", name, err)
+		return false, fmt.Errorf("clear selected node %s for rescheduling: %w", name, err)
 	}
 
-	return false, fmt.Errorf("node %s, which the scheduler has chosen, can't mount volumes of cluster %s: its label %s says so: the scheduler is asked for another one",
+	return false, fmt.Errorf("selected node %s cannot mount volumes of cluster %s because its label %s does not match: rescheduling requested",
 		name, p.Cluster, kubernetes.TopologyKey)
 }
 
-// newCreateRequest is what CSI is asked for.
+// newCreateRequest builds the CSI CreateVolume request for a claim.
 func (p *Provisioner) newCreateRequest(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*csi.CreateVolumeRequest, error) {
 	if claim.Spec.Selector != nil {
-		return nil, fmt.Errorf("claim.spec.selector: a volume that is made for a claim can't be selected by labels: remove it")
+		return nil, fmt.Errorf("claim.spec.selector: label selectors are not supported for dynamic provisioning: remove the selector")
 	}
 
 	parameters := maps.Clone(class.Parameters)
@@ -183,7 +182,7 @@ func (p *Provisioner) newCreateRequest(ctx context.Context, claim *corev1.Persis
 	}, nil
 }
 
-// volumeCapabilities returns one for each access mode.
+// volumeCapabilities returns one capability for each access mode of the claim.
 func volumeCapabilities(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) ([]*csi.VolumeCapability, error) {
 	modes := map[corev1.PersistentVolumeAccessMode]csi.VolumeCapability_AccessMode_Mode{
 		corev1.ReadWriteOnce:    csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER,
@@ -197,7 +196,7 @@ func volumeCapabilities(claim *corev1.PersistentVolumeClaim, class *storagev1.St
 	for _, name := range claim.Spec.AccessModes {
 		mode, known := modes[name]
 		if !known {
-			return nil, fmt.Errorf("claim.spec.accessModes: %q is unknown", name)
+			return nil, fmt.Errorf("claim.spec.accessModes: unknown access mode %q", name)
 		}
 
 		capability := &csi.VolumeCapability{
@@ -217,7 +216,7 @@ func volumeCapabilities(claim *corev1.PersistentVolumeClaim, class *storagev1.St
 	return out, nil
 }
 
-// mutableParameters are the parameters of the claim's VolumeAttributesClass, if it has one.
+// mutableParameters returns the parameters of the claim's VolumeAttributesClass, if it has one.
 func (p *Provisioner) mutableParameters(ctx context.Context, claim *corev1.PersistentVolumeClaim) (map[string]string, error) {
 	if claim.Spec.VolumeAttributesClassName == nil || *claim.Spec.VolumeAttributesClassName == "" {
 		return nil, nil
@@ -233,18 +232,18 @@ func (p *Provisioner) mutableParameters(ctx context.Context, claim *corev1.Persi
 	return class.Parameters, checkClassDriver(class)
 }
 
-// checkClassDriver refuses a class of another driver.
+// checkClassDriver rejects a VolumeAttributesClass of another driver.
 func checkClassDriver(class *storagev1.VolumeAttributesClass) error {
 	if class.DriverName == kubernetes.DriverName {
 		return nil
 	}
 
-	return status.Errorf(codes.InvalidArgument, "VolumeAttributesClass %s: is of driver %s, not %s: name another class in the claim",
+	return status.Errorf(codes.InvalidArgument, "VolumeAttributesClass %s belongs to driver %s, not %s: use another class in the claim",
 		class.Name, class.DriverName, kubernetes.DriverName)
 }
 
-// createPV creates the persistent volume and reports whether it is new. One that
-// is there already must be the same claim's, and of the same volume.
+// createPV creates the persistent volume and reports whether it is new. An existing one must refer to the same claim
+// and the same volume.
 func (p *Provisioner) createPV(ctx context.Context, pv *corev1.PersistentVolume) (bool, error) {
 	_, err := p.Volumes.Create(ctx, pv, metav1.CreateOptions{})
 	if !apierrors.IsAlreadyExists(err) {
@@ -257,7 +256,7 @@ func (p *Provisioner) createPV(ctx context.Context, pv *corev1.PersistentVolume)
 	}
 
 	if !isBoundTo(existing, pv.Spec.ClaimRef.UID) || existing.Spec.CSI == nil || existing.Spec.CSI.VolumeHandle != pv.Spec.CSI.VolumeHandle {
-		return false, fmt.Errorf("persistent volume %s: somebody else has made it, and not for this claim: delete it", pv.Name)
+		return false, fmt.Errorf("persistent volume %s already exists and was not provisioned for this claim: delete it", pv.Name)
 	}
 
 	return false, nil

@@ -18,8 +18,8 @@ import (
 	"antler/api/resources"
 )
 
-// Driver makes volumes, as *kubernetes.Controller does. Each call is refused
-// where it may not be carried out.
+// Driver is the part of the CSI controller service that the provisioner uses. The CSI driver's ControllerServer
+// implements it, and rejects calls unless this node is active.
 type Driver interface {
 	CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error)
 	DeleteVolume(ctx context.Context, r *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error)
@@ -27,17 +27,17 @@ type Driver interface {
 	ControllerModifyVolume(ctx context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error)
 	CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error)
 	DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error)
-	// FindVolumeHandle returns the handle of the volume that CreateVolume made for a
-	// name, empty if there is none. SnapshotHandleOf does the same for snapshots.
+	// FindVolumeHandle returns the handle of the volume that CreateVolume created for name, or "" if there is none.
+	// FindSnapshotHandle does the same for snapshots.
 	FindVolumeHandle(ctx context.Context, name string) (string, error)
 	FindSnapshotHandle(ctx context.Context, name string) (string, error)
 	ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error)
 }
 
-// Counts of what was done. They may be read at any time.
+// Counts holds the provisioner's operation counters. It is safe for concurrent use.
 type Counts struct{ Provisioned, Deleted, Expanded, Modified, Failed atomic.Uint64 }
 
-// Read returns them.
+// Read returns the current values of the counters.
 func (c *Counts) Read() resources.ProvisionerCounts {
 	return resources.ProvisionerCounts{
 		Provisioned: c.Provisioned.Load(), Deleted: c.Deleted.Load(), Expanded: c.Expanded.Load(),
@@ -45,41 +45,38 @@ func (c *Counts) Read() resources.ProvisionerCounts {
 	}
 }
 
-// Provisioner does what claims and persistent volumes ask for. All fields must
-// be set.
+// Provisioner reconciles claims, persistent volumes and VolumeSnapshots. All fields must be set.
 type Provisioner struct {
 	Clients
 
 	Driver Driver
-	// Cluster is the cluster's id, by which the nodes that can mount its volumes
-	// are told from others.
+	// Cluster is the cluster ID, which identifies the nodes that can mount the cluster's volumes.
 	Cluster  string
 	Recorder record.EventRecorder
 	Counts   *Counts
 	Backoff  Backoff
 	Now      func() time.Time
-	// OnWatchError is told why a watch ended, each time one does.
+	// OnWatchError is called with the cause each time a watch fails.
 	OnWatchError func(error)
-	// SnapshotsEnabled: the cluster has VolumeSnapshots.
+	// SnapshotsEnabled is set if the Kubernetes cluster has the VolumeSnapshot CRDs.
 	SnapshotsEnabled bool
 }
 
-// Workers at once. Changes of volumes wait for each other, the API server's
-// answers don't.
+// Numbers of concurrent workers. Changes to volumes are serialized, but requests to the API server are not.
 const (
 	claimWorkers  = 8
 	volumeWorkers = 4
-	// One more would wait for it.
+	// A second worker would only wait for the first.
 	snapshotWorkers = 1
 )
 
-// errNotSynced: the API server has not told all there is in time.
-var errNotSynced = errors.New("the API server did not list all claims and persistent volumes in time: try again")
+// errNotSynced means that the informer caches did not sync within cacheSyncTimeout.
+var errNotSynced = errors.New("timed out listing claims and persistent volumes from the API server, will retry")
 
-// cacheSyncTimeout is how long the first lists may take.
+// cacheSyncTimeout limits the initial list of each informer.
 const cacheSyncTimeout = time.Minute
 
-// Run works until ctx ends. It returns nil then, when all workers have ended.
+// Run reconciles until ctx is canceled. It then waits for all workers and returns nil.
 func (p *Provisioner) Run(ctx context.Context) error {
 	claims, err := newQueue(p, claimListWatch(p.Clients), &corev1.PersistentVolumeClaim{}, reasonProvision, claimNeedsSync, p.syncClaim)
 	if err != nil {
@@ -151,7 +148,7 @@ func metadataListWatch(all MetadataList) *cache.ListWatch {
 	}
 }
 
-// newPartialObject is an object of the snapshot group of which only the metadata is known.
+// newPartialObject returns an empty metadata-only object of a kind in the snapshot API group.
 func newPartialObject(kind string) *metav1.PartialObjectMetadata {
 	o := &metav1.PartialObjectMetadata{}
 	o.SetGroupVersionKind(snapshotVersion().WithKind(kind))

@@ -12,26 +12,25 @@ import (
 	"antler/api/resources"
 )
 
-// Controller runs the provisioner where the master serves, and nowhere else. It
-// owns ProvisionerStatus.
+// Controller is the COSI controller that runs the provisioner on the active node only. It owns ProvisionerStatus.
 type Controller struct {
-	// Start begins to work in an epoch, and ends when ctx does. What it returns
-	// tells how far it is, and counts.
+	// Start starts a provisioner for an epoch. The provisioner runs until ctx is canceled, and reports its state
+	// through the returned Instance.
 	Start  func(ctx context.Context, epoch uint64) Running
 	Counts *Counts
-	// Kubeconfig, for the status.
+	// Kubeconfig is the path that the status reports.
 	Kubeconfig string
 	Now        func() time.Time
 }
 
-// Running is the provisioner of one epoch.
+// Instance is the running provisioner of one epoch.
 type Running interface {
 	Connection() Connection
-	// Ended is closed when nothing of it is left.
+	// Done returns a channel that is closed when the provisioner has fully stopped.
 	Ended() <-chan struct{}
 }
 
-// statusInterval is how old the status may be.
+// statusInterval is how often the status is refreshed.
 const statusInterval = time.Second
 
 // Name implements controller.Controller.
@@ -47,14 +46,14 @@ func (*Controller) Outputs() []controller.Output {
 	return []controller.Output{{Type: resources.ProvisionerStatusType, Kind: controller.OutputExclusive}}
 }
 
-// worker is the one that runs.
+// worker is the current Instance with its epoch.
 type worker struct {
 	epoch  uint64
 	cancel context.CancelFunc
 	Running
 }
 
-// stopAndWait stops it and waits: there are never two.
+// stopAndWait cancels the provisioner and waits for it to stop, so that two never run at once.
 func (w *worker) stopAndWait() {
 	if w != nil {
 		w.cancel()
@@ -79,7 +78,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 		case <-ticker.C:
 		}
 
-		// It need not answer at the moment: calls fail and are made again until it does.
+		// mfsmaster need not be responding yet: calls fail and are retried until it does.
 		master, err := resources.ServingMaster(ctx, r)
 		if err != nil {
 			return err
@@ -89,13 +88,13 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 			current.stopAndWait()
 			current = nil
 
-			logger.Info("claims are no longer provisioned here")
+			logger.Info("provisioner stopped")
 		}
 
 		if master != nil && current == nil {
 			current = c.start(ctx, master.Epoch)
 
-			logger.Info("claims are provisioned here", zap.Uint64("epoch", master.Epoch))
+			logger.Info("provisioner started", zap.Uint64("epoch", master.Epoch))
 		}
 
 		if err := c.updateStatus(ctx, r, current); err != nil {
@@ -147,7 +146,7 @@ func (c *Controller) updateStatus(ctx context.Context, r controller.Writer, curr
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("write the provisioner's status: %w", err)
+		return fmt.Errorf("update provisioner status: %w", err)
 	}
 
 	return nil

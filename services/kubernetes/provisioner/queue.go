@@ -15,23 +15,21 @@ import (
 	"k8s.io/client-go/util/workqueue"
 )
 
-// Backoff is the time until a failed attempt is made again: at first, and at
-// most after it has doubled a few times.
+// Backoff configures exponential backoff: the retry delay starts at Initial and doubles up to Max.
 type Backoff struct{ Initial, Max time.Duration }
 
-// DefaultBackoff is long enough for a StorageClass that is wrong, and short
-// enough for a master that is moving.
+// DefaultBackoff retries soon enough for an mfsmaster failover, and backs off far enough for an invalid StorageClass.
 func DefaultBackoff() Backoff { return Backoff{Initial: time.Second, Max: 2 * time.Minute} }
 
-// queue has the objects of a kind looked at by workers, each by one at a time.
+// queue feeds the objects of one kind to workers. No object is reconciled by two workers at once.
 type queue[T runtime.Object] struct {
 	p        *Provisioner
 	informer cache.SharedIndexInformer
 	work     workqueue.TypedRateLimitingInterface[string]
-	// needsSync reports whether there may be something to do about an object.
+	// needsSync reports whether an object may need reconciling.
 	needsSync func(T) bool
 	sync      func(context.Context, T) error
-	// reason of the event about a failure.
+	// reason is the default reason of failure events.
 	reason string
 }
 
@@ -43,13 +41,13 @@ func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, example T, 
 			workqueue.NewTypedItemExponentialFailureRateLimiter[string](p.Backoff.Initial, p.Backoff.Max)),
 	}
 
-	// Who manages which field is most of an object, and nothing to us.
+	// Drop managedFields, which make up most of an object and are not used here.
 	err := q.informer.SetTransform(func(o any) (any, error) {
 		if accessor, err := meta.Accessor(o); err == nil {
 			accessor.SetManagedFields(nil)
 		}
 
-		// Events say what an object is by this.
+		// Events need the kind to refer to the object.
 		if partial, ok := o.(*metav1.PartialObjectMetadata); ok {
 			partial.SetGroupVersionKind(example.GetObjectKind().GroupVersionKind())
 		}
@@ -68,8 +66,7 @@ func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, example T, 
 	_, err = q.informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc: q.add,
 		UpdateFunc: func(before, current any) {
-			// An attempt that fails writes to the object as well. That must not be
-			// a reason to make the next one at once.
+			// A failed attempt also updates the object. That update must not trigger an immediate retry.
 			old, ok := before.(T)
 			if ok && !inputsChanged(old, current.(T)) {
 				return
@@ -82,7 +79,7 @@ func newQueue[T runtime.Object](p *Provisioner, lw *cache.ListWatch, example T, 
 	return q, err
 }
 
-// run has the objects looked at until ctx ends.
+// run starts the informer and the workers in group. They stop when ctx is canceled.
 func (q *queue[T]) run(ctx context.Context, group *errgroup.Group, workers int) {
 	group.Go(func() error { q.informer.RunWithContext(ctx); return nil })
 	group.Go(func() error {
@@ -112,13 +109,13 @@ func (q *queue[T]) run(ctx context.Context, group *errgroup.Group, workers int) 
 	})
 }
 
-// inputsChanged reports whether somebody else than the provisioner has changed what
-// it looks at. A new object of an old name is another one.
+// inputsChanged reports whether a client other than the provisioner changed a field that the provisioner acts on.
+// Recreating an object with the same name counts as a change.
 func inputsChanged(before, current runtime.Object) bool {
 	return !equality.Semantic.DeepEqual(syncInputs(before), syncInputs(current))
 }
 
-// syncInputs is what of an object others write.
+// syncInputs returns the fields of an object that other clients write.
 func syncInputs(o runtime.Object) any {
 	type common struct {
 		UID         types.UID
@@ -135,7 +132,7 @@ func syncInputs(o runtime.Object) any {
 	case *corev1.PersistentVolume:
 		return common{o.UID, o.DeletionTimestamp != nil, o.Generation, o.Annotations, string(o.Status.Phase), o.Spec}
 	case *metav1.PartialObjectMetadata:
-		// What else it asks for is not to be seen here; each change of it counts up.
+		// The spec is not visible here, but every change to it increments the generation.
 		return common{UID: o.UID, Deleted: o.DeletionTimestamp != nil, Generation: o.Generation}
 	default:
 		return o
@@ -153,7 +150,7 @@ func (q *queue[T]) add(o any) {
 	}
 }
 
-// processNext works on one object; false once the queue is shut down.
+// processNext reconciles one object. It returns false once the queue is shut down.
 func (q *queue[T]) processNext(ctx context.Context) bool {
 	key, shutdown := q.work.Get()
 	if shutdown {
@@ -168,7 +165,7 @@ func (q *queue[T]) processNext(ctx context.Context) bool {
 		return true
 	}
 
-	// What is in the store is everybody's.
+	// Objects in the informer's cache are shared and must not be modified.
 	object, _ := found.(runtime.Object).DeepCopyObject().(T)
 
 	err = q.sync(ctx, object)
@@ -188,7 +185,7 @@ func (q *queue[T]) processNext(ctx context.Context) bool {
 	return true
 }
 
-// recordFailure whoever looks at the object why there is no progress.
+// recordFailure counts a failed attempt and records a warning event on the object.
 func (q *queue[T]) recordFailure(object T, err error) {
 	for _, f := range toEventErrors(err, q.reason) {
 		if isTransient(f.err) {

@@ -11,27 +11,25 @@ import (
 	"antler/services/kubernetes"
 )
 
-// isOurVolume reports whether a persistent volume was provisioned by this
-// driver. No other is ever touched.
+// isOurVolume reports whether this driver provisioned a persistent volume. No other is ever reclaimed.
 func isOurVolume(pv *corev1.PersistentVolume) bool {
 	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == kubernetes.DriverName && pv.Annotations[annotationProvisionedBy] == kubernetes.DriverName
 }
 
-// shouldDelete reports whether the volume is to be deleted: its claim is gone, and
-// whoever made the class wanted it to go with it.
+// shouldDelete reports whether the volume must be deleted: its claim is gone and its reclaim policy is Delete.
 func shouldDelete(pv *corev1.PersistentVolume) bool {
 	return isOurVolume(pv) && pv.Status.Phase == corev1.VolumeReleased && pv.Spec.ClaimRef != nil &&
 		pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete &&
 		(pv.DeletionTimestamp == nil || hasFinalizer(pv.ObjectMeta, volumeFinalizer))
 }
 
-// syncVolume does what is to be done about a persistent volume.
+// syncVolume reconciles a persistent volume.
 func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if !shouldDelete(pv) {
 		return p.syncVolumeFinalizer(ctx, pv)
 	}
 
-	// Somebody may just have changed the policy to Retain.
+	// Bypass the cache: the reclaim policy may just have been changed to Retain.
 	pv, err := p.Volumes.Get(ctx, pv.Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil
@@ -56,7 +54,7 @@ func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolum
 
 	err = p.patchVolume(ctx, pv, finalizerPatch(pv.UID, volumeFinalizer, false))
 	if err != nil && !apierrors.IsNotFound(err) {
-		return wrapError(err, "take the finalizer off persistent volume", pv.Name)
+		return wrapError(err, "remove finalizer from persistent volume", pv.Name)
 	}
 
 	p.Counts.Deleted.Add(1)
@@ -64,12 +62,11 @@ func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolum
 	return nil
 }
 
-// syncVolumeFinalizer sees to it that a persistent volume waits for its volume if that
-// is deleted with it, and only then.
+// syncVolumeFinalizer ensures that a persistent volume has the finalizer exactly when its reclaim policy is Delete.
 func (p *Provisioner) syncVolumeFinalizer(ctx context.Context, pv *corev1.PersistentVolume) error {
 	want := pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete
 
-	// None can be put on what is being deleted.
+	// A finalizer cannot be added to an object that is being deleted.
 	if want == hasFinalizer(pv.ObjectMeta, volumeFinalizer) || want && pv.DeletionTimestamp != nil {
 		return nil
 	}
@@ -79,5 +76,5 @@ func (p *Provisioner) syncVolumeFinalizer(ctx context.Context, pv *corev1.Persis
 		return nil
 	}
 
-	return wrapError(err, "fit the finalizer of persistent volume", pv.Name)
+	return wrapError(err, "update finalizer of persistent volume", pv.Name)
 }

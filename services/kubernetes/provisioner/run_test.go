@@ -28,39 +28,39 @@ import (
 	"antler/api/resources"
 )
 
-// Failed attempts are made again, later and later, and each says why.
-func TestRunRetriesUntilItWorks(t *testing.T) {
+// Failed attempts are retried with exponential backoff, and each records an event with the cause.
+func TestRunRetriesWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newFixture(newClaim(nil), newStorageClass(nil))
-		b.driver.fail = errBadParameter
+		fx := newFixture(newClaim(nil), newStorageClass(nil))
+		fx.driver.fail = errBadParameter
 
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 
-		go func() { done <- b.Run(ctx) }()
+		go func() { done <- fx.Run(ctx) }()
 
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 
-		// After 0, 1, 3 and 7 s.
-		require.EqualValues(t, 4, b.Counts.Failed.Load())
-		require.Equal(t, `Warning ProvisioningFailed parameters.copies: "12" is not a number of copies in 1..9`, <-b.events.Events)
-		require.Empty(t, b.volumes(t))
+		// Attempts are made at 0, 1, 3 and 7 s.
+		require.EqualValues(t, 4, fx.Counts.Failed.Load())
+		require.Equal(t, `Warning ProvisioningFailed parameters.copies: "12" is not a number of copies in 1..9`, <-fx.events.Events)
+		require.Empty(t, fx.volumes(t))
 
-		b.driver.mu.Lock()
-		b.driver.fail = nil
-		b.driver.mu.Unlock()
+		fx.driver.mu.Lock()
+		fx.driver.fail = nil
+		fx.driver.mu.Unlock()
 
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		require.Len(t, b.volumes(t), 1)
+		require.Len(t, fx.volumes(t), 1)
 
 		stop()
 		require.NoError(t, <-done)
 	})
 }
 
-func TestFenceLetsNothingOutThatChanges(t *testing.T) {
+func TestFencingTransportBlocksWrites(t *testing.T) {
 	var (
 		mu   sync.Mutex
 		seen []string
@@ -108,8 +108,8 @@ func TestFenceLetsNothingOutThatChanges(t *testing.T) {
 	require.Equal(t, []string{"GET"}, seen)
 }
 
-// Who may write a claim writes the name of its source.
-func TestNamesLeadNowhereElse(t *testing.T) {
+// Any user who can write a claim controls the name of its source.
+func TestClientsRejectPathTraversal(t *testing.T) {
 	var seen []string
 
 	api := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { seen = append(seen, r.URL.Path) }))
@@ -132,7 +132,7 @@ func TestNamesLeadNowhereElse(t *testing.T) {
 	require.Empty(t, seen)
 }
 
-func TestKubeconfigsThatAreRefused(t *testing.T) {
+func TestLoadKubeconfigRejectsInvalidFiles(t *testing.T) {
 	const good = `apiVersion: v1
 kind: Config
 clusters: [{name: c, cluster: {server: "https://127.0.0.1:6443"}}]
@@ -144,7 +144,7 @@ current-context: x
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 
 	_, err := LoadKubeconfig(path)
-	require.ErrorContains(t, err, path+": is not there")
+	require.ErrorContains(t, err, path+" does not exist")
 
 	for want, content := range map[string]string{
 		"":                         good,
@@ -169,14 +169,14 @@ current-context: x
 	}
 }
 
-// fakeInstance notes that it ends with its context.
+// fakeInstance is an Instance whose done channel the test closes when the context is canceled.
 type fakeInstance struct{ done chan struct{} }
 
 func (fakeInstance) Connection() Connection   { return Connection{Server: "s", Err: errNoLease} }
 func (f fakeInstance) Ended() <-chan struct{} { return f.done }
 
-// It works where the master serves, in one epoch at a time.
-func TestControllerFollowsTheMaster(t *testing.T) {
+// The provisioner runs only on the active node, for one epoch at a time.
+func TestControllerRunsOnlyOnActiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
 			mu     sync.Mutex
@@ -268,13 +268,12 @@ func TestControllerFollowsTheMaster(t *testing.T) {
 	})
 }
 
-// A node whose kubeconfig is missing says so and goes on asking; once there is
-// one that leads nowhere, it says that.
-func TestWorkSaysWhyItCannot(t *testing.T) {
+// A session reports a missing kubeconfig, and then an unreachable API server.
+func TestRunnerReportsConnectionErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	w := &Work{Kubeconfig: path, Serving: func() error { return nil }, Interval: time.Hour, Counts: &Counts{}, Logger: zaptest.NewLogger(t)}
 
-	require.ErrorContains(t, w.runSession(t.Context()), "is not there")
+	require.ErrorContains(t, w.runSession(t.Context()), "does not exist")
 
 	gone := httptest.NewTLSServer(http.NotFoundHandler())
 	gone.Close()

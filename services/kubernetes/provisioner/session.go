@@ -16,53 +16,51 @@ import (
 	"antler/services/kubernetes"
 )
 
-// Work is the provisioner of one epoch: it connects, again and again if need
-// be, and works while it is connected. All fields but Dead must be set.
+// Runner runs the provisioner for one epoch. It connects to the API server, reconnects as needed, and reconciles while
+// it is connected. All fields except DeadNodes must be set.
 type Work struct {
 	Driver  Driver
 	Serving func() error
 	Cluster string
-	// Node is this node's name, for events, and Epoch that in which it serves,
-	// for the API server's audit log.
+	// Node is this node's name, for events. Epoch is the epoch in which the node is active, for the API server's audit
+	// log.
 	Node       string
 	Version    string
 	Epoch      uint64
 	Kubeconfig string
 	Counts     *Counts
 	Backoff    Backoff
-	// Interval between two questions whether the API server answers, and between
-	// two attempts to connect.
+	// Interval is the time between health checks of the API server, and between connection attempts.
 	Interval time.Duration
 	Now      func() time.Time
 	Logger   *zap.Logger
-	// Dead are the nodes whose pods are to be ended, in order. It is nil where the
-	// policy doesn't ask for that: then only the taints of antlerd's own that are still
-	// there are taken off.
+	// DeadNodes returns the nodes whose pods Kubernetes should delete, in a stable order. It is nil if the policy
+	// disables tainting; the Runner then only removes the taints that antlerd added earlier.
 	Dead func() []string
-	// Tell writes to the log of the cluster's events.
+	// Emit writes an event to the cluster's event log.
 	Tell func(kind, message string)
 
 	mu    sync.Mutex
 	state Connection
 }
 
-// Connection is how far the provisioner is.
+// Connection is the state of the provisioner's connection to the API server.
 type Connection struct {
 	Server string
-	// Working: claims are watched. Err may say all the same why the API server
-	// gives no answer now.
+	// Working is set while claims are being watched. Err may be set at the same time, if the API server is currently
+	// not responding.
 	Working bool
 	Err     error
-	// SnapshotsErr says why VolumeSnapshots are not taken, while claims are provisioned.
+	// SnapshotsErr is the reason why VolumeSnapshots are not handled. It does not affect claims.
 	SnapshotsErr error
-	// TaintsErr says why the taints of dead nodes are not as they should be.
+	// TaintsErr is the reason why the taints of dead nodes could not be updated.
 	TaintsErr error
 }
 
-// Interval is the usual one of Work.
+// DefaultInterval is the usual value of Runner.Interval.
 const Interval = 15 * time.Second
 
-// Connection returns the present one.
+// Connection returns the current connection state.
 func (w *Work) Connection() Connection {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,17 +75,17 @@ func (w *Work) updateState(f func(*Connection)) {
 	f(&w.state)
 }
 
-// instance is Work that was begun.
+// instance is a Runner that has been started.
 type instance struct {
 	*Work
 
 	done chan struct{}
 }
 
-// Ended implements Running.
+// Done implements Instance.
 func (s instance) Ended() <-chan struct{} { return s.done }
 
-// Start begins to work, until ctx ends.
+// Start runs w in a new goroutine until ctx is canceled.
 func Start(ctx context.Context, w *Work) Running {
 	s := instance{Work: w, done: make(chan struct{})}
 
@@ -100,8 +98,8 @@ func Start(ctx context.Context, w *Work) Running {
 	return s
 }
 
-// Run works until ctx ends. It never gives up: the API server is not what
-// storage depends on.
+// Run runs the provisioner until ctx is canceled. It retries errors indefinitely, because storage must not depend on
+// the API server.
 func (w *Work) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := w.runSession(ctx)
@@ -115,7 +113,7 @@ func (w *Work) Run(ctx context.Context) {
 			continue
 		}
 
-		w.Logger.Warn("claims are not provisioned", zap.Error(err))
+		w.Logger.Warn("provisioner failed, will retry", zap.Error(err))
 
 		select {
 		case <-ctx.Done():
@@ -124,8 +122,8 @@ func (w *Work) Run(ctx context.Context) {
 	}
 }
 
-// runSession works with the kubeconfig as it is now. It returns nil when another
-// one is there.
+// runSession runs the provisioner with the current kubeconfig. It returns nil when the session must be restarted, for
+// example because the kubeconfig has changed.
 func (w *Work) runSession(ctx context.Context) error {
 	loadedDigest := fileDigest(w.Kubeconfig)
 
@@ -186,12 +184,12 @@ func (w *Work) newProvisioner(ctx context.Context, clients Clients) *Provisioner
 	return &Provisioner{
 		Clients: clients, Driver: w.Driver, Cluster: w.Cluster, Counts: w.Counts, Backoff: w.Backoff, Now: w.Now,
 		Recorder:     broadcaster.NewRecorder(newScheme(), corev1.EventSource{Component: kubernetes.DriverName, Host: w.Node}),
-		OnWatchError: func(err error) { w.Logger.Debug("a watch of the API server ended, it begins anew", zap.Error(err)) },
+		OnWatchError: func(err error) { w.Logger.Debug("API server watch failed, restarting it", zap.Error(err)) },
 	}
 }
 
-// monitor looks from time to time whether the API server still answers, and ends
-// when there is another kubeconfig, or VolumeSnapshots have come.
+// monitor periodically checks that the API server responds. It returns when the kubeconfig changes or VolumeSnapshots
+// become available.
 func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha256.Size]byte, snapshots bool) {
 	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
@@ -207,13 +205,13 @@ func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha25
 		}
 
 		if fileDigest(w.Kubeconfig) != loadedDigest {
-			w.Logger.Info("the kubeconfig has changed", zap.String("kubeconfig", w.Kubeconfig))
+			w.Logger.Info("kubeconfig changed, reconnecting", zap.String("kubeconfig", w.Kubeconfig))
 
 			return
 		}
 
 		if !snapshots && w.checkSnapshots(ctx, clients) {
-			w.Logger.Info("the cluster has VolumeSnapshots now")
+			w.Logger.Info("VolumeSnapshots became available, reconnecting")
 
 			return
 		}
@@ -222,14 +220,14 @@ func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha25
 
 func (w *Work) checkAPIServer(ctx context.Context, clients Clients) error {
 	if err := clients.Check(ctx); err != nil {
-		return fmt.Errorf("API server of kubeconfig %s: %w: check that it runs, and that the credentials have the rights in deploy/kubernetes", w.Kubeconfig, err)
+		return fmt.Errorf("API server of kubeconfig %s: %w: check that it is running and that the credentials have the RBAC permissions in deploy/kubernetes", w.Kubeconfig, err)
 	}
 
 	return nil
 }
 
-// checkSnapshots reports whether there are VolumeSnapshots to take. Where that can't be seen
-// the status says why, and the log once.
+// checkSnapshots reports whether the API server serves VolumeSnapshots. If the check fails, it records the error in
+// the status and logs it once.
 func (w *Work) checkSnapshots(ctx context.Context, clients Clients) bool {
 	served, err := clients.snapshotsServed(ctx)
 	if ctx.Err() != nil {
@@ -237,11 +235,11 @@ func (w *Work) checkSnapshots(ctx context.Context, clients Clients) bool {
 	}
 
 	if err != nil {
-		err = fmt.Errorf("API server of kubeconfig %s: %w: check that the credentials have the rights in deploy/kubernetes", w.Kubeconfig, err)
+		err = fmt.Errorf("API server of kubeconfig %s: %w: check that the credentials have the RBAC permissions in deploy/kubernetes", w.Kubeconfig, err)
 	}
 
 	if previous := w.Connection().SnapshotsErr; err != nil && (previous == nil || previous.Error() != err.Error()) {
-		w.Logger.Warn("VolumeSnapshots are not taken", zap.Error(err))
+		w.Logger.Warn("VolumeSnapshots are unavailable", zap.Error(err))
 	}
 
 	w.updateState(func(c *Connection) { c.SnapshotsErr = err })
@@ -249,8 +247,7 @@ func (w *Work) checkSnapshots(ctx context.Context, clients Clients) bool {
 	return served
 }
 
-// fileDigest tells one content of a file from another; a file that can't be read is
-// like an empty one.
+// fileDigest returns the SHA-256 digest of a file. An unreadable file is treated as empty.
 func fileDigest(path string) [sha256.Size]byte {
 	content, err := os.ReadFile(path)
 	if err != nil {

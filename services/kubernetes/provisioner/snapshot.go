@@ -18,7 +18,7 @@ import (
 // snapshotGroup is the API group of VolumeSnapshot and VolumeSnapshotContent.
 const snapshotGroup = "snapshot.storage.k8s.io"
 
-// The resources of the group.
+// Resources of the snapshot API group.
 const (
 	resourceSnapshots = "volumesnapshots"
 	resourceContents  = "volumesnapshotcontents"
@@ -29,15 +29,15 @@ func snapshotVersion() schema.GroupVersion {
 	return schema.GroupVersion{Group: snapshotGroup, Version: "v1"}
 }
 
-// VolumeSnapshot is what counts of one. Its kinds come with CRDs that a cluster
-// may not have, so client-go has no client for them.
+// VolumeSnapshot holds the fields of a VolumeSnapshot that the provisioner uses. The snapshot kinds are optional CRDs,
+// so client-go has no client for them.
 type VolumeSnapshot struct {
 	Metadata metav1.ObjectMeta `json:"metadata"`
 	Spec     struct {
 		Class  string `json:"volumeSnapshotClassName"`
 		Source struct {
 			Claim string `json:"persistentVolumeClaimName"`
-			// Content that somebody has made by hand, instead of a claim.
+			// Content names a pre-provisioned VolumeSnapshotContent, as an alternative to Claim.
 			Content string `json:"volumeSnapshotContentName"`
 		} `json:"source"`
 	} `json:"spec"`
@@ -47,13 +47,13 @@ type VolumeSnapshot struct {
 	} `json:"status"`
 }
 
-// VolumeSnapshotContent is what counts of one.
+// VolumeSnapshotContent holds the fields of a VolumeSnapshotContent that the provisioner uses.
 type VolumeSnapshotContent struct {
 	Metadata metav1.ObjectMeta `json:"metadata"`
 	Spec     struct {
 		Driver         string `json:"driver"`
 		DeletionPolicy string `json:"deletionPolicy"`
-		// Source has a handle only where somebody has made the content by hand.
+		// Source has a handle only if the content is pre-provisioned.
 		Source struct {
 			Handle string `json:"snapshotHandle"`
 		} `json:"source"`
@@ -68,7 +68,7 @@ type VolumeSnapshotContent struct {
 	} `json:"status"`
 }
 
-// VolumeSnapshotClass is what counts of one.
+// VolumeSnapshotClass holds the fields of a VolumeSnapshotClass that the provisioner uses.
 type VolumeSnapshotClass struct {
 	Metadata       metav1.ObjectMeta `json:"metadata"`
 	Driver         string            `json:"driver"`
@@ -76,24 +76,24 @@ type VolumeSnapshotClass struct {
 	Parameters     map[string]string `json:"parameters"`
 }
 
-// ObjectKey is where the API server has an object, or without a name all of a kind.
+// ObjectKey identifies an object on the API server. Without a name, it identifies all objects of the resource.
 type ObjectKey struct{ Resource, Namespace, Name string }
 
-// Snapshots are the objects of the snapshot group.
+// Snapshots is a client for the snapshot API group.
 type Snapshots interface {
 	Get(ctx context.Context, key ObjectKey, into any) error
-	// Check asks for one object of a kind, whether or not there is any.
+	// Check verifies that a resource can be listed, by requesting at most one object.
 	Check(ctx context.Context, resource string) error
-	// Write sends one with an HTTP method: POST creates it, PATCH is a JSON merge
-	// patch, DELETE has options.
+	// Write sends content with an HTTP method. content is the object for POST, a JSON merge patch for PATCH, and the
+	// delete options for DELETE.
 	Write(ctx context.Context, method string, key ObjectKey, content any, subresource ...string) error
 }
 
-// snapshotClient are those of the API server.
+// snapshotClient implements Snapshots with a REST client.
 type snapshotClient struct{ client rest.Interface }
 
-// request to a place. Its names were written by somebody who may have few rights:
-// Name and Namespace refuse one that would lead elsewhere.
+// request builds a request for key. The names may come from unprivileged users; rest.Request's Name and Namespace
+// reject a name that would escape the path.
 func (s snapshotClient) request(method string, key ObjectKey) *rest.Request {
 	request := s.client.Verb(method).NamespaceIfScoped(key.Namespace, key.Namespace != "").Resource(key.Resource)
 	if key.Name != "" {
@@ -137,8 +137,8 @@ func (s snapshotClient) Write(ctx context.Context, method string, key ObjectKey,
 	return err
 }
 
-// snapshotsServed reports whether the cluster has the kinds, and lets us see all of
-// them: without that, claims go on and snapshots don't. An error says why that is not known.
+// snapshotsServed reports whether the cluster has the snapshot CRDs and the provisioner may list all of them.
+// Otherwise, claims are still provisioned but snapshots are not. It returns an error if it cannot find out.
 func (c Clients) snapshotsServed(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -150,14 +150,14 @@ func (c Clients) snapshotsServed(ctx context.Context) (bool, error) {
 		}
 
 		if err != nil {
-			return false, fmt.Errorf("look for %s: %w", resource, err)
+			return false, fmt.Errorf("list %s: %w", resource, err)
 		}
 	}
 
 	return true, nil
 }
 
-// getSnapshot returns nil if it isn't there.
+// getSnapshot returns a VolumeSnapshot, or nil if it does not exist.
 func (p *Provisioner) getSnapshot(ctx context.Context, namespace, name string) (*VolumeSnapshot, error) {
 	var out VolumeSnapshot
 
@@ -169,7 +169,7 @@ func (p *Provisioner) getSnapshot(ctx context.Context, namespace, name string) (
 	return &out, wrapError(err, "get VolumeSnapshot", namespace+"/"+name)
 }
 
-// getContent returns nil if it isn't there.
+// getContent returns a VolumeSnapshotContent, or nil if it does not exist.
 func (p *Provisioner) getContent(ctx context.Context, name string) (*VolumeSnapshotContent, error) {
 	var out VolumeSnapshotContent
 
@@ -181,7 +181,7 @@ func (p *Provisioner) getContent(ctx context.Context, name string) (*VolumeSnaps
 	return &out, wrapError(err, "get VolumeSnapshotContent", name)
 }
 
-// snapshotHandle is the handle of the snapshot that a VolumeSnapshot is bound to.
+// snapshotHandle returns the handle of the snapshot that a VolumeSnapshot is bound to.
 func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string) (string, error) {
 	snapshot, err := p.getSnapshot(ctx, namespace, name)
 	if err != nil {
@@ -189,7 +189,7 @@ func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string
 	}
 
 	if snapshot == nil || !snapshot.Status.Ready || snapshot.Status.Content == "" || snapshot.Metadata.DeletionTimestamp != nil {
-		return "", fmt.Errorf("VolumeSnapshot %s/%s is not ready (yet), or is being deleted", namespace, name)
+		return "", fmt.Errorf("VolumeSnapshot %s/%s is not ready or is being deleted", namespace, name)
 	}
 
 	content, err := p.getContent(ctx, snapshot.Status.Content)
@@ -197,13 +197,13 @@ func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string
 		return "", err
 	}
 
-	// Whoever may write a VolumeSnapshot must not get at somebody else's by it.
+	// A user who can write VolumeSnapshots must not gain access to another user's snapshot through one.
 	if content == nil || content.Spec.Ref.UID != snapshot.Metadata.UID {
 		return "", fmt.Errorf("VolumeSnapshotContent %s is not bound to VolumeSnapshot %s/%s", snapshot.Status.Content, namespace, name)
 	}
 
 	if content.Spec.Driver != kubernetes.DriverName || content.Status.Handle == "" {
-		return "", fmt.Errorf("VolumeSnapshot %s/%s is of driver %s, or has no handle: restore it there", namespace, name, content.Spec.Driver)
+		return "", fmt.Errorf("VolumeSnapshot %s/%s belongs to driver %s or has no handle: restore it with that driver", namespace, name, content.Spec.Driver)
 	}
 
 	return content.Status.Handle, nil

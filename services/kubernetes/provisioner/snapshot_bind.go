@@ -12,8 +12,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// bindSnapshot binds a VolumeSnapshot to the content that it names: somebody has made
-// that by hand, for a snapshot that is there already.
+// bindSnapshot binds a VolumeSnapshot to the pre-provisioned content that it names, which an administrator created for
+// an existing snapshot.
 func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error {
 	content, err := p.getContent(ctx, s.Spec.Source.Content)
 	if err != nil {
@@ -21,7 +21,7 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 	}
 
 	if content == nil {
-		return fmt.Errorf("spec.source.volumeSnapshotContentName: there is no VolumeSnapshotContent %s (yet)", s.Spec.Source.Content)
+		return fmt.Errorf("spec.source.volumeSnapshotContentName: VolumeSnapshotContent %s does not exist yet", s.Spec.Source.Content)
 	}
 
 	if content.Spec.Driver != kubernetes.DriverName {
@@ -29,7 +29,7 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 	}
 
 	if !isPreProvisionedFor(content, s) {
-		return fmt.Errorf("VolumeSnapshotContent %s is not for this VolumeSnapshot: an administrator makes one with spec.source.snapshotHandle, and with spec.volumeSnapshotRef %s/%s",
+		return fmt.Errorf("VolumeSnapshotContent %s is not pre-provisioned for this VolumeSnapshot: an administrator must create one with spec.source.snapshotHandle and with spec.volumeSnapshotRef %s/%s",
 			content.Metadata.Name, s.Metadata.Namespace, s.Metadata.Name)
 	}
 
@@ -55,8 +55,8 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 	return nil
 }
 
-// isPreProvisionedFor reports whether whoever made the content meant this VolumeSnapshot: one that may
-// write those must not get at others' snapshots by it.
+// isPreProvisionedFor reports whether the content was created for this VolumeSnapshot. A user who can write
+// VolumeSnapshots must not gain access to other users' snapshots through one.
 func isPreProvisionedFor(content *VolumeSnapshotContent, s *VolumeSnapshot) bool {
 	ref := content.Spec.Ref
 
@@ -71,14 +71,14 @@ func (p *Provisioner) findSnapshot(ctx context.Context, handle string) (*csi.Sna
 	}
 
 	if len(found.GetEntries()) == 0 {
-		return nil, fmt.Errorf("spec.source.snapshotHandle: there is no snapshot %.300q", handle)
+		return nil, fmt.Errorf("spec.source.snapshotHandle: snapshot %.300q not found", handle)
 	}
 
 	return found.GetEntries()[0].GetSnapshot(), nil
 }
 
-// reserveContent lets no other VolumeSnapshot have the content, also not one that is made later
-// by the same name.
+// reserveContent binds the content to the VolumeSnapshot's UID. No other VolumeSnapshot can then use it, not even a
+// later one with the same name.
 func (p *Provisioner) reserveContent(ctx context.Context, s *VolumeSnapshot, content *VolumeSnapshotContent) error {
 	if content.Spec.Ref.UID == s.Metadata.UID && hasFinalizer(content.Metadata, snapshotFinalizer) {
 		return nil

@@ -17,9 +17,8 @@ import (
 
 type tree = map[string]any
 
-// fakeSnapshots keeps objects as an API server does: what is deleted and has a
-// finalizer stays until it has none, a status is written by its subresource alone, and
-// who means another object, or an older state of it, meets a conflict.
+// fakeSnapshots stores objects like an API server. A deleted object remains until it has no finalizers, the status is
+// written only through its subresource, and a wrong UID or a stale resource version causes a conflict.
 type fakeSnapshots map[ObjectKey]tree
 
 func (f fakeSnapshots) Get(_ context.Context, key ObjectKey, into any) error {
@@ -105,7 +104,7 @@ func (f fakeSnapshots) create(key ObjectKey, o tree) error {
 	return nil
 }
 
-// conflict is the answer to who doesn't mean the object as it is.
+// conflict returns the API server's error if the object is missing or a precondition of change fails.
 func (f fakeSnapshots) conflict(key ObjectKey, change tree) error {
 	kind := schema.GroupResource{Resource: key.Resource}
 	if f[key] == nil {
@@ -139,10 +138,10 @@ func merge(into, change tree) {
 	}
 }
 
-// newSnapshotFixture has a bound claim and a VolumeSnapshot of it.
+// newSnapshotFixture returns a fixture with a bound claim and a VolumeSnapshot of it.
 func newSnapshotFixture(class string) (*fixture, fakeSnapshots, *metav1.PartialObjectMetadata) {
 	claim := newClaim(markBound)
-	b := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
+	fx := newFixture(claim, newStorageClass(nil), newTestPV(claim, newStorageClass(nil), corev1.VolumeBound))
 	objects := fakeSnapshots{
 		{Resource: resourceClasses, Name: "moosefs"}: {
 			"metadata": tree{"name": "moosefs", "annotations": tree{annotationDefaultSnapshotClass: "true"}},
@@ -151,13 +150,13 @@ func newSnapshotFixture(class string) (*fixture, fakeSnapshots, *metav1.PartialO
 		{Resource: resourceClasses, Name: "keep"}:  {"metadata": tree{"name": "keep"}, "driver": kubernetes.DriverName, "deletionPolicy": "Retain"},
 		{Resource: resourceClasses, Name: "other"}: {"metadata": tree{"name": "other"}, "driver": "else", "deletionPolicy": "Delete"},
 		{resourceSnapshots, "shop", "monday"}: {
-			"metadata": tree{"name": "monday", "namespace": "shop", "uid": "s1", "resourceVersion": "1", "finalizers": []any{"somebody/else"}},
+			"metadata": tree{"name": "monday", "namespace": "shop", "uid": "s1", "resourceVersion": "1", "finalizers": []any{"example.com/other"}},
 			"spec":     tree{"volumeSnapshotClassName": class, "source": tree{"persistentVolumeClaimName": "db"}},
 		},
 	}
-	b.Snapshots = objects
+	fx.Snapshots = objects
 
-	return b, objects, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "monday", Namespace: "shop", UID: "s1"}}
+	return fx, objects, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "monday", Namespace: "shop", UID: "s1"}}
 }
 
 func (f fakeSnapshots) snapshot() tree { return f[ObjectKey{resourceSnapshots, "shop", "monday"}] }
@@ -170,7 +169,7 @@ func (f fakeSnapshots) markSnapshotDeleted() {
 	merge(f.snapshot(), tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
 }
 
-// markContentDeleted marks a content as an API server does that is asked to delete it.
+// markContentDeleted sets a content's deletion timestamp, as the API server does on a delete request.
 func (f fakeSnapshots) markContentDeleted(content string) {
 	merge(f[ObjectKey{Resource: resourceContents, Name: content}], tree{"metadata": tree{"deletionTimestamp": "2026-01-01T00:00:00Z"}})
 }

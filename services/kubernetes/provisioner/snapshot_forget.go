@@ -11,11 +11,11 @@ import (
 	"antler/services/kubernetes"
 )
 
-// deletionPolicyDelete of a VolumeSnapshotContent: its snapshot goes with it.
+// deletionPolicyDelete is the policy that deletes a snapshot together with its VolumeSnapshotContent.
 const deletionPolicyDelete = "Delete"
 
-// finalizeSnapshot ends a VolumeSnapshot that is being deleted: the snapshot goes
-// first, where the policy says so, and what tells of it last.
+// finalizeSnapshot cleans up a VolumeSnapshot that is being deleted. It deletes the snapshot first, if the policy
+// requires that, and releases the objects that refer to it last.
 func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) error {
 	if !hasFinalizer(s.Metadata, snapshotFinalizer) {
 		return nil
@@ -26,7 +26,7 @@ func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) e
 		return err
 	}
 
-	// None: it was deleted before anything was made.
+	// There is no content if the VolumeSnapshot was deleted before anything was created.
 	if content != nil && content.Spec.Ref.UID == s.Metadata.UID && content.Spec.Driver == kubernetes.DriverName {
 		if err := p.deleteBoundContent(ctx, content); err != nil {
 			return err
@@ -38,11 +38,11 @@ func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) e
 		return nil
 	}
 
-	return wrapError(err, "take the finalizer off VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "remove finalizer from VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
-// deleteBoundContent deletes the content of a VolumeSnapshot that goes, with its snapshot, or leaves both
-// to whoever wanted them retained.
+// deleteBoundContent deletes the content and the snapshot of a deleted VolumeSnapshot, unless the deletion policy
+// retains them.
 func (p *Provisioner) deleteBoundContent(ctx context.Context, content *VolumeSnapshotContent) error {
 	if content.Metadata.DeletionTimestamp == nil {
 		if content.Spec.DeletionPolicy != deletionPolicyDelete {
@@ -59,7 +59,8 @@ func (p *Provisioner) deleteBoundContent(ctx context.Context, content *VolumeSna
 	return p.finalizeContent(ctx, content)
 }
 
-// finalizeContent ends a content that is being deleted: with its snapshot, where the policy says so.
+// finalizeContent removes the finalizer from a content that is being deleted. It deletes the snapshot first, if the
+// policy requires that.
 func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapshotContent) error {
 	if content.Spec.DeletionPolicy == deletionPolicyDelete {
 		if err := p.deleteSnapshot(ctx, content); err != nil {
@@ -67,7 +68,7 @@ func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapsh
 		}
 	}
 
-	// As it is now: deleting it has changed it.
+	// Fetch the content again, because the delete request modified it.
 	current, err := p.getContent(ctx, content.Metadata.Name)
 	if err != nil || current == nil || !hasFinalizer(current.Metadata, snapshotFinalizer) {
 		return err
@@ -79,11 +80,10 @@ func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapsh
 		return nil
 	}
 
-	return wrapError(err, "take the finalizer off VolumeSnapshotContent", current.Metadata.Name)
+	return wrapError(err, "remove finalizer from VolumeSnapshotContent", current.Metadata.Name)
 }
 
-// deleteSnapshot deletes a content's snapshot, also one whose handle was never
-// written down.
+// deleteSnapshot deletes a content's snapshot, even if its handle was never recorded.
 func (p *Provisioner) deleteSnapshot(ctx context.Context, content *VolumeSnapshotContent) error {
 	handle := content.Status.Handle
 	if handle == "" {
@@ -108,13 +108,13 @@ func (p *Provisioner) deleteSnapshot(ctx context.Context, content *VolumeSnapsho
 	return err
 }
 
-// contentNeedsSync reports whether there may be something to do about a VolumeSnapshotContent.
+// contentNeedsSync reports whether a VolumeSnapshotContent may need reconciling.
 func contentNeedsSync(o *metav1.PartialObjectMetadata) bool {
 	return o.DeletionTimestamp != nil && hasFinalizer(o.ObjectMeta, snapshotFinalizer)
 }
 
-// syncContent ends a content that somebody deletes whose VolumeSnapshot is gone: it was retained.
-// One whose VolumeSnapshot is still there is ended with that.
+// syncContent finalizes a retained content that is deleted after its VolumeSnapshot. If the VolumeSnapshot still
+// exists, the content is finalized together with it.
 func (p *Provisioner) syncContent(ctx context.Context, o *metav1.PartialObjectMetadata) error {
 	content, err := p.getContent(ctx, o.Name)
 	if err != nil || content == nil || content.Metadata.DeletionTimestamp == nil {
@@ -128,7 +128,7 @@ func (p *Provisioner) syncContent(ctx context.Context, o *metav1.PartialObjectMe
 
 	if s != nil && s.Metadata.UID == content.Spec.Ref.UID {
 		if s.Metadata.DeletionTimestamp != nil {
-			// Nothing tells of the content again when that is gone.
+			// Requeue: the content gets no watch event when the VolumeSnapshot disappears.
 			return errAwaitingDeletion
 		}
 

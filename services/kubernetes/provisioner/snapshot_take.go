@@ -18,15 +18,13 @@ import (
 	"antler/services/kubernetes"
 )
 
-// snapshotFinalizer is on a VolumeSnapshot and its content while there may be a
-// snapshot.
+// snapshotFinalizer protects a VolumeSnapshot and its content while the snapshot may exist.
 const snapshotFinalizer = kubernetes.DriverName + "/snapshot"
 
 const annotationDefaultSnapshotClass = "snapshot.storage.kubernetes.io/is-default-class"
 
-// contentName is the name of a VolumeSnapshot's content, and snapshotName that by
-// which the driver knows the snapshot. They have external-snapshotter's names, so
-// that no second one is made where that runs as well.
+// contentName returns the name of a VolumeSnapshot's content, and snapshotName the CSI name of its snapshot. Both
+// follow external-snapshotter's naming, so that no duplicate is created if it also runs.
 func contentName(s *VolumeSnapshot) string {
 	if s.Spec.Source.Content != "" {
 		return s.Spec.Source.Content
@@ -37,13 +35,12 @@ func contentName(s *VolumeSnapshot) string {
 
 func snapshotName(uid types.UID) string { return "snapshot-" + string(uid) }
 
-// snapshotNeedsSync reports whether there may be something to do about one.
+// snapshotNeedsSync reports whether a VolumeSnapshot may need reconciling.
 func snapshotNeedsSync(o *metav1.PartialObjectMetadata) bool {
 	return o.DeletionTimestamp == nil || hasFinalizer(o.ObjectMeta, snapshotFinalizer)
 }
 
-// syncSnapshot does what is to be done about a VolumeSnapshot. The queue has only
-// what all objects have.
+// syncSnapshot reconciles a VolumeSnapshot. The queue caches only metadata, so it fetches the full object first.
 func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectMetadata) error {
 	s, err := p.getSnapshot(ctx, o.Namespace, o.Name)
 	if err != nil || s == nil {
@@ -70,8 +67,8 @@ func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectM
 	return p.createSnapshot(ctx, s, class, handle)
 }
 
-// snapshotSource returns the class of a VolumeSnapshot and the handle of the volume
-// that it is to be of; no class if it is another driver's.
+// snapshotSource returns the class of a VolumeSnapshot and the handle of its source volume. The class is nil if the
+// VolumeSnapshot belongs to another driver.
 func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
 	if s.Spec.Class == "" {
 		return p.defaultSnapshotSource(ctx, s)
@@ -87,8 +84,8 @@ func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*V
 	return class, handle, err
 }
 
-// defaultSnapshotSource is for a VolumeSnapshot without a class: it is for the driver that has
-// the claim's volume, by that driver's default class.
+// defaultSnapshotSource handles a VolumeSnapshot without a class. It belongs to the driver of the claim's volume and
+// uses that driver's default class.
 func (p *Provisioner) defaultSnapshotSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
 	handle, err := p.claimVolumeHandle(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
 	if errors.Is(err, errOtherDriver) {
@@ -104,7 +101,7 @@ func (p *Provisioner) defaultSnapshotSource(ctx context.Context, s *VolumeSnapsh
 	return class, handle, err
 }
 
-// snapshotClass returns nil for one that is another driver's.
+// snapshotClass returns a VolumeSnapshotClass, or nil if it belongs to another driver.
 func (p *Provisioner) snapshotClass(ctx context.Context, name string) (*VolumeSnapshotClass, error) {
 	var class VolumeSnapshotClass
 
@@ -120,7 +117,8 @@ func (p *Provisioner) snapshotClass(ctx context.Context, name string) (*VolumeSn
 	return &class, nil
 }
 
-// defaultSnapshotClass is this driver's. Without one nobody could take the snapshot.
+// defaultSnapshotClass returns this driver's default class. A missing default is an error, because no other driver can
+// take the snapshot.
 func (p *Provisioner) defaultSnapshotClass(ctx context.Context) (*VolumeSnapshotClass, error) {
 	var all struct {
 		Items []VolumeSnapshotClass `json:"items"`
@@ -136,12 +134,12 @@ func (p *Provisioner) defaultSnapshotClass(ctx context.Context) (*VolumeSnapshot
 		}
 	}
 
-	return nil, fmt.Errorf("spec.volumeSnapshotClassName is empty, and no VolumeSnapshotClass of driver %s is its default: name one, or annotate one with %s: \"true\"",
+	return nil, fmt.Errorf("spec.volumeSnapshotClassName is empty and driver %s has no default VolumeSnapshotClass: specify a class, or annotate one with %s: \"true\"",
 		kubernetes.DriverName, annotationDefaultSnapshotClass)
 }
 
-// createSnapshot has the driver take it, between telling the API server that there
-// may be one and that there is one.
+// createSnapshot records in the API server that a snapshot may exist, creates it with the driver, and then marks it
+// ready.
 func (p *Provisioner) createSnapshot(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
 	if err := p.addSnapshotFinalizer(ctx, s); err != nil {
 		return err
@@ -162,12 +160,12 @@ func (p *Provisioner) createSnapshot(ctx context.Context, s *VolumeSnapshot, cla
 		return err
 	}
 
-	p.Recorder.Eventf(eventObject(s), corev1.EventTypeNormal, "SnapshotReady", "took snapshot %s", resp.GetSnapshot().GetSnapshotId())
+	p.Recorder.Eventf(eventObject(s), corev1.EventTypeNormal, "SnapshotReady", "created snapshot %s", resp.GetSnapshot().GetSnapshotId())
 
 	return nil
 }
 
-// markSnapshotReady writes down what is known of a VolumeSnapshot's snapshot.
+// markSnapshotReady records the snapshot in the status of the content and of the VolumeSnapshot.
 func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, snapshot *csi.Snapshot) error {
 	created := snapshot.GetCreationTime().AsTime()
 
@@ -175,7 +173,7 @@ func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, 
 		"snapshotHandle": snapshot.GetSnapshotId(), "creationTime": created.UnixNano(), "restoreSize": snapshot.GetSizeBytes(), "readyToUse": true,
 	}}, "status")
 	if err != nil {
-		return wrapError(err, "write the status of VolumeSnapshotContent", contentName(s))
+		return wrapError(err, "update status of VolumeSnapshotContent", contentName(s))
 	}
 
 	err = p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), newPatch(s.Metadata.UID, nil, patch{"status": patch{
@@ -183,14 +181,14 @@ func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, 
 		"restoreSize": strconv.FormatInt(snapshot.GetSizeBytes(), 10), "readyToUse": true,
 	}}), "status")
 
-	return wrapError(err, "write the status of VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "update status of VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
 func snapshotKey(s *VolumeSnapshot) ObjectKey {
 	return ObjectKey{resourceSnapshots, s.Metadata.Namespace, s.Metadata.Name}
 }
 
-// eventObject is what an event is about.
+// eventObject returns the object on which the events of a VolumeSnapshot are recorded.
 func eventObject(s *VolumeSnapshot) *metav1.PartialObjectMetadata {
 	o := newPartialObject("VolumeSnapshot")
 	o.ObjectMeta = s.Metadata
@@ -198,8 +196,7 @@ func eventObject(s *VolumeSnapshot) *metav1.PartialObjectMetadata {
 	return o
 }
 
-// createContent makes the VolumeSnapshotContent. One that is there already must
-// be this VolumeSnapshot's.
+// createContent creates the VolumeSnapshotContent. An existing one must belong to this VolumeSnapshot.
 func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
 	err := p.Snapshots.Write(ctx, http.MethodPost, ObjectKey{Resource: resourceContents}, map[string]any{
 		"apiVersion": snapshotVersion().String(), "kind": "VolumeSnapshotContent",
@@ -223,13 +220,13 @@ func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, clas
 	}
 
 	if existing == nil || existing.Spec.Ref.UID != s.Metadata.UID || existing.Spec.Driver != kubernetes.DriverName {
-		return fmt.Errorf("VolumeSnapshotContent %s: somebody else has made it, and not for this VolumeSnapshot: delete it", contentName(s))
+		return fmt.Errorf("VolumeSnapshotContent %s already exists and was not created for this VolumeSnapshot: delete it", contentName(s))
 	}
 
 	return nil
 }
 
-// addSnapshotFinalizer puts the finalizer on, unless it is there.
+// addSnapshotFinalizer adds the finalizer if it is missing.
 func (p *Provisioner) addSnapshotFinalizer(ctx context.Context, s *VolumeSnapshot) error {
 	if hasFinalizer(s.Metadata, snapshotFinalizer) {
 		return nil
@@ -237,11 +234,11 @@ func (p *Provisioner) addSnapshotFinalizer(ctx context.Context, s *VolumeSnapsho
 
 	err := p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), replaceFinalizersPatch(s.Metadata, append(slices.Clone(s.Metadata.Finalizers), snapshotFinalizer)))
 
-	return wrapError(err, "put the finalizer on VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
+	return wrapError(err, "add finalizer to VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
 }
 
-// replaceFinalizersPatch replaces all finalizers, as a merge patch does with lists; the
-// API server refuses it if anybody has changed the object meanwhile.
+// replaceFinalizersPatch returns a merge patch that replaces all finalizers, because merge patches cannot merge lists.
+// The API server rejects it if the object was modified concurrently.
 func replaceFinalizersPatch(m metav1.ObjectMeta, finalizers []string) patch {
 	return newPatch(m.UID, map[string]any{"resourceVersion": m.ResourceVersion, "finalizers": finalizers}, nil)
 }

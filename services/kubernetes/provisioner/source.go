@@ -12,11 +12,11 @@ import (
 	"antler/services/kubernetes"
 )
 
-// contentSource is what the claim's volume begins as a copy of; nil: it begins empty.
+// contentSource returns the volume or snapshot to copy into the claim's volume, or nil for an empty volume.
 func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*csi.VolumeContentSource, error) {
 	ref := claim.Spec.DataSourceRef
 
-	// An API server of today fills in the one from the other.
+	// Current API servers fill in dataSourceRef from dataSource themselves.
 	if old := claim.Spec.DataSource; ref == nil && old != nil {
 		ref = &corev1.TypedObjectReference{APIGroup: old.APIGroup, Kind: old.Kind, Name: old.Name}
 	}
@@ -26,7 +26,7 @@ func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.Persisten
 	}
 
 	if ref.Namespace != nil && *ref.Namespace != "" && *ref.Namespace != claim.Namespace {
-		return nil, fmt.Errorf("claim.spec.dataSourceRef.namespace: volumes of other namespaces (%s) can't be copied: copy within the namespace", *ref.Namespace)
+		return nil, fmt.Errorf("claim.spec.dataSourceRef.namespace: cannot copy from another namespace (%s): use a source in the claim's namespace", *ref.Namespace)
 	}
 
 	group := ""
@@ -48,14 +48,14 @@ func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.Persisten
 			Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: handle},
 		}}, wrapError(err, "restore", "claim.spec.dataSourceRef")
 	default:
-		return nil, fmt.Errorf("claim.spec.dataSourceRef: a %s can't be copied: name a PersistentVolumeClaim or a VolumeSnapshot", ref.Kind)
+		return nil, fmt.Errorf("claim.spec.dataSourceRef: kind %s is not supported: use a PersistentVolumeClaim or a VolumeSnapshot", ref.Kind)
 	}
 }
 
-// errOtherDriver: this one has no handle of such a volume.
+// errOtherDriver means that the volume belongs to another driver, so this driver has no handle for it.
 var errOtherDriver = errors.New("a volume of another driver")
 
-// claimVolumeHandle is the handle of the volume that a claim is bound to.
+// claimVolumeHandle returns the handle of the volume that a claim is bound to.
 func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name string) (string, error) {
 	from, err := p.Claims(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -63,7 +63,7 @@ func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name str
 	}
 
 	if from.Status.Phase != corev1.ClaimBound || from.DeletionTimestamp != nil {
-		return "", fmt.Errorf("claim %s/%s is not bound (yet), or is being deleted", namespace, name)
+		return "", fmt.Errorf("claim %s/%s is not bound or is being deleted", namespace, name)
 	}
 
 	pv, err := p.Volumes.Get(ctx, from.Spec.VolumeName, metav1.GetOptions{})
@@ -71,7 +71,7 @@ func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name str
 		return "", fmt.Errorf("get persistent volume %s: %w", from.Spec.VolumeName, err)
 	}
 
-	// Whoever may write a claim must not get at somebody else's volume by it.
+	// A user who can write claims must not gain access to another user's volume through one.
 	if !isBoundTo(pv, from.UID) {
 		return "", fmt.Errorf("persistent volume %s is not bound to claim %s/%s", pv.Name, namespace, name)
 	}

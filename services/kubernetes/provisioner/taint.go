@@ -16,33 +16,31 @@ import (
 	"antler/services/kubernetes"
 )
 
-// Kubernetes leaves the pods of a node that it doesn't hear of where they are: they
-// may run. The out-of-service taint is somebody's word that they don't. Then it
-// deletes them, and who made them makes them elsewhere
-// (https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/).
+// Kubernetes does not reschedule the pods of an unreachable node, because they may still be running. The
+// out-of-service taint asserts that they are not. Kubernetes then deletes the pods, and their controllers recreate
+// them on other nodes (https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/).
 
-// annotationTaint says that a node's taint is antlerd's, to be taken off again.
+// annotationTaint marks a node that antlerd has tainted and must untaint later.
 const annotationTaint = kubernetes.DriverName + "/out-of-service"
 
-// outOfServiceTaint is the taint, as Kubernetes's documentation has it.
+// outOfServiceTaint returns the taint as the Kubernetes documentation specifies it.
 func outOfServiceTaint() corev1.Taint {
 	return corev1.Taint{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}
 }
 
-// taintAction is what becomes of a node's taint.
+// taintAction is the change to make to a node's taint.
 type taintAction string
 
 const (
 	taintKeep taintAction = "stays"
-	// taintWait: Kubernetes still takes the node for ready. Its pods may be those
-	// of a kubelet that is alive.
+	// taintWait means that Kubernetes still considers the node ready, so its pods may belong to a live kubelet.
 	taintWait   taintAction = "waits"
 	taintAdd    taintAction = "put"
 	taintRemove taintAction = "taken"
 )
 
-// decideTaint a node. Somebody else's taint is left alone, and one that somebody took off
-// is not put on again before the node was back.
+// decideTaint returns the action for a node. It never touches a taint that another client added. If an operator
+// removes antlerd's taint, it is not added again until the node has recovered.
 func decideTaint(node *corev1.Node, dead bool) taintAction {
 	_, ours := node.Annotations[annotationTaint]
 	tainted := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService })
@@ -61,15 +59,15 @@ func decideTaint(node *corev1.Node, dead bool) taintAction {
 	}
 }
 
-// taintInterval is how old what the quorum says of dead nodes may be, and between
-// two looks at a node that Kubernetes still takes for ready.
+// taintInterval is how often the set of dead nodes is polled, and how often a dead node that Kubernetes still
+// considers ready is rechecked.
 const taintInterval = 2 * time.Second
 
-// checkRBACHint is what to do where the API server refuses a taint.
-const checkRBACHint = "check that the credentials have the rights in deploy/kubernetes"
+// checkRBACHint is the next step to suggest when the API server rejects a taint update.
+const checkRBACHint = "check that the credentials have the RBAC permissions in deploy/kubernetes"
 
-// runTaints keeps the nodes' taints until ctx ends. The API server is asked only when
-// another node is dead or back, and while something is left to do.
+// runTaints reconciles the node taints until ctx is canceled. It calls the API server only when the set of dead nodes
+// has changed or the previous pass did not converge.
 func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
 	if w.Dead == nil {
 		w.runTaintCleanup(ctx, p)
@@ -92,7 +90,7 @@ func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
 			}
 
 			if err != nil {
-				err = fmt.Errorf("taint the nodes that are dead: %w: %s", err, checkRBACHint)
+				err = fmt.Errorf("taint dead nodes: %w: %s", err, checkRBACHint)
 			}
 
 			w.updateState(func(c *Connection) { c.TaintsErr = err })
@@ -106,8 +104,8 @@ func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
 	}
 }
 
-// syncTaints the dead nodes and no others, each under the name that it has in Kubernetes.
-// It reports whether one is to be looked at again.
+// syncTaints taints the dead nodes and untaints the others. It maps Antler node names to Kubernetes node names through
+// the CSINodes. It reports whether a node must be rechecked.
 func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(kind, message string)) (requeue bool, err error) {
 	nodes, err := p.CSINodes.List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -131,9 +129,9 @@ func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(k
 		case err != nil:
 			errs = append(errs, err)
 		case action == taintAdd:
-			emit("kubernetes.tainted", fmt.Sprintf("%s is dead: Kubernetes ends the pods of its node %s", id, listed.Name))
+			emit("kubernetes.tainted", fmt.Sprintf("%s is dead: tainted Kubernetes node %s so that its pods are deleted", id, listed.Name))
 		case action == taintRemove:
-			emit("kubernetes.untainted", fmt.Sprintf("%s is heard of again: Kubernetes may use its node %s", id, listed.Name))
+			emit("kubernetes.untainted", fmt.Sprintf("%s is reachable again: removed the taint from Kubernetes node %s", id, listed.Name))
 		}
 	}
 
@@ -167,16 +165,16 @@ func (p *Provisioner) syncNodeTaint(ctx context.Context, name, id string, dead b
 	}
 
 	if action == taintAdd {
-		p.Recorder.Eventf(node, corev1.EventTypeWarning, "OutOfService", "%s was not heard of for so long that it is without power, or has reset itself: its pods are ended", id)
+		p.Recorder.Eventf(node, corev1.EventTypeWarning, "OutOfService", "%s has been unreachable long enough that it is powered off or has self-fenced: its pods will be deleted", id)
 	} else {
-		p.Recorder.Eventf(node, corev1.EventTypeNormal, "InService", "%s is heard of again", id)
+		p.Recorder.Eventf(node, corev1.EventTypeNormal, "InService", "%s is reachable again", id)
 	}
 
 	return action, nil
 }
 
-// patchTaints replaces the list, which the API server can't merge: so it is refused
-// if anybody has changed the node since.
+// patchTaints replaces the node's taints, because the API server cannot merge that list. The patch includes the
+// resource version, so it fails if the node was modified concurrently.
 func (p *Provisioner) patchTaints(ctx context.Context, node *corev1.Node, annotation any, taints []corev1.Taint) error {
 	if taints == nil {
 		taints = []corev1.Taint{}

@@ -13,7 +13,7 @@ import (
 	"antler/services/kubernetes"
 )
 
-// newNode is n1 as Kubernetes knows it, by another name.
+// newNode returns the Kubernetes node of n1, which has a different name.
 func newNode(change ...func(*corev1.Node)) *corev1.Node {
 	node := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: "rack-1", UID: "u1", ResourceVersion: "1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}},
@@ -28,7 +28,7 @@ func newNode(change ...func(*corev1.Node)) *corev1.Node {
 	return node
 }
 
-func TestJudge(t *testing.T) {
+func TestDecideTaint(t *testing.T) {
 	ready := func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionTrue }
 	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfServiceTaint()) }
 	ours := func(n *corev1.Node) { n.Annotations = map[string]string{annotationTaint: "1970-01-01T00:16:40Z"} }
@@ -38,22 +38,22 @@ func TestJudge(t *testing.T) {
 		dead bool
 		want taintAction
 	}{
-		"alive":                             {newNode(ready), false, taintKeep},
-		"not heard of, and not surely dead": {newNode(), false, taintKeep},
-		"dead":                              {newNode(), true, taintAdd},
-		"dead, and its kubelet is alive":    {newNode(ready), true, taintWait},
-		"dead and tainted":                  {newNode(tainted, ours), true, taintKeep},
-		"dead, tainted by somebody else":    {newNode(tainted), true, taintKeep},
-		"dead, and somebody took it off":    {newNode(ours), true, taintKeep},
-		"back":                              {newNode(tainted, ours), false, taintRemove},
-		"back, tainted by somebody else":    {newNode(tainted), false, taintKeep},
-		"back, and somebody took it off":    {newNode(ours), false, taintRemove},
+		"alive":                                    {newNode(ready), false, taintKeep},
+		"unreachable, not confirmed dead":          {newNode(), false, taintKeep},
+		"dead":                                     {newNode(), true, taintAdd},
+		"dead, kubelet still ready":                {newNode(ready), true, taintWait},
+		"dead and tainted":                         {newNode(tainted, ours), true, taintKeep},
+		"dead, tainted by another client":          {newNode(tainted), true, taintKeep},
+		"dead, taint removed by the operator":      {newNode(ours), true, taintKeep},
+		"recovered":                                {newNode(tainted, ours), false, taintRemove},
+		"recovered, tainted by another client":     {newNode(tainted), false, taintKeep},
+		"recovered, taint removed by the operator": {newNode(ours), false, taintRemove},
 	} {
 		require.Equal(t, tc.want, decideTaint(tc.node, tc.dead), name)
 	}
 }
 
-func TestADeadNodeIsTainted(t *testing.T) {
+func TestDeadNodeIsTainted(t *testing.T) {
 	csiNode := func(name, driver string) *storagev1.CSINode {
 		return &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{
 			{Name: "disk.csi.example", NodeID: "n1"}, {Name: driver, NodeID: "n1"},
@@ -61,28 +61,28 @@ func TestADeadNodeIsTainted(t *testing.T) {
 	}
 	foreign := newNode(func(n *corev1.Node) { n.Name, n.Labels[kubernetes.TopologyKey] = "rack-2", "cluster-2" })
 	other := newNode(func(n *corev1.Node) { n.Name = "rack-3" })
-	b := newFixture(newNode(), foreign, other, csiNode("rack-1", kubernetes.DriverName), csiNode("rack-2", kubernetes.DriverName), csiNode("rack-3", "nfs.csi.example"))
+	fx := newFixture(newNode(), foreign, other, csiNode("rack-1", kubernetes.DriverName), csiNode("rack-2", kubernetes.DriverName), csiNode("rack-3", "nfs.csi.example"))
 
 	var emitted []string
 
 	pass := func(dead ...string) {
 		t.Helper()
 
-		requeue, err := b.syncTaints(t.Context(), dead, func(kind, _ string) { emitted = append(emitted, kind) })
+		requeue, err := fx.syncTaints(t.Context(), dead, func(kind, _ string) { emitted = append(emitted, kind) })
 		require.NoError(t, err)
 		require.False(t, requeue)
 	}
 	node := func(name string) *corev1.Node {
 		t.Helper()
 
-		n, err := b.api.CoreV1().Nodes().Get(t.Context(), name, metav1.GetOptions{})
+		n, err := fx.api.CoreV1().Nodes().Get(t.Context(), name, metav1.GetOptions{})
 		require.NoError(t, err)
 
 		return n
 	}
 
 	pass()
-	require.Len(t, node("rack-1").Spec.Taints, 1, "not before it is dead")
+	require.Len(t, node("rack-1").Spec.Taints, 1, "a node is not tainted before it is dead")
 
 	for range 2 {
 		pass("n1")
@@ -90,9 +90,9 @@ func TestADeadNodeIsTainted(t *testing.T) {
 		require.Equal(t, "1970-01-01T00:16:40Z", node("rack-1").Annotations[annotationTaint])
 	}
 
-	patched := slices.DeleteFunc(b.api.Actions(), func(a k8stesting.Action) bool { return !a.Matches("patch", "nodes") })
+	patched := slices.DeleteFunc(fx.api.Actions(), func(a k8stesting.Action) bool { return !a.Matches("patch", "nodes") })
 	require.Len(t, patched, 1)
-	require.Contains(t, string(patched[0].(k8stesting.PatchAction).GetPatch()), `"resourceVersion":"1"`, "it replaces the taints that it has seen")
+	require.Contains(t, string(patched[0].(k8stesting.PatchAction).GetPatch()), `"resourceVersion":"1"`, "the patch is conditional on the resource version")
 
 	require.Len(t, node("rack-2").Spec.Taints, 1, "another cluster's n1")
 	require.Len(t, node("rack-3").Spec.Taints, 1, "another driver's n1")
@@ -104,6 +104,6 @@ func TestADeadNodeIsTainted(t *testing.T) {
 	}
 
 	require.Equal(t, []string{"kubernetes.tainted", "kubernetes.untainted"}, emitted)
-	require.Contains(t, <-b.events.Events, "Warning OutOfService n1 was not heard of")
-	require.Contains(t, <-b.events.Events, "Normal InService n1 is heard of again")
+	require.Contains(t, <-fx.events.Events, "Warning OutOfService n1 has been unreachable")
+	require.Contains(t, <-fx.events.Events, "Normal InService n1 is reachable again")
 }

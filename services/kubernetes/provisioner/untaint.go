@@ -13,9 +13,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// runTaintCleanup takes antlerd's own taints off, where the policy doesn't ask for any: it
-// may have been turned off while a node was dead. The API server is asked once, and
-// again only after an error.
+// runTaintCleanup removes antlerd's taints when the policy disables tainting: the policy may have been turned off
+// while a node was dead. It makes one pass, and retries only after an error.
 func (w *Work) runTaintCleanup(ctx context.Context, p *Provisioner) {
 	for {
 		err := p.removeAllTaints(ctx, w.Tell)
@@ -24,7 +23,7 @@ func (w *Work) runTaintCleanup(ctx context.Context, p *Provisioner) {
 		}
 
 		if err != nil {
-			err = fmt.Errorf("take the taints off that nobody asks for any more: %w: %s", err, checkRBACHint)
+			err = fmt.Errorf("remove leftover out-of-service taints: %w: %s", err, checkRBACHint)
 		}
 
 		w.updateState(func(c *Connection) { c.TaintsErr = err })
@@ -41,8 +40,8 @@ func (w *Work) runTaintCleanup(ctx context.Context, p *Provisioner) {
 	}
 }
 
-// removeAllTaints this cluster's nodes, whether they are dead or not. Somebody else's taints
-// stay.
+// removeAllTaints removes antlerd's taint from this cluster's nodes, dead or not. It keeps taints that other clients
+// added.
 func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind, message string)) error {
 	nodes, err := p.Nodes.List(ctx, metav1.ListOptions{LabelSelector: kubernetes.TopologyKey + "=" + p.Cluster})
 	if err != nil {
@@ -63,14 +62,14 @@ func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind, messa
 			continue
 		}
 
-		p.Recorder.Event(node, corev1.EventTypeNormal, "InService", "dead nodes are not to be tainted any more")
-		emit("kubernetes.untainted", fmt.Sprintf("dead nodes are not to be tainted any more: Kubernetes may use its node %s as soon as it is ready", node.Name))
+		p.Recorder.Event(node, corev1.EventTypeNormal, "InService", "tainting of dead nodes is disabled")
+		emit("kubernetes.untainted", fmt.Sprintf("tainting of dead nodes is disabled: removed the taint from Kubernetes node %s, which can run pods once it is ready", node.Name))
 	}
 
 	return errors.Join(errs...)
 }
 
-// removeTaint takes antlerd's taint off a node.
+// removeTaint removes antlerd's taint and annotation from a node.
 func (p *Provisioner) removeTaint(ctx context.Context, node *corev1.Node) error {
 	ours := outOfServiceTaint()
 	remaining := slices.DeleteFunc(slices.Clone(node.Spec.Taints), func(t corev1.Taint) bool { return t.MatchTaint(&ours) && t.Value == ours.Value })

@@ -21,9 +21,8 @@ import (
 	"antler/services/kubernetes"
 )
 
-// The policy was turned off while a node was tainted, and the API server doesn't
-// answer at first.
-func TestTaintsGoWithThePolicy(t *testing.T) {
+// The policy was turned off while a node was tainted, and the first request to the API server fails.
+func TestTaintsAreRemovedWhenPolicyIsDisabled(t *testing.T) {
 	named := func(name string) func(*corev1.Node) {
 		return func(n *corev1.Node) { n.Name = name }
 	}
@@ -33,10 +32,10 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		driver := &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: "rack-4"}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: kubernetes.DriverName, NodeID: "n4"}}}}
-		b := newFixture(newNode(tainted, ours), newNode(named("rack-2"), tainted), newNode(named("rack-3"), tainted, ours, foreign), newNode(named("rack-4")), driver)
+		fx := newFixture(newNode(tainted, ours), newNode(named("rack-2"), tainted), newNode(named("rack-3"), tainted, ours, foreign), newNode(named("rack-4")), driver)
 
 		calls := 0
-		b.api.PrependReactor("list", "nodes", func(k8stesting.Action) (bool, runtime.Object, error) {
+		fx.api.PrependReactor("list", "nodes", func(k8stesting.Action) (bool, runtime.Object, error) {
 			calls++
 
 			return calls == 1, nil, errNoLease
@@ -51,12 +50,12 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 
 		go func() {
 			defer close(ended)
-			w.runTaints(ctx, b.Provisioner)
+			w.runTaints(ctx, fx.Provisioner)
 		}()
 
 		synctest.Wait()
 		require.ErrorIs(t, w.Connection().TaintsErr, errNoLease)
-		require.ErrorContains(t, w.Connection().TaintsErr, "check that the credentials have the rights")
+		require.ErrorContains(t, w.Connection().TaintsErr, "check that the credentials have the RBAC permissions")
 
 		time.Sleep(time.Hour)
 		synctest.Wait()
@@ -64,16 +63,16 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 
 		var asked []string
 
-		for _, a := range b.api.Actions() {
+		for _, a := range fx.api.Actions() {
 			asked = append(asked, a.GetVerb()+" "+a.GetResource().Resource)
 		}
 
-		require.Equal(t, []string{"list nodes", "list nodes", "patch nodes"}, asked, "no more than it takes")
+		require.Equal(t, []string{"list nodes", "list nodes", "patch nodes"}, asked, "no unnecessary requests")
 		require.Equal(t, []string{"kubernetes.untainted"}, emitted)
-		require.Contains(t, <-b.events.Events, "Normal InService dead nodes are not to be tainted any more")
+		require.Contains(t, <-fx.events.Events, "Normal InService tainting of dead nodes is disabled")
 
 		for name, taints := range map[string]int{"rack-1": 1, "rack-2": 2, "rack-3": 2, "rack-4": 1} {
-			n, err := b.api.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+			n, err := fx.api.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 			require.NoError(t, err)
 			require.Len(t, n.Spec.Taints, taints, name)
 			require.Equal(t, name == "rack-3", n.Annotations[annotationTaint] != "", name)
@@ -84,8 +83,8 @@ func TestTaintsGoWithThePolicy(t *testing.T) {
 	})
 }
 
-// Only this cluster's nodes are asked for, by a client that knows their kind.
-func TestNodesAreListedByTheirCluster(t *testing.T) {
+// The real client lists only this cluster's nodes, and can decode a NodeList.
+func TestNodesAreListedByClusterLabel(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.Equal(t, "/api/v1/nodes", r.URL.Path)
 		assert.Equal(t, kubernetes.TopologyKey+"=cluster-1", r.URL.Query().Get("labelSelector"))
