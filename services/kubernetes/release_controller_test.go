@@ -56,7 +56,7 @@ func (r *fakeCluster) setDead(dead string) {
 	r.dead = dead
 }
 
-// Emit implements Events.
+// Emit implements events.Emitter.
 func (r *fakeCluster) Emit(kind events.Kind, epoch uint64, message string) {
 	r.events <- fmt.Sprintf("%s@%d: %s", kind, epoch, message)
 }
