@@ -251,7 +251,7 @@ func TestDeleteRejectsAttachedVolume(t *testing.T) {
 
 	_, err := fx.controller.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: handle})
 	requireCode(t, codes.FailedPrecondition, err)
-	require.ErrorContains(t, err, "it is used on n1")
+	require.ErrorContains(t, err, "the volume is attached to n1")
 }
 
 // After mfsmount restarts, a stale bind mount is replaced by one from the new mount.
