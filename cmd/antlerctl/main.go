@@ -1,5 +1,4 @@
-// Command antlerctl is for the people who run a cluster. `antlerctl --help`
-// says what it can do.
+// Command antlerctl is the command-line client for Antler clusters. Run `antlerctl --help` for its commands.
 package main
 
 import (

@@ -19,20 +19,20 @@ func (a *app) volumeAdopt() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "adopt NAME --from PATH",
-		Short: "Make a directory that is in MooseFS a volume, with what is in it",
-		Long: `Make a directory that is elsewhere in the same MooseFS a volume: one that another
-provisioner has made, for example. It is moved, not copied, so first end what uses it
-under its old path. PATH begins at the root of MooseFS, not at that of a node, and has
-no ".." or links in it.
+		Short: "Turn an existing MooseFS directory into a volume",
+		Long: `Turn a directory elsewhere in the same MooseFS into a volume, for example one that another
+provisioner created. The directory is moved, not copied, so first stop everything that
+uses its old path. PATH starts at the MooseFS root, not at a node's root, and must not
+contain ".." or symbolic links.
 
-Owners and modes stay. What is already in it keeps its copies and its trash time until
-you change them there ("mfssetsclass -r").
+Owners and modes are preserved. Existing files keep their number of copies and their trash
+time until you change them ("mfssetsclass -r").
 
-If it is interrupted nothing is lost: do it again.`,
+An interruption loses nothing: run the command again.`,
 		Example: "  antlerctl volume adopt photos --from /pvc-0815 --size 200GiB\n  antlerctl volume adopt photos --from /exports/shop-photos-pvc-0815",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Name, request.SizeBytes = given[0], uint64(size)
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Name, request.SizeBytes = argv[0], uint64(size)
 
 			if cmd.Flags().Changed("trash-time") {
 				request.TrashTime = durationpb.New(trash)
@@ -43,15 +43,15 @@ If it is interrupted nothing is lost: do it again.`,
 				return err
 			}
 
-			return a.showChanged(reply)
+			return a.showVolumeResponse(reply)
 		},
 	}
-	cmd.Flags().StringVar(&request.From, "from", "", "the directory's path below the root of MooseFS")
-	cmd.Flags().Var(&size, "size", "the most that it may hold, not less than it does: "+sizeHelp+" (default: the quota that it has)")
-	cmd.Flags().Uint64Var(&request.InodeLimit, "inodes", 0, "the most files and directories that it may hold (default: the quota that it has, or any number)")
-	cmd.Flags().Uint32Var(&request.Copies, "copies", 0, "copies of what is written from now on, 1 to 9 (default: the cluster's)")
-	cmd.Flags().StringVar(&request.StorageClass, "storage-class", "", "a storage class of MooseFS, instead of --copies")
-	cmd.Flags().DurationVar(&trash, "trash-time", 0, "how long files that are made from now on can be had back once deleted (default: the cluster's)")
+	cmd.Flags().StringVar(&request.From, "from", "", "path of the directory, from the MooseFS root")
+	cmd.Flags().Var(&size, "size", "size quota, at least the current usage: "+sizeHelp+" (default: the directory's quota)")
+	cmd.Flags().Uint64Var(&request.InodeLimit, "inodes", 0, "maximum number of files and directories (default: the directory's quota, or unlimited)")
+	cmd.Flags().Uint32Var(&request.Copies, "copies", 0, "number of copies of new data, 1 to 9 (default: the cluster setting)")
+	cmd.Flags().StringVar(&request.StorageClass, "storage-class", "", "MooseFS storage class, instead of --copies")
+	cmd.Flags().DurationVar(&trash, "trash-time", 0, "how long new files stay recoverable after deletion (default: the cluster setting)")
 	_ = cmd.MarkFlagRequired("from")
 
 	return cmd

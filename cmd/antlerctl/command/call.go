@@ -6,63 +6,69 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	antlerv1 "antler/api/antler/v1"
 )
 
-// patience is how long a person waits before asking whether it hangs.
-const patience = 2 * time.Second
+// waitNoticeInterval is how often a slow command reports that it is still waiting.
+const waitNoticeInterval = 2 * time.Second
 
-// call connects, makes one call and returns its answer. When that takes long it
-// says so.
-func call[C, Request, Reply any](ctx context.Context, a *app, client func(grpc.ClientConnInterface) C,
+// call connects, makes one unary call and returns its response. It prints notices while the call is slow.
+func call[C, Request, Reply any](ctx context.Context, a *app, newStub func(grpc.ClientConnInterface) C,
 	method func(C, context.Context, Request, ...grpc.CallOption) (Reply, error), request Request,
 ) (Reply, error) {
-	var none Reply
+	var zero Reply
 
-	ctx, cancel := a.deadline(ctx, callWait)
+	ctx, cancel := a.withTimeout(ctx, defaultTimeout)
 	defer cancel()
 
-	defer a.reassure("waiting for an answer")()
+	defer a.startWaitNotices("waiting for a response")()
 
-	ctx, conn, err := a.connect(ctx)
+	conn, err := a.connect(ctx)
 	if err != nil {
-		return none, err
+		return zero, err
 	}
-	defer conn.end()
+	defer closeConn(conn)
 
-	return method(client(conn), ctx, request)
+	return method(newStub(conn), ctx, request)
 }
 
-// note tells a person what goes on. A program is told of errors only.
+func (a *app) clusterStatus(ctx context.Context) (*antlerv1.ClusterStatus, error) {
+	reply, err := call(ctx, a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+
+	return reply.GetCluster(), err
+}
+
+// note prints a progress message to stderr. With JSON or YAML output it prints nothing, so stderr carries only errors.
 func (a *app) note(format string, args ...any) {
 	if a.output == formatTable {
 		_, _ = fmt.Fprintf(a.Err, format+"\n", args...)
 	}
 }
 
-// reassure says every two seconds that it is still being waited, until the
-// function it returns is called.
-func (a *app) reassure(doing string) (stop func()) {
-	began := a.Now()
-	ended, done := make(chan struct{}), make(chan struct{})
+// startWaitNotices prints message and the elapsed time every waitNoticeInterval, until stop is called.
+func (a *app) startWaitNotices(message string) (stop func()) {
+	start := a.Now()
+	quit, done := make(chan struct{}), make(chan struct{})
 
 	go func() {
 		defer close(done)
 
-		ticker := time.NewTicker(patience)
+		ticker := time.NewTicker(waitNoticeInterval)
 		defer ticker.Stop()
 
 		for {
 			select {
-			case <-ended:
+			case <-quit:
 				return
 			case <-ticker.C:
-				a.note("%s (%s)", doing, a.Now().Sub(began).Round(time.Second))
+				a.note("%s (%s)", message, a.Now().Sub(start).Round(time.Second))
 			}
 		}
 	}()
 
 	return func() {
-		close(ended)
+		close(quit)
 		<-done
 	}
 }

@@ -58,8 +58,8 @@ func run(t *testing.T, ctx context.Context, home string, args ...string) (code i
 	return code, stdout.String(), stderr.String()
 }
 
-// generated runs `gen config` and returns the directory.
-func generated(t *testing.T) string {
+// generateConfig runs `gen config` and returns the output directory.
+func generateConfig(t *testing.T) string {
 	t.Helper()
 
 	dir := t.TempDir()
@@ -73,8 +73,8 @@ func generated(t *testing.T) string {
 	return dir
 }
 
-func TestGenConfigMakesFilesThatLoad(t *testing.T) {
-	dir := generated(t)
+func TestGenConfigWritesLoadableFiles(t *testing.T) {
+	dir := generateConfig(t)
 
 	for _, name := range []string{"n1", "n2", "n3"} {
 		_, err := config.LoadFile(filepath.Join(dir, name+".yaml"), time.Now())
@@ -104,28 +104,28 @@ func TestGenConfigForTalos(t *testing.T) {
 	require.Contains(t, errs, "which would keep their old certificates: add --talos")
 }
 
-func TestGenConfigKeepsItsClusterFile(t *testing.T) {
+func TestGenConfigDoesNotOverwriteClusterFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "admin.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(clusterFile), 0o600))
 
 	code, _, errs := run(t, t.Context(), "", "gen", "config", path, "-o", dir)
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs, "a file that would be made in its place")
+	require.Contains(t, errs, "a generated file would overwrite ")
 
 	kept, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, clusterFile, string(kept))
 }
 
-func TestGenConfigIsNoPrinter(t *testing.T) {
+func TestGenConfigRejectsFormatAsDirectory(t *testing.T) {
 	code, _, errs := run(t, t.Context(), "", "gen", "config", "cluster.yaml", "-o", "json")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errs, "here it names the directory")
+	require.Contains(t, errs, "-o is the output directory")
 	require.NoDirExists(t, "json")
 }
 
-func TestGenConfigWritesNothingThatIsWrong(t *testing.T) {
+func TestGenConfigWritesNothingForInvalidInput(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"unknown key", "title: home\n", `unknown key "title"`},
 		{"even voters", strings.ReplaceAll(clusterFile, "- {name: n3, address: 10.5.0.3, chunks: [{device: /dev/vdc}]}\n", ""), "2 voters (n1, n2) are an even number"},
@@ -144,7 +144,7 @@ func TestGenConfigWritesNothingThatIsWrong(t *testing.T) {
 }
 
 func TestGenCert(t *testing.T) {
-	dir := generated(t)
+	dir := generateConfig(t)
 	path := filepath.Join(dir, "bob.yaml")
 
 	code, _, errs := run(t, t.Context(), "", "gen", "cert", "--ca", filepath.Join(dir, "ca.yaml"), "--name", "bob", "-o", path)
@@ -163,16 +163,16 @@ func TestGenCert(t *testing.T) {
 	require.Equal(t, "antlerctl: --role root: use admin or reader\n", errs)
 }
 
-// fakeNode answers as a node would.
+// fakeNode is a fake antlerd API server.
 type fakeNode struct {
 	antlerv1.UnimplementedClusterServiceServer
 	antlerv1.UnimplementedNodeServiceServer
 	antlerv1.UnimplementedVolumeServiceServer
 
-	// status instead of a healthy one.
+	// status, if set, replaces the default healthy status.
 	status *antlerv1.ClusterStatus
-	// deaf are the nodes that fail when they are asked for their services.
-	deaf []string
+	// failing lists the nodes for which ListServices fails.
+	failing []string
 }
 
 func (n *fakeNode) GetStatus(context.Context, *antlerv1.GetStatusRequest) (*antlerv1.GetStatusResponse, error) {
@@ -204,11 +204,11 @@ func (*fakeNode) WatchEvents(request *antlerv1.WatchEventsRequest, stream antler
 
 func (*fakeNode) Switchover(request *antlerv1.SwitchoverRequest, stream antlerv1.ClusterService_SwitchoverServer) error {
 	if request.Target == "n3" {
-		answer, _ := status.New(codes.FailedPrecondition, "switch over to n3: it is not up to date").WithDetails(
+		response, _ := status.New(codes.FailedPrecondition, "switch over to n3: it is not up to date").WithDetails(
 			&errdetails.ErrorInfo{Reason: "X", Domain: "antler"},
 			&errdetails.Help{Links: []*errdetails.Help_Link{{Description: "wait until it is"}}})
 
-		return answer.Err()
+		return response.Err()
 	}
 
 	err := stream.Send(&antlerv1.SwitchoverResponse{Progress: &antlerv1.Progress{Event: event(1), Elapsed: durationpb.New(430 * time.Millisecond)}})
@@ -224,6 +224,10 @@ func (*fakeNode) ReplaceNode(_ context.Context, request *antlerv1.ReplaceNodeReq
 		return nil, badField("node", "there is no such node")
 	}
 
+	if request.Forget != "" && request.Forget != "OLD" {
+		return nil, badField("forget", "is not the old store")
+	}
+
 	return &antlerv1.ReplaceNodeResponse{
 		Node: request.Node, OldStore: "OLD", NewStore: "NEW", GivenUp: []string{"store OLD"},
 		Replica: &antlerv1.Replica{Phase: "blank"}, Done: request.Forget == "OLD" && request.Reason != "",
@@ -232,7 +236,7 @@ func (*fakeNode) ReplaceNode(_ context.Context, request *antlerv1.ReplaceNodeReq
 
 func (*fakeNode) ResolveSplitBrain(_ context.Context, request *antlerv1.ResolveSplitBrainRequest) (*antlerv1.ResolveSplitBrainResponse, error) {
 	return &antlerv1.ResolveSplitBrainResponse{
-		Keep:    &antlerv1.SplitBrainSide{Node: request.Keep, Version: 90, Story: []string{"it serves"}},
+		Keep:    &antlerv1.SplitBrainSide{Node: request.Keep, Version: 90, Story: []string{"it is active"}},
 		Discard: &antlerv1.SplitBrainSide{Node: "n1", Version: 95, Time: timestamppb.New(time.Unix(0, 0)), Story: []string{"it reaches 95", "it was down"}},
 		Saved:   "n1/backup-replica-7-95", GivenUp: []string{"what only n1 has"}, Recorded: request.Discard == "n1" && request.Reason != "",
 	}, nil
@@ -251,11 +255,11 @@ func (*fakeNode) Expand(_ context.Context, request *antlerv1.VolumeServiceExpand
 }
 
 func badField(field, why string) error {
-	answer, _ := status.New(codes.InvalidArgument, field+": "+why).WithDetails(
+	response, _ := status.New(codes.InvalidArgument, field+": "+why).WithDetails(
 		&errdetails.ErrorInfo{Reason: "BAD_FIELD", Domain: "antler"},
 		&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: why}}})
 
-	return answer.Err()
+	return response.Err()
 }
 
 func (*fakeNode) Release(_ context.Context, request *antlerv1.VolumeServiceReleaseRequest) (*antlerv1.VolumeServiceReleaseResponse, error) {
@@ -265,9 +269,9 @@ func (*fakeNode) Release(_ context.Context, request *antlerv1.VolumeServiceRelea
 	case request.Node == "n3":
 		return &antlerv1.VolumeServiceReleaseResponse{Done: true}, nil
 	case request.Node == "n2" && !request.Force:
-		answer, _ := status.New(codes.FailedPrecondition, "n2 was heard of").WithDetails(&errdetails.ErrorInfo{Reason: "NODE_ALIVE", Domain: "antler"})
+		response, _ := status.New(codes.FailedPrecondition, "n2 is reachable").WithDetails(&errdetails.ErrorInfo{Reason: "NODE_ALIVE", Domain: "antler"})
 
-		return nil, answer.Err()
+		return nil, response.Err()
 	}
 
 	return &antlerv1.VolumeServiceReleaseResponse{
@@ -279,7 +283,7 @@ func (*fakeNode) Release(_ context.Context, request *antlerv1.VolumeServiceRelea
 func (*fakeNode) GetResources(_ context.Context, request *antlerv1.GetResourcesRequest) (*antlerv1.GetResourcesResponse, error) {
 	switch request.Type {
 	case "":
-		return &antlerv1.GetResourcesResponse{Node: "n2", Resources: []*antlerv1.Resource{{Id: "replicastatuses.antler", Name: "replica", Meaning: "DRBD as it is"}}}, nil
+		return &antlerv1.GetResourcesResponse{Node: "n2", Resources: []*antlerv1.Resource{{Id: "replicastatuses.antler", Name: "replica", Meaning: "DRBD state"}}}, nil
 	case "backup":
 		return &antlerv1.GetResourcesResponse{Node: "n2"}, nil
 	}
@@ -289,8 +293,7 @@ func (*fakeNode) GetResources(_ context.Context, request *antlerv1.GetResourcesR
 	}}, nil
 }
 
-// cluster starts n2 on loopback; n1 and n3 are down. It returns the path of a
-// client configuration for it.
+// cluster starts n2 on loopback and returns the path of a client configuration for it. n1 and n3 are down.
 func cluster(t *testing.T) string {
 	t.Helper()
 
@@ -300,7 +303,7 @@ func cluster(t *testing.T) string {
 func clusterWith(t *testing.T, node *fakeNode) string {
 	t.Helper()
 
-	dir := generated(t)
+	dir := generateConfig(t)
 
 	cfg, err := config.LoadFile(filepath.Join(dir, "n2.yaml"), time.Now())
 	require.NoError(t, err)
@@ -323,7 +326,7 @@ func clusterWith(t *testing.T, node *fakeNode) string {
 
 	t.Cleanup(server.Stop)
 
-	// A port that nobody listens on.
+	// A port with no listener.
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, closed.Close())
@@ -335,7 +338,7 @@ func clusterWith(t *testing.T, node *fakeNode) string {
 	client.Endpoints = []config.Endpoint{
 		{Node: "n1", Address: closed.Addr().String()},
 		{Node: "n2", Address: listener.Addr().String()},
-		// Another node behind the address of n2 is noticed.
+		// n3 points at n2's listener, which certificate verification must reject.
 		{Node: "n3", Address: listener.Addr().String()},
 	}
 
@@ -346,12 +349,12 @@ func clusterWith(t *testing.T, node *fakeNode) string {
 	return path
 }
 
-func TestTheNextNodeIsAsked(t *testing.T) {
+func TestStatusFailsOverToNextEndpoint(t *testing.T) {
 	path := cluster(t)
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "status")
 	require.Equal(t, exitOK, code, errs)
-	require.Contains(t, out, "cluster  home is OK\nserves   n1 since")
+	require.Contains(t, out, "cluster  home is OK\nactive   n1 since")
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "status", "-o", "json")
 	require.Equal(t, exitOK, code, errs)
@@ -370,7 +373,7 @@ func TestTheNextNodeIsAsked(t *testing.T) {
 	require.Equal(t, "n1", decoded.Cluster.Serving.Node)
 }
 
-func TestConfigurationIsFoundAtHome(t *testing.T) {
+func TestConfigDefaultsToHomeDirectory(t *testing.T) {
 	home := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(home, ".antler"), 0o700))
 	require.NoError(t, os.Rename(cluster(t), filepath.Join(home, ".antler", "config.yaml")))
@@ -379,12 +382,12 @@ func TestConfigurationIsFoundAtHome(t *testing.T) {
 	require.Equal(t, exitOK, code, errs)
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestConnectionErrors(t *testing.T) {
 	path := cluster(t)
 
 	code, _, errs := run(t, t.Context(), "", "-c", path, "status", "-n", "n1")
 	require.Equal(t, exitFailed, code)
-	require.Regexp(t, `^antlerctl: no node of cluster home answers:\n  n1 at 127\.0\.0\.1:\d+: .*connection refused\nAre they on, and can this machine reach them\?\n$`, errs)
+	require.Regexp(t, `^antlerctl: cannot connect to cluster home:\n  n1 at 127\.0\.0\.1:\d+: .*connection refused\nCheck that the nodes are powered on and reachable from this machine\n$`, errs)
 
 	code, _, errs = run(t, t.Context(), "", "-c", path, "status", "-n", "n3")
 	require.Equal(t, exitFailed, code)
@@ -392,21 +395,21 @@ func TestNobodyAnswers(t *testing.T) {
 
 	code, _, errs = run(t, t.Context(), "", "-c", path, "status", "-n", "n9")
 	require.Equal(t, exitUsage, code)
-	require.Equal(t, "antlerctl: no node is called \"n9\": name one of n1, n2, n3\n", errs)
+	require.Equal(t, "antlerctl: unknown node \"n9\": use one of n1, n2, n3\n", errs)
 
 	code, _, errs = run(t, t.Context(), "", "status")
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs, "no client configuration: give one with --config")
+	require.Contains(t, errs, "no client configuration: set --config")
 }
 
-func TestCertificateThatHasEnded(t *testing.T) {
+func TestExpiredCertificateIsRejected(t *testing.T) {
 	var errs bytes.Buffer
 
 	code := Execute(t.Context(), Environment{
 		Out: io.Discard, Err: &errs, Now: func() time.Time { return time.Now().AddDate(2, 0, 0) }, Getenv: func(string) string { return "" },
-	}, []string{"status", "--config", filepath.Join(generated(t), "admin.yaml")})
+	}, []string{"status", "--config", filepath.Join(generateConfig(t), "admin.yaml")})
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs.String(), "its certificate ended on "+time.Now().UTC().Add(365*24*time.Hour).Format(time.DateOnly))
+	require.Contains(t, errs.String(), "the certificate expired on "+time.Now().UTC().Add(365*24*time.Hour).Format(time.DateOnly))
 	require.Contains(t, errs.String(), "antlerctl gen config")
 }
 
@@ -415,7 +418,7 @@ func TestSwitchoverShowsProgress(t *testing.T) {
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "switchover")
 	require.Equal(t, exitOK, code, errs)
-	require.Regexp(t, `^  0\.43 s  n1     authority\.granted              6  epoch 6 granted to n2\nn2 serves in epoch 6, after 1\.9 s\nthe cluster is whole, after 0\.\d s\n$`, out)
+	require.Regexp(t, `^  0\.43 s  n1     authority\.granted              6  epoch 6 granted to n2\nn2 is active in epoch 6 \(took 1\.9 s\)\nthe cluster is healthy \(took 0\.\d s\)\n$`, out)
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "switchover", "-o", "json")
 	require.Equal(t, exitOK, code, errs)
@@ -445,26 +448,26 @@ func TestEvents(t *testing.T) {
 	require.Equal(t, exitUsage, code)
 }
 
-// lineCounter cancels when it has seen enough lines, as a person would.
+// lineCounter cancels a context after a number of lines, like a user who presses Ctrl-C.
 type lineCounter struct {
 	bytes.Buffer
-	enough int
+	limit  int
 	cancel context.CancelFunc
 }
 
 func (l *lineCounter) Write(p []byte) (int, error) {
 	n, err := l.Buffer.Write(p)
-	if bytes.Count(l.Bytes(), []byte("\n")) >= l.enough {
+	if bytes.Count(l.Bytes(), []byte("\n")) >= l.limit {
 		l.cancel()
 	}
 
 	return n, err
 }
 
-func TestInterruptIsQuiet(t *testing.T) {
+func TestInterruptPrintsNoError(t *testing.T) {
 	path := cluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	out := &lineCounter{enough: 2, cancel: cancel}
+	out := &lineCounter{limit: 2, cancel: cancel}
 
 	var errs bytes.Buffer
 
@@ -495,18 +498,18 @@ func TestGet(t *testing.T) {
 
 	code, out, _ = run(t, t.Context(), "", "-c", path, "get")
 	require.Equal(t, exitOK, code)
-	require.Equal(t, "TYPE     WHAT IT SAYS\nreplica  DRBD as it is\n", out)
+	require.Equal(t, "TYPE     DESCRIPTION\nreplica  DRBD state\n", out)
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "get", "backup")
 	require.Equal(t, exitOK, code)
 	require.Empty(t, out)
-	require.Equal(t, "there is no backup on n2: `antlerctl get` says what each type is about\n", errs)
+	require.Equal(t, "no backup found on n2: `antlerctl get` describes each type\n", errs)
 }
 
-func TestWhatANodeDoesNotOffer(t *testing.T) {
+func TestUnimplementedMethodError(t *testing.T) {
 	code, _, errs := run(t, t.Context(), "", "-c", cluster(t), "volume", "list")
 	require.Equal(t, exitFailed, code)
-	require.Equal(t, "antlerctl: the node does not offer this: method List not implemented\n", errs)
+	require.Equal(t, "antlerctl: the node does not support this request: method List not implemented\n", errs)
 }
 
 func TestVersion(t *testing.T) {
@@ -517,14 +520,14 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// A person is warned beside the answer, a program in it.
+// Warnings go to stderr for the table format, and into the response for JSON.
 func TestVolumeWarnings(t *testing.T) {
 	path := cluster(t)
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "volume", "expand", "photos", "--size", "1TiB")
 	require.Equal(t, exitOK, code)
 	require.Regexp(t, `(?m)^photos +1 TiB `, out)
-	require.Equal(t, "warning: add a chunkserver\n", errs)
+	require.Equal(t, "WARNING: add a chunkserver\n", errs)
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "volume", "expand", "photos", "--size", "1TiB", "-o", "json")
 	require.Equal(t, exitOK, code)

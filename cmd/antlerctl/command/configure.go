@@ -1,194 +1,104 @@
 package command
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	antlerv1 "antler/api/antler/v1"
-	"antler/api/config"
+	"antler/api/client"
 )
 
-const configureHelp = `Give nodes the configuration that "antlerctl gen config" made anew for them, one after
-the other: the one that serves last. Each file says which node it is for.
+const configureHelp = `Apply configuration files from "antlerctl gen config", one node at a time and the active
+node last. Each file names the node that it is for.
 
-It is checked whole before anything is touched. Most of what changes about the cluster
-(its nodes and their addresses, certificates, backups) is taken over by antlerd alone,
-and what the node runs goes on. For anything else the machine restarts in order, once
-the cluster can do without it; --force has it restart all the same. Another floating
-address takes --force and all nodes' files, and stops the service until all have it.
+A node validates the whole file before it changes anything. Most cluster changes (nodes
+and their addresses, certificates, backups) restart only antlerd, and the node's services
+keep running. Any other change reboots the machine cleanly, once the cluster can tolerate
+its absence; --force reboots it regardless. Changing the floating address requires
+--force and the files of all nodes, and interrupts service until all nodes have it.
 
-A node that has the configuration already is left alone, so it may be repeated. On Talos
-the configuration is part of the machine's: talosctl patch mc.`
-
-const (
-	// configureWait is the default of --timeout, for one node.
-	configureWait = 15 * time.Minute
-	// configurePoll is between two looks at a node that takes over its configuration.
-	configurePoll = time.Second
-	// healthyWait is what a node gets to be healthy with it. More nodes may have to have
-	// theirs first.
-	healthyWait = time.Minute
-)
+Nodes that already have their configuration are skipped, so the command is safe to
+repeat. --timeout applies to each node (default 15m). On Talos the configuration is part
+of the machine configuration: use "talosctl patch mc" instead.`
 
 func (a *app) nodeConfigure() *cobra.Command {
 	force := false
 
 	cmd := &cobra.Command{
 		Use:     "configure FILE...",
-		Short:   "Give nodes another configuration, one after the other",
+		Short:   "Apply new configuration files, one node at a time",
 		Long:    configureHelp,
 		Example: "  antlerctl node configure home/n1.yaml home/n2.yaml home/n3.yaml",
 		Args:    args(cobra.MinimumNArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			// Before any node is bothered.
-			files, err := readNodeFiles(given)
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			// Read all files before any node is contacted.
+			configs, err := readNodeConfigs(argv)
 			if err != nil {
 				return err
 			}
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 
-			serving := reply.GetCluster().GetServing().GetNode()
-			slices.SortStableFunc(files, func(x, y nodeFile) int { return last(x.node, serving) - last(y.node, serving) })
+			options := client.ConfigureOptions{Force: force}
+			options.Timeout, options.OnProgress, options.OnResult = a.timeout, a.showConfigureProgress, a.showConfigureResult
 
-			for _, file := range files {
-				err = a.configureInTurn(cmd.Context(), file, force)
-				if err != nil {
-					return fmt.Errorf("%s: %w", file.node, err)
-				}
+			options.Status, err = a.clusterStatus(cmd.Context())
+			if err != nil {
+				return err
 			}
 
-			return nil
+			return c.Configure(cmd.Context(), configs, options)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "restart a machine though the cluster needs it")
+	cmd.Flags().BoolVar(&force, "force", false, "reboot a node even if the cluster cannot tolerate its absence")
 
 	return cmd
 }
 
-// last is 1 for the one that comes last.
-func last(node, serving string) int {
-	if node == serving {
-		return 1
-	}
-
-	return 0
-}
-
-// nodeFile is a node's configuration as it lies here.
-type nodeFile struct {
-	node    string
-	content []byte
-}
-
-func readNodeFiles(paths []string) ([]nodeFile, error) {
-	files := make([]nodeFile, 0, len(paths))
+func readNodeConfigs(paths []string) ([]client.NodeConfig, error) {
+	configs := make([]client.NodeConfig, 0, len(paths))
 
 	for _, path := range paths {
 		content, err := os.ReadFile(path)
 		if err != nil {
-			return nil, fmt.Errorf("%w; nothing was done", err)
+			return nil, fmt.Errorf("%w; nothing was changed", err)
 		}
 
-		cfg, err := config.Load(content)
-		if err == nil && cfg.Node.Name == "" {
-			err = errors.New("it names no node")
-		}
-
+		cfg, err := client.ParseNodeConfig(content)
 		if err != nil {
-			return nil, fmt.Errorf("%s is not a node's configuration, as `antlerctl gen config` makes it: %w; nothing was done", path, err)
+			return nil, fmt.Errorf("%s is not a node configuration from `antlerctl gen config`: %w; nothing was changed", path, err)
 		}
 
-		files = append(files, nodeFile{cfg.Node.Name, content})
+		configs = append(configs, cfg)
 	}
 
-	return files, nil
+	return configs, nil
 }
 
-// configureInTurn waits until the cluster can do without the node, if it has to.
-func (a *app) configureInTurn(ctx context.Context, file nodeFile, force bool) error {
-	ctx, cancel := a.deadline(ctx, configureWait)
-	defer cancel()
-
-	return a.inTurn(ctx, file.node, func(one *app) error {
-		reply, err := one.configure(ctx, &antlerv1.ConfigureRequest{Config: file.content, Force: force})
-		if err != nil {
-			return err
-		}
-
-		return one.awaitConfigured(ctx, file, reply)
-	})
+func (a *app) showConfigureProgress(p client.Progress) {
+	switch p.Stage {
+	case client.StageWaiting:
+		a.note("%s: waiting: %s", p.Node, p.Detail)
+	case client.StageRebooting:
+		a.note("%s: configuration written; rebooting", p.Node)
+	case client.StageRestartingDaemon:
+		a.note("%s: configuration written; restarting antlerd", p.Node)
+	}
 }
 
-func (a *app) configure(ctx context.Context, request *antlerv1.ConfigureRequest) (*antlerv1.ConfigureResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callWait)
-	defer cancel()
-
-	ctx, conn, err := a.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.end()
-
-	return antlerv1.NewNodeServiceClient(conn).Configure(ctx, request)
-}
-
-// configured is how it ended on one node.
-type configured struct {
-	Node string `json:"node"`
-	// Changed is false where the node had the configuration already.
-	Changed bool `json:"changed"`
-	// Missing is what keeps the node from being healthy; other nodes may have to have
-	// their configuration first.
-	Missing string `json:"missing"`
-}
-
-// awaitConfigured waits until the node runs with it and is healthy.
-func (a *app) awaitConfigured(ctx context.Context, file nodeFile, first *antlerv1.ConfigureResponse) error {
-	if first.GetInForce() {
-		return a.showResult(configured{a.node, false, first.GetMissing()}, a.node+": has this configuration already")
+func (a *app) showConfigureResult(r client.ConfigureResult) error {
+	if !r.Changed {
+		return a.showResult(r, r.Node+": configuration unchanged")
 	}
 
-	what := "antlerd starts anew"
-	if first.GetRestartsMachine() {
-		what = "the machine restarts"
+	text := r.Node + ": configuration applied"
+	if r.Missing != "" {
+		text += "; " + r.Missing
 	}
 
-	a.note("%s: the configuration is written; %s", a.node, what)
-
-	since := time.Time{}
-
-	for {
-		err := pause(ctx, configurePoll)
-		if err != nil {
-			return fmt.Errorf("it has not come back with its new configuration: %w: look at `antlerctl status`", err)
-		}
-
-		now, err := a.configure(ctx, &antlerv1.ConfigureRequest{Config: file.content, Check: true})
-		if err != nil || !now.GetInForce() {
-			continue // it is going down, or not back yet
-		}
-
-		if since.IsZero() {
-			since = a.Now()
-		}
-
-		if now.GetMissing() == "" || a.Now().Sub(since) > healthyWait {
-			text := a.node + ": the configuration is in force"
-			if now.GetMissing() != "" {
-				text += "; " + now.GetMissing()
-			}
-
-			return a.showResult(configured{a.node, true, now.GetMissing()}, text)
-		}
-	}
+	return a.showResult(r, text)
 }

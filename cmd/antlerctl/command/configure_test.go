@@ -11,19 +11,19 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// Configure takes every file, and has it in force once it is asked again.
+// Configure accepts any file, and reports it as applied to the check that follows.
 func (*fakeNode) Configure(_ context.Context, request *antlerv1.ConfigureRequest) (*antlerv1.ConfigureResponse, error) {
 	return &antlerv1.ConfigureResponse{Node: "n2", InForce: request.Check}, nil
 }
 
-func TestConfigureWaitsUntilItIsInForce(t *testing.T) {
+func TestConfigureWaitsUntilApplied(t *testing.T) {
 	path := cluster(t)
 	own := filepath.Join(filepath.Dir(path), "n2.yaml")
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "node", "configure", own)
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, "n2: the configuration is in force\n", out)
-	require.Contains(t, errs, "n2: the configuration is written; antlerd starts anew")
+	require.Equal(t, "n2: configuration applied\n", out)
+	require.Contains(t, errs, "n2: configuration written; restarting antlerd")
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "node", "configure", own, "-o", "json")
 	require.Equal(t, exitOK, code, errs)
@@ -40,6 +40,6 @@ func TestConfigureReadsAllFilesFirst(t *testing.T) {
 		code, out, errs := run(t, t.Context(), "", "-c", path, "node", "configure", filepath.Join(dir, "n2.yaml"), wrong)
 		require.Equal(t, exitFailed, code)
 		require.Empty(t, out)
-		require.Contains(t, errs, "nothing was done")
+		require.Contains(t, errs, "nothing was changed")
 	}
 }

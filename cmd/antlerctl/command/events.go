@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/client"
 )
 
 func (a *app) eventsCommand() *cobra.Command {
@@ -21,11 +22,11 @@ func (a *app) eventsCommand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "What happened on all nodes, in order; -f: and what happens",
-		Long: `Show the events that the nodes have kept (2,000 each, since antlerd's start there),
-in the order of the nodes' clocks. With --node, those of one node.
+		Short: "Show or follow cluster events",
+		Long: `Show the events of all nodes, ordered by the nodes' clocks. With --node, show those of one
+node. Each node keeps its last 2,000 events since antlerd started.
 
-With -o json each event is one line.`,
+With -o json, each event is one line.`,
 		Example: "  antlerctl events --since 10m\n  antlerctl events -f --tail 5\n  antlerctl events -n n2 -o json | jq 'select(.event.kind == \"authority.granted\")'",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,9 +44,9 @@ With -o json each event is one line.`,
 			return a.watchEvents(cmd, request)
 		},
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on until Ctrl-C")
-	cmd.Flags().StringVar(&since, "since", "", "leave out what is older: a time (2026-01-02T15:04:05Z) or a span (10m)")
-	cmd.Flags().Uint32Var(&tail, "tail", 0, "leave out all but the last so many past events (0: none)")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new events until Ctrl-C")
+	cmd.Flags().StringVar(&since, "since", "", "omit events older than a time (2026-01-02T15:04:05Z) or a duration (10m)")
+	cmd.Flags().Uint32Var(&tail, "tail", 0, "number of past events to show (0: all)")
 
 	return cmd
 }
@@ -58,14 +59,14 @@ func (a *app) parseSince(text string) (time.Time, error) {
 
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, usageError{fmt.Errorf("--since %s: write a time such as 2026-01-02T15:04:05Z, or a span such as 10m", text)}
+		return at, usageError{fmt.Errorf("--since %s: use a time such as 2026-01-02T15:04:05Z, or a duration such as 10m", text)}
 	}
 
 	return at, nil
 }
 
 func (a *app) watchEvents(cmd *cobra.Command, request *antlerv1.WatchEventsRequest) error {
-	call := func(ctx context.Context, conn *session) (antlerv1.ClusterService_WatchEventsClient, error) {
+	call := func(ctx context.Context, conn *client.Conn) (antlerv1.ClusterService_WatchEventsClient, error) {
 		return antlerv1.NewClusterServiceClient(conn).WatchEvents(ctx, request)
 	}
 
@@ -77,7 +78,7 @@ func (a *app) watchEvents(cmd *cobra.Command, request *antlerv1.WatchEventsReque
 	})
 }
 
-// eventLine is an event without its time.
+// eventLine formats an event without its time.
 func eventLine(event *antlerv1.Event) string {
 	epoch := "-"
 	if event.GetEpoch() > 0 {

@@ -11,18 +11,19 @@ import (
 	"antler/image/flash"
 )
 
-const flashHelp = `Write the image and a node's configuration to a card, and read back what was
-written. The image may be packed (.img.xz). Instead of a card a file may be named,
-which is made, for a virtual machine.
+const flashHelp = `Write an image and a node configuration to a card, and verify them by reading them back.
+The image may be compressed (.img.xz). TARGET may also be a file, which is created as
+the disk of a virtual machine.
 
-Nothing is written unless all of this is so: the image is one of Antler, the
-configuration is right, the target is a whole disk that nothing uses and large
-enough, and it is blank or --erase is given.
+Nothing is written unless all of these hold:
+  - The image is an Antler image, and the configuration is valid.
+  - The target is a whole disk, is not in use, and is large enough.
+  - The target is blank, or --erase is given.
 
-Without --node-config put the node's file as antler.yaml on the partition ANTLER of
-the card. Raspberry Pi Imager and dd write the image as well.`
+Without --node-config, copy the node's file to antler.yaml on the card's ANTLER
+partition afterwards. Raspberry Pi Imager and dd can also write the image.`
 
-const flashExample = `  lsblk -o NAME,SIZE,MODEL,MOUNTPOINTS          # which one is the card?
+const flashExample = `  lsblk -o NAME,SIZE,MODEL,MOUNTPOINTS          # identify the card
   antlerctl flash antler-v1-arm64.img.xz /dev/sdX --node-config home/n1.yaml --erase
   antlerctl flash antler.img n1.img --node-config home/n1.yaml --size 8GiB`
 
@@ -34,16 +35,16 @@ func (a *app) flashCommand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:     "flash IMAGE TARGET",
-		Short:   "Write the image and a node's configuration to a card",
+		Short:   "Write an image and a node configuration to a card",
 		Long:    flashHelp,
 		Example: flashExample,
 		Args:    args(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			if a.node != "" || a.config != "" {
-				return usageError{errors.New("--node and --config are for a cluster that runs: the node's own file is given with --node-config")}
+				return usageError{errors.New("--node and --config select a running cluster: pass the node's configuration file with --node-config")}
 			}
 
-			options.Image, options.Target = given[0], given[1]
+			options.Image, options.Target = argv[0], argv[1]
 			options.Size, options.Now = int64(size), a.Now()
 			options.Progress = a.progress()
 
@@ -52,52 +53,52 @@ func (a *app) flashCommand() *cobra.Command {
 				return err
 			}
 
-			whose := result.Node
-			if whose == "" {
-				whose = "no node yet: put its antler.yaml on the partition ANTLER"
+			owner := result.Node
+			if owner == "" {
+				owner = "no node yet: copy a node configuration to antler.yaml on the ANTLER partition"
 			}
 
-			return a.showResult(flashed{options.Target, result.Bytes, result.Node},
-				fmt.Sprintf("%s: written and read back, %s, for %s", options.Target, formatSize(uint64(result.Bytes)), whose))
+			return a.showResult(flashResult{options.Target, result.Bytes, result.Node},
+				fmt.Sprintf("%s: written and read back, %s, for %s", options.Target, formatSize(uint64(result.Bytes)), owner))
 		},
 	}
-	cmd.Flags().StringVar(&options.Config, "node-config", "", "the node's own `FILE`, made by antlerctl gen config")
-	cmd.Flags().BoolVar(&options.Erase, "erase", false, "write over what is on the target")
-	cmd.Flags().Var(&size, "size", "size of the file, if the target is one: "+sizeHelp)
+	cmd.Flags().StringVar(&options.Config, "node-config", "", "node configuration `FILE` from antlerctl gen config")
+	cmd.Flags().BoolVar(&options.Erase, "erase", false, "overwrite a target that is not blank")
+	cmd.Flags().Var(&size, "size", "size of the target, if it is a file: "+sizeHelp)
 
 	return cmd
 }
 
-// flashed is what was written where.
-type flashed struct {
+// flashResult is the JSON and YAML output of flash.
+type flashResult struct {
 	Target string `json:"target"`
 	Bytes  int64  `json:"bytes"`
-	// Node that the card is for; "" while it is nobody's.
+	// Node is the node that the card is for, or "" if no configuration was written.
 	Node string `json:"node"`
 }
 
-// progress for people; whoever reads data gets that alone.
+// progress returns a function that prints transfer progress. With JSON or YAML output it prints nothing.
 func (a *app) progress() func(step string, done, total int64) {
 	if a.output != formatTable {
 		return func(string, int64, int64) {}
 	}
 
-	return (&progress{out: a.Err, now: a.Now}).report
+	return (&progressPrinter{out: a.Err, now: a.Now}).report
 }
 
-// progress prints how far a long step is, once a second.
-type progress struct {
+// progressPrinter prints the progress of a long step, once per second.
+type progressPrinter struct {
 	out  io.Writer
 	now  func() time.Time
 	step string
-	// begun is when the step began, last when something was printed.
-	begun, last time.Time
+	// started is when the step began, and last is when progress was last printed.
+	started, last time.Time
 }
 
-func (p *progress) report(step string, done, total int64) {
+func (p *progressPrinter) report(step string, done, total int64) {
 	now := p.now()
 	if step != p.step {
-		p.step, p.begun, p.last = step, now, time.Time{}
+		p.step, p.started, p.last = step, now, time.Time{}
 	}
 
 	if done < total && now.Sub(p.last) < time.Second {
@@ -107,7 +108,7 @@ func (p *progress) report(step string, done, total int64) {
 	p.last = now
 
 	rate := "-"
-	if seconds := now.Sub(p.begun).Seconds(); seconds > 0 {
+	if seconds := now.Sub(p.started).Seconds(); seconds > 0 {
 		rate = formatSize(uint64(float64(done)/seconds)) + "/s"
 	}
 
@@ -116,7 +117,7 @@ func (p *progress) report(step string, done, total int64) {
 		end = "\n"
 	}
 
-	// The blanks cover what a longer line left.
+	// The trailing spaces erase the remainder of a longer previous line.
 	_, _ = fmt.Fprintf(p.out, "\r%-9s %3d %%  %s of %s  %s      %s", step, done*100/total,
 		formatSize(uint64(done)), formatSize(uint64(total)), rate, end)
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestProgressPrintsOnceASecondAndAtTheEnd(t *testing.T) {
+func TestProgressIsRateLimited(t *testing.T) {
 	var out bytes.Buffer
 
 	clock := time.Unix(1000, 0)
-	p := &progress{out: &out, now: func() time.Time { return clock }}
+	p := &progressPrinter{out: &out, now: func() time.Time { return clock }}
 
 	for done := int64(0); done <= 100<<20; done += 10 << 20 {
 		p.report("writing", done, 100<<20)
@@ -41,10 +41,10 @@ func TestFlashWritesNothingWithoutAnImage(t *testing.T) {
 
 	code, _, text = run(t, t.Context(), "", "flash", "antler.img", "card", "--node", "n1.yaml")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, text, "is given with --node-config")
+	require.Contains(t, text, "configuration file with --node-config")
 }
 
-func TestWhatACommandDidIsDataToo(t *testing.T) {
+func TestShowResultFormats(t *testing.T) {
 	for output, want := range map[string]string{
 		formatTable: "card: written\n",
 		formatJSON:  "{\n  \"target\": \"card\",\n  \"bytes\": 7,\n  \"node\": \"n1\"\n}\n",
@@ -53,7 +53,7 @@ func TestWhatACommandDidIsDataToo(t *testing.T) {
 		var out bytes.Buffer
 
 		a := &app{Environment: Environment{Out: &out}, output: output}
-		require.NoError(t, a.showResult(flashed{"card", 7, "n1"}, "card: written"))
+		require.NoError(t, a.showResult(flashResult{"card", 7, "n1"}, "card: written"))
 		require.Equal(t, want, out.String())
 	}
 }

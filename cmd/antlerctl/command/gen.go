@@ -17,7 +17,7 @@ import (
 func (a *app) genCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "gen",
-		Short:   "Make a cluster's configuration files and certificates",
+		Short:   "Generate configuration files and certificates",
 		Example: "  antlerctl gen config cluster.yaml -o home\n  antlerctl gen cert --ca home/ca.yaml --name grafana -o grafana.yaml",
 	}
 	cmd.AddCommand(a.genConfigCommand(), a.genCertCommand())
@@ -25,19 +25,19 @@ func (a *app) genCommand() *cobra.Command {
 	return cmd
 }
 
-const genConfigHelp = `Make all files of a cluster from one small cluster file: a CA with the cluster's
-secrets (ca.yaml), a configuration for each node (NODE.yaml), and one each for an
+const genConfigHelp = `Generate all files of a cluster from one cluster file: the CA and the cluster secrets
+(ca.yaml), a configuration for each node (NODE.yaml), and client configurations for an
 administrator and a reader (admin.yaml, reader.yaml).
 
-Nothing is written unless all of it is right. Run again it keeps the CA and the
-secrets and renews all certificates: so a changed cluster file, and certificates
-about to end, need no other command. Keep ca.yaml in a safe place: who has it can
-become anybody.
+Nothing is written unless everything is valid. A later run keeps the CA and the secrets
+and renews all certificates, so run the command again after changing the cluster file
+and before certificates expire. Keep ca.yaml safe: it can issue a certificate for any
+node or user.
 
-A cluster file:
+An example cluster file:
 
   name: home
-  floating: [192.168.1.250/24]    # where clients find the master; free for Antler
+  floating: [192.168.1.250/24]    # the master's virtual IP; must be unused
   nodes:
   - name: n1
     address: 192.168.1.11
@@ -53,74 +53,75 @@ A cluster file:
     address: 192.168.1.13
     roles: [witness, chunkserver, metalogger, client]
     chunks: [{path: /var/lib/antler/chunks}]
-  storage: {copies: 2}            # of each chunk, on different nodes
+  storage: {copies: 2}            # copies of each chunk, on different nodes
 
-Also known: networks (who may mount), storage.trashTime (seconds),
-storage.durability (safe, or lose-seconds-on-power-cut), and for each node
-network: {addresses or dhcp, gateway, dns, ntp; interface or mac where the
-machine has more than one wired port} and debug: {consoleShell}. The image asks
-DHCP where network is left out, which must give a node its address of above then.
+Other cluster keys are networks (the networks that may mount), storage.trashTime
+(seconds) and storage.durability (safe or lose-seconds-on-power-cut). Other node keys
+are debug: {consoleShell} and network: {addresses or dhcp, gateway, dns, ntp}; add
+interface or mac if the machine has several wired ports. Without network the image uses
+DHCP, and the DHCP server must assign the node's address from the cluster file.
 
-With --talos each node gets patches of its Talos machine configuration as well:
-NODE.talos-hostname.yaml gives it its name, where Talos made one up;
-NODE.talos-machine.yaml is needed once, and again when an address has changed;
-so is NODE.talos-controlplane.yaml, on a control plane node alone;
-NODE.talos-service.yaml, the ExtensionServiceConfig, each time it is made anew:
+With --talos, the command also writes Talos machine configuration patches for each node:
+
+  NODE.talos-hostname.yaml      sets the node name, if Talos generated one
+  NODE.talos-machine.yaml       apply once, and again when an address changes
+  NODE.talos-controlplane.yaml  likewise, on control plane nodes only
+  NODE.talos-service.yaml       the ExtensionServiceConfig; apply after every run
 
   talosctl -n 192.168.1.11 patch mc --patch @home/n1.talos-service.yaml
 
-What it has been seen to do on Talos, and what not, is in docs/talos.`
+docs/support.md lists what has been tested on Talos.`
 
 func (a *app) genConfigCommand() *cobra.Command {
 	var (
-		dir  string
-		want genWanted
-		drbd string
+		dir     string
+		options genOptions
+		drbd    string
 	)
 
 	cmd := &cobra.Command{
 		Use:     "config CLUSTERFILE",
-		Short:   "Make the files of all nodes and people from a cluster file",
+		Short:   "Generate node and client configurations from a cluster file",
 		Long:    genConfigHelp,
-		Example: "  antlerctl gen config cluster.yaml -o home\n  antlerctl gen config cluster.yaml -o home           # again: renew certificates, add nodes\n  antlerctl gen config cluster.yaml -o home --force   # a new CA: all old files become useless",
+		Example: "  antlerctl gen config cluster.yaml -o home\n  antlerctl gen config cluster.yaml -o home           # again: renew certificates, add nodes\n  antlerctl gen config cluster.yaml -o home --force   # create a new CA, which invalidates all old files",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(_ *cobra.Command, given []string) error {
+		RunE: func(_ *cobra.Command, argv []string) error {
 			if dir == "json" || dir == "yaml" {
-				return usageError{fmt.Errorf("-o %s: here it names the directory for the files: write ./%s if you mean that", dir, dir)}
+				return usageError{fmt.Errorf("-o %s: in this command -o is the output directory: use ./%s for a directory of that name", dir, dir)}
 			}
 
-			want.drbd = gen.TalosDRBD(drbd)
+			options.drbd = gen.TalosDRBD(drbd)
 
-			return a.genConfig(given[0], dir, want)
+			return a.genConfig(argv[0], dir, options)
 		},
 	}
-	cmd.Flags().StringVarP(&dir, "output", "o", ".", "directory for the files; made if it is not there")
-	cmd.Flags().BoolVar(&want.talos, "talos", false, "also make the patches of each node's Talos machine configuration")
-	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "the DRBD that the Talos nodes have: 9 (Talos's own extension) or 8.4 (a kernel of your own); without it the last one, at first 9")
-	cmd.Flags().BoolVar(&want.force, "force", false, "make a new CA and new secrets, even if there are some")
+	cmd.Flags().StringVarP(&dir, "output", "o", ".", "output directory; created if it does not exist")
+	cmd.Flags().BoolVar(&options.talos, "talos", false, "also generate Talos machine configuration patches")
+	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "DRBD version of the Talos nodes: 9 (the Talos extension) or 8.4 (a custom kernel) (default: as in the last run, or 9)")
+	cmd.Flags().BoolVar(&options.force, "force", false, "replace the existing CA and secrets")
 	_ = cmd.MarkFlagDirname("output")
 
 	return cmd
 }
 
-// genWanted is what the flags of `gen config` ask for.
-type genWanted struct {
+// genOptions holds the flags of `gen config`.
+type genOptions struct {
 	force, talos bool
 	drbd         gen.TalosDRBD
 }
 
-// after is what is wanted where files may have been made before: patches with
-// certificates of another time, or for another DRBD, would be found out on a node only.
-func (w genWanted) after(dir string) (genWanted, error) {
+// resolve checks the options against the Talos patches that an earlier run left in dir, and fills in the default DRBD
+// version. Otherwise, patches with old certificates or for another DRBD version would fail only on a node.
+func (w genOptions) resolve(dir string) (genOptions, error) {
 	last, err := gen.LastTalosDRBD(dir)
 
 	switch {
 	case err != nil:
 		return w, err
 	case w.drbd != "" && !w.talos:
-		return w, usageError{errors.New("--talos-drbd is for the patches that --talos makes: add that")}
+		return w, usageError{errors.New("--talos-drbd requires --talos")}
 	case last != "" && !w.talos:
-		return w, fmt.Errorf("%s has patches for Talos, which would keep their old certificates: add --talos, or remove *.talos-*.yaml there", dir)
+		return w, fmt.Errorf("%s contains Talos patches, which would keep their old certificates: add --talos, or remove *.talos-*.yaml from it", dir)
 	case w.drbd == "":
 		w.drbd = cmp.Or(last, gen.TalosDRBD9)
 	}
@@ -128,8 +129,8 @@ func (w genWanted) after(dir string) (genWanted, error) {
 	return w, nil
 }
 
-func (a *app) genConfig(path, dir string, want genWanted) error {
-	want, err := want.after(dir)
+func (a *app) genConfig(path, dir string, options genOptions) error {
+	options, err := options.resolve(dir)
 	if err != nil {
 		return err
 	}
@@ -144,14 +145,14 @@ func (a *app) genConfig(path, dir string, want genWanted) error {
 		return fmt.Errorf("cluster file %s: %w", path, err)
 	}
 
-	secrets, err := gen.SecretsFor(dir, file.Name, want.force, a.Now())
+	secrets, err := gen.SecretsFor(dir, file.Name, options.force, a.Now())
 	if err != nil {
 		return err
 	}
 
 	files, err := gen.Generate(file, secrets, a.Now())
-	if err == nil && want.talos {
-		err = files.CheckTalos(want.drbd)
+	if err == nil && options.talos {
+		err = files.CheckTalos(options.drbd)
 	}
 
 	var problems config.Problems
@@ -164,10 +165,10 @@ func (a *app) genConfig(path, dir string, want genWanted) error {
 	}
 
 	if files.Replaces(dir, path) {
-		return fmt.Errorf("%s has the name of a file that would be made in its place: call it cluster.yaml, or name another directory with -o", path)
+		return fmt.Errorf("a generated file would overwrite %s: rename it to cluster.yaml, or select another directory with -o", path)
 	}
 
-	written, err := writeGenerated(files, dir, want)
+	written, err := writeGenerated(files, dir, options)
 	if err != nil {
 		return err
 	}
@@ -179,23 +180,23 @@ func (a *app) genConfig(path, dir string, want genWanted) error {
 		}
 	}
 
-	give := "Give each node its own file, with the image by `antlerctl flash` or as " + config.DefaultPath
-	if want.talos {
-		give = "Patch each node's machine configuration with its own .talos-*.yaml (.talos-controlplane.yaml on control plane nodes alone)"
+	install := "Install each node's file with `antlerctl flash` or as " + config.DefaultPath
+	if options.talos {
+		install = "Patch each node's machine configuration with its .talos-*.yaml files (.talos-controlplane.yaml on control plane nodes only)"
 	}
 
-	_, err = fmt.Fprintf(a.Err, "%s, and look at the cluster with\n  antlerctl -c %s status\n", give, filepath.Join(dir, "admin.yaml"))
+	_, err = fmt.Fprintf(a.Err, "%s, then check the cluster with\n  antlerctl -c %s status\n", install, filepath.Join(dir, "admin.yaml"))
 
 	return err
 }
 
-func writeGenerated(files *gen.Files, dir string, want genWanted) ([]string, error) {
+func writeGenerated(files *gen.Files, dir string, options genOptions) ([]string, error) {
 	written, err := files.Write(dir)
-	if err != nil || !want.talos {
+	if err != nil || !options.talos {
 		return written, err
 	}
 
-	patches, err := files.WriteTalos(dir, want.drbd)
+	patches, err := files.WriteTalos(dir, options.drbd)
 
 	return append(written, patches...), err
 }
@@ -208,8 +209,8 @@ func (a *app) genCertCommand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:     "cert --name NAME -o FILE",
-		Short:   "Make a client configuration for one more person",
-		Long:    "Make a client configuration with a certificate of its own, signed by the\ncluster's CA. The role reader may look, the role admin may do everything.",
+		Short:   "Generate a client configuration for another user",
+		Long:    "Generate a client configuration with its own certificate, signed by the cluster CA.\nThe reader role has read-only access, and the admin role has full access.",
 		Example: "  antlerctl gen cert --ca home/ca.yaml --name grafana --role reader -o grafana.yaml",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -219,7 +220,7 @@ func (a *app) genCertCommand() *cobra.Command {
 			}
 
 			if lifetime <= 0 {
-				return usageError{fmt.Errorf("--lifetime %s: must be above 0", lifetime)}
+				return usageError{fmt.Errorf("--lifetime %s: must be positive", lifetime)}
 			}
 
 			loaded, err := gen.LoadSecrets(secrets)
@@ -235,11 +236,11 @@ func (a *app) genCertCommand() *cobra.Command {
 			return gen.WriteClient(path, client)
 		},
 	}
-	cmd.Flags().StringVar(&secrets, "ca", gen.SecretsFile, "the cluster's ca.yaml")
-	cmd.Flags().StringVar(&role, "role", "reader", "admin or reader")
-	cmd.Flags().StringVar(&name, "name", "", "whose it is, for the records")
+	cmd.Flags().StringVar(&secrets, "ca", gen.SecretsFile, "path of the cluster's ca.yaml")
+	cmd.Flags().StringVar(&role, "role", "reader", "role of the user: admin or reader")
+	cmd.Flags().StringVar(&name, "name", "", "user name, which the cluster records with the user's decisions")
 	cmd.Flags().StringVarP(&path, "output", "o", "", "file to write")
-	cmd.Flags().DurationVar(&lifetime, "lifetime", 365*24*time.Hour, "how long it is valid")
+	cmd.Flags().DurationVar(&lifetime, "lifetime", 365*24*time.Hour, "validity period of the certificate")
 	_ = cmd.MarkFlagRequired("name")
 	_ = cmd.MarkFlagRequired("output")
 

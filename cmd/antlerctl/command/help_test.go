@@ -11,20 +11,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// quoted is one word on a command line, whatever is in it.
+// quoted matches a quoted string or a command substitution, which is one word on a command line.
 var quoted = regexp.MustCompile(`"[^"]*"|'[^']*'|\$\([^)]*\)`)
 
-// TestEveryCommandHasExamplesThatWork: as far as that can be seen without a cluster,
-// they are commands, with flags and as many arguments as they have.
-func TestEveryCommandHasExamplesThatWork(t *testing.T) {
+// TestExamplesAreValidCommandLines checks that every command has examples, and that they name existing commands and
+// flags and have the right number of arguments.
+func TestExamplesAreValidCommandLines(t *testing.T) {
 	var all func(*cobra.Command, func(*cobra.Command))
 
 	all = func(cmd *cobra.Command, each func(*cobra.Command)) {
 		each(cmd)
 
-		for _, below := range cmd.Commands() {
-			if below.Name() != "completion" {
-				all(below, each)
+		for _, child := range cmd.Commands() {
+			if child.Name() != "completion" {
+				all(child, each)
 			}
 		}
 	}
@@ -48,7 +48,7 @@ func checkExample(t *testing.T, line string) {
 
 	words := strings.Fields(line)
 	if len(words) == 0 || words[0] != "antlerctl" {
-		return // what else a person types
+		return // not an antlerctl command
 	}
 
 	root := New(Environment{Now: time.Now})

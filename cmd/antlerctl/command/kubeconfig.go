@@ -10,13 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/client"
 	"antler/api/config"
 )
 
 func (a *app) kubeconfigCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "kubeconfig",
-		Short:   "Get k3s's kubeconfig from a node, or give the nodes one",
+		Short:   "Get or set a kubeconfig",
 		Example: "  antlerctl kubeconfig get > k3s.yaml",
 	}
 	cmd.AddCommand(a.kubeconfigGet(), a.kubeconfigSet())
@@ -27,10 +28,10 @@ func (a *app) kubeconfigCommand() *cobra.Command {
 func (a *app) kubeconfigGet() *cobra.Command {
 	return &cobra.Command{
 		Use:   "get",
-		Short: "Print the kubeconfig of a k3s server, for kubectl",
-		Long: `Print the kubeconfig that a k3s server on a node has written for administrators, with the
-node's address in it. It is asked of the nodes in turn, or of the one that --node names.
-Whoever has it may do everything in that Kubernetes: keep it as you do admin.yaml.`,
+		Short: "Print the admin kubeconfig of a k3s server",
+		Long: `Print the admin kubeconfig of the k3s server on a node, with the node's address in it. The
+command tries each node in turn, or only the one selected with --node. The kubeconfig
+grants full access to that Kubernetes cluster: protect it like admin.yaml.`,
 		Example: "  antlerctl kubeconfig get > k3s.yaml\n  KUBECONFIG=$PWD/k3s.yaml kubectl get nodes",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -48,22 +49,22 @@ Whoever has it may do everything in that Kubernetes: keep it as you do admin.yam
 	}
 }
 
-// firstKubeconfig is that of the node that was named, or of the first one that has any.
+// firstKubeconfig returns the kubeconfig of the selected node, or of the first node that has one.
 func (a *app) firstKubeconfig(ctx context.Context) (*antlerv1.GetKubeconfigResponse, error) {
 	ask := func(node string) (*antlerv1.GetKubeconfigResponse, error) {
-		return call(passedOn(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.GetKubeconfig, &antlerv1.GetKubeconfigRequest{})
+		return call(client.ForwardTo(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.GetKubeconfig, &antlerv1.GetKubeconfigRequest{})
 	}
 
 	if a.node != "" {
-		return ask("") // it is asked itself
+		return ask("") // the connection already goes to a.node
 	}
 
-	alive, _, err := a.nodes(ctx)
+	alive, _, err := a.nodesByReachability(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	var failed failures
+	var failed nodeErrors
 
 	for _, node := range alive {
 		reply, err := ask(node)
@@ -80,16 +81,16 @@ func (a *app) firstKubeconfig(ctx context.Context) (*antlerv1.GetKubeconfigRespo
 func (a *app) kubeconfigSet() *cobra.Command {
 	return &cobra.Command{
 		Use:   "set FILE",
-		Short: "Give the metadata nodes the kubeconfig with which claims become volumes",
-		Long: `Give each node that may serve the kubeconfig with which it makes volumes for claims, or
-only the one that --node names. It goes where kubernetes.kubeconfig of the cluster file
-says, and is used without a restart. It is checked first: it must have all that it needs
-inside, and check the certificate of the API server. A node with a k3s server keeps the one
-that k3s writes, unless the cluster file names another place.`,
+		Short: "Install the provisioner's kubeconfig on the metadata nodes",
+		Long: `Install the kubeconfig that antlerd uses to provision volumes for claims, on every metadata
+node or on the one selected with --node. It is stored at the path in kubernetes.kubeconfig
+of the cluster file, and takes effect without a restart. It is validated first: it must be
+self-contained, and must verify the API server's certificate. A node that runs a k3s server
+keeps the kubeconfig that k3s writes, unless the cluster file sets another path.`,
 		Example: "  antlerctl kubeconfig set antler-csi.kubeconfig\n  kubectl config view --flatten --minify --raw | antlerctl kubeconfig set -",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			raw, err := readOr(cmd.InOrStdin(), given[0])
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			raw, err := readFileOrStdin(cmd.InOrStdin(), argv[0])
 			if err != nil {
 				return fmt.Errorf("read the kubeconfig: %w", err)
 			}
@@ -99,10 +100,10 @@ that k3s writes, unless the cluster file names another place.`,
 	}
 }
 
-// readOr reads the file, or what is piped in where it is called "-".
-func readOr(piped io.Reader, path string) ([]byte, error) {
+// readFileOrStdin reads the file at path, or stdin if path is "-".
+func readFileOrStdin(stdin io.Reader, path string) ([]byte, error) {
 	if path == "-" {
-		return io.ReadAll(piped)
+		return io.ReadAll(stdin)
 	}
 
 	return os.ReadFile(path)
@@ -114,10 +115,10 @@ func (a *app) setKubeconfig(ctx context.Context, request *antlerv1.SetKubeconfig
 		return err
 	}
 
-	var failed failures
+	var failed nodeErrors
 
 	for _, node := range nodes {
-		reply, err := call(passedOn(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.SetKubeconfig, request)
+		reply, err := call(client.ForwardTo(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.SetKubeconfig, request)
 		if err != nil {
 			failed = append(failed, nodeError{node, err})
 
@@ -130,34 +131,34 @@ func (a *app) setKubeconfig(ctx context.Context, request *antlerv1.SetKubeconfig
 		}
 	}
 
-	return failed.err("give the nodes the kubeconfig")
+	return failed.err("set the kubeconfig")
 }
 
 func showKubeconfigSet(w io.Writer, reply *antlerv1.SetKubeconfigResponse) error {
-	said := "%s has it, at %s\n"
+	format := "%s: kubeconfig written to %s\n"
 	if reply.GetKept() {
-		said = "%s keeps that of its k3s server, %s\n"
+		format = "%s: kept the kubeconfig of its k3s server, %s\n"
 	}
 
-	_, err := fmt.Fprintf(w, said, reply.GetNode(), reply.GetPath())
+	_, err := fmt.Fprintf(w, format, reply.GetNode(), reply.GetPath())
 
 	return err
 }
 
-// metadataNodes are the nodes that may serve, or the one that was named.
+// metadataNodes returns the names of the metadata nodes. With --node it returns one empty name.
 func (a *app) metadataNodes(ctx context.Context) ([]string, error) {
 	if a.node != "" {
-		return []string{""}, nil // it is asked itself
+		return []string{""}, nil // the connection already goes to a.node
 	}
 
-	reply, err := call(ctx, a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+	cluster, err := a.clusterStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var nodes []string
 
-	for _, node := range reply.GetCluster().GetNodes() {
+	for _, node := range cluster.GetNodes() {
 		if slices.Contains(node.GetRoles(), string(config.RoleMetadata)) {
 			nodes = append(nodes, node.GetName())
 		}

@@ -20,15 +20,15 @@ import (
 func (a *app) metadataCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metadata",
-		Short: "The last resort: what still holds metadata, a copy of it, and the way back",
-		Long: `Look for metadata outside of the replicas, keep a copy of it elsewhere, and form
-the cluster anew from such a copy when both replicas are gone.
+		Short: "List, back up and restore metadata",
+		Long: `Find metadata outside the replicas, back it up to another machine, and restore the cluster
+from such a copy when both replicas are lost.
 
-A replica that is up to date is always better than a copy: look at ` + "`antlerctl status`" + `
-first, and bring back what it says is missing.`,
-		Example: `  antlerctl metadata sources                    # what there is, and how far it goes
+A restore is the last resort: an up-to-date replica is always better than a copy. Check
+"antlerctl status" first, and bring back whatever it reports as missing.`,
+		Example: `  antlerctl metadata sources                    # list the copies and their versions
   antlerctl metadata backup /backup/$(date +%F)
-  antlerctl metadata restore n3/metalogger      # what it would lose, and how to go on`,
+  antlerctl metadata restore n3/metalogger      # dry run: show what would be lost`,
 	}
 	cmd.AddCommand(a.metadataSources(), a.metadataBackup(), a.metadataRestore())
 
@@ -38,15 +38,16 @@ first, and bring back what it says is missing.`,
 func (a *app) metadataSources() *cobra.Command {
 	return &cobra.Command{
 		Use:   "sources",
-		Short: "Every place that still holds metadata, how far it goes, what it lacks",
-		Long: `Show every place on every node that holds metadata: replicas, metaloggers, and what
-earlier restores put aside. VERSION counts changes since the file system was made;
-LACKS is how many fewer it has than were served, as far as the quorum has recorded,
-which it does every few seconds. NOTE says what else there is to know, and what is a
-problem.
+		Short: "List all copies of the metadata and their versions",
+		Long: `List every source of metadata on every node: replicas, metaloggers, and the metadata that
+earlier restores saved.
 
-A replica is read only where it is mounted, which is where a master serves or has
-failed to.`,
+VERSION counts the changes since the file system was created. BEHIND is the number of
+changes that the source lacks, compared with the version that the quorum records every
+few seconds. NOTE shows further details and any problem.
+
+A replica can be read only while it is mounted, that is, on a node whose master is active
+or has failed to start.`,
 		Example: "  antlerctl metadata sources\n  antlerctl metadata sources -o json",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +62,7 @@ failed to.`,
 }
 
 func showSources(w io.Writer, reply *antlerv1.ListSourcesResponse) error {
-	rows := [][]string{{"SOURCE", "VERSION", "LAST CHANGE", "LACKS", "NOTE"}}
+	rows := [][]string{{"SOURCE", "VERSION", "LAST CHANGE", "BEHIND", "NOTE"}}
 
 	for _, s := range reply.GetSources() {
 		row := []string{s.GetName(), "", "", "", s.GetNote()}
@@ -91,10 +92,10 @@ func showSources(w io.Writer, reply *antlerv1.ListSourcesResponse) error {
 	}
 
 	for _, node := range reply.GetSilent() {
-		fmt.Fprintf(w, "\n%s does not answer: it may hold more\n", node)
+		fmt.Fprintf(w, "\n%s did not respond and may hold newer metadata\n", node)
 	}
 
-	_, err = fmt.Fprintf(w, "\nserved up to version %d, as the quorum has recorded\n", reply.GetServedVersion())
+	_, err = fmt.Fprintf(w, "\nhighest version recorded by the quorum: %d\n", reply.GetServedVersion())
 
 	return err
 }
@@ -104,20 +105,20 @@ func (a *app) metadataBackup() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "backup DIR",
-		Short: "Copy all metadata into a new directory on this machine",
-		Long: `Have the serving master save its metadata, copy it into the new directory DIR on
-this machine, and check that it is whole. Service goes on. With --source it is a copy
-of what that place holds, served or not.
+		Short: "Back up the metadata to a new local directory",
+		Long: `Make the active master save its metadata, copy it to the new directory DIR on this machine,
+and check that the copy is complete. Service is not interrupted. With --source, copy that
+source instead, whether or not a master is active.
 
-DIR then holds what mfsmaster loads: metadata.mfs.back, and changelogs with what
-came after it. It names every file of the file system: keep it from others' eyes.`,
+DIR receives the files that mfsmaster loads: metadata.mfs.back, and changelogs with the
+later changes. They contain the name of every file in the file system, so keep them private.`,
 		Example: "  antlerctl metadata backup /backup/$(date +%F)\n  antlerctl metadata backup /tmp/kept --source n3/metalogger",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			return a.backup(cmd.Context(), given[0], request)
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			return a.backup(cmd.Context(), argv[0], request)
 		},
 	}
-	cmd.Flags().StringVar(&request.Source, "source", "", "copy this `SOURCE` instead: antlerctl metadata sources lists them")
+	cmd.Flags().StringVar(&request.Source, "source", "", "back up this `SOURCE` instead; antlerctl metadata sources lists them")
 
 	return cmd
 }
@@ -125,40 +126,41 @@ came after it. It names every file of the file system: keep it from others' eyes
 func (a *app) backup(ctx context.Context, dir string, request *antlerv1.FetchRequest) error {
 	_, err := os.Lstat(dir)
 	if !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("back up to %s: it is there already: name a new directory", dir)
+		return fmt.Errorf("back up to %s: it already exists: specify a new directory", dir)
 	}
 
-	// A directory that is missing may be one to mount on. Whether what is there is
-	// mounted, a person must know.
+	// Do not create a missing parent: it may be a mount point. If it exists, only the operator can know whether the
+	// right file system is mounted on it.
 	parent := filepath.Dir(dir)
 	if info, err := os.Stat(parent); err != nil || !info.IsDir() {
-		return fmt.Errorf("back up to %s: there is no directory %s: make it, or mount what belongs there", dir, parent)
+		return fmt.Errorf("back up to %s: directory %s does not exist: create it, or mount its file system", dir, parent)
 	}
 
-	ctx, cancel := a.deadline(ctx, 0)
+	ctx, cancel := a.withTimeout(ctx, 0)
 	defer cancel()
 
-	ctx, conn, err := a.connect(ctx)
+	conn, err := a.connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.end()
+	defer closeConn(conn)
 
 	stream, err := antlerv1.NewMetadataServiceClient(conn).Fetch(ctx, request)
 	if err != nil {
 		return err
 	}
 
-	defer a.reassure("still copying")()
+	defer a.startWaitNotices("still copying")()
 
 	source, err := receive(dir, stream)
 	if err != nil {
 		return err
 	}
 
-	// The master may have begun a new changelog meanwhile. A place that is asked for by its name has what it has.
+	// The master may have rotated its changelog during the copy, so a retry can succeed. A source that was requested
+	// by name is kept even if it has a problem.
 	if source.Problem != "" && request.GetSource() == "" {
-		return errors.Join(fmt.Errorf("back up to %s: %s: try again", dir, source.Problem), os.RemoveAll(dir))
+		return errors.Join(fmt.Errorf("back up to %s: %s: retry the backup", dir, source.Problem), os.RemoveAll(dir))
 	}
 
 	reply := &antlerv1.MetadataSource{Path: dir, Version: source.Version, MetadataId: source.ID, Problem: source.Problem}
@@ -174,9 +176,9 @@ func (a *app) backup(ctx context.Context, dir string, request *antlerv1.FetchReq
 	})
 }
 
-// receive puts the files into dir, and leaves nothing half done there.
+// receive writes the streamed files to dir. If that fails, it removes dir.
 func receive(dir string, stream antlerv1.MetadataService_FetchClient) (source files.Source, err error) {
-	// What it says first is whether it can.
+	// Receive the first message before creating dir: the node may refuse the request.
 	reply, err := stream.Recv()
 	if err != nil {
 		return source, err
@@ -207,101 +209,105 @@ func receive(dir string, stream antlerv1.MetadataService_FetchClient) (source fi
 	return source, nil
 }
 
-const restoreHelp = `Form the cluster anew from a source, when no replica is left that could serve.
+const restoreHelp = `Restore the cluster from a metadata source, when no usable replica is left.
 
-Without --lose-after nothing is changed but for a copy: the source is copied to the
-node that is to serve and looked at there, and you are shown what would be lost and
-the command that does it.
+Without --lose-after (or its alias, --discard-after-version) this is a dry run. It only
+copies the source to the target node and inspects it there. Then it shows what would be
+lost, and the command that performs the restore.
 
-With it mfsmaster loads the copy first, apart from all else: what it can't load changes
-nothing. With millions of files that takes minutes. Then the quorum records your
-decision; the node makes a file system if its replica is blank (never on one that holds
-anything), puts aside what metadata there is, and serves from the copy. The other
-replica, if it is blank, is filled from it. It is refused while anybody serves or may
-serve.
+With that flag, the restore runs these steps:
+  1. mfsmaster loads the copy in isolation, which takes minutes with millions of files.
+     If loading fails, nothing is changed.
+  2. The quorum records your decision.
+  3. The target node creates a file system if its replica is blank, and never otherwise.
+     It saves any existing metadata, and starts the master from the copy.
+  4. The other replica, if it is blank, resyncs from the target.
 
-A new cluster goes on from what one that is gone has left, if it was told to wait for
-that before its first start: metadata.awaitRestore in the cluster file.
+The restore is refused while a node is active or may become active.
 
-Your name (from your certificate) and the reason are kept in the cluster's record.`
+To restore a lost cluster's metadata into a new cluster, set metadata.awaitRestore in the
+cluster file before the new cluster first starts.
+
+The cluster records your name (from your certificate) and the reason.`
 
 func (a *app) metadataRestore() *cobra.Command {
 	request := &antlerv1.RestoreRequest{}
 
 	cmd := &cobra.Command{
 		Use:     "restore SOURCE [--lose-after VERSION --reason WHY]",
-		Short:   "Form the cluster anew from a source: loses what came after it",
+		Short:   "Restore the cluster from a metadata source (loses later changes)",
 		Long:    restoreHelp,
-		Example: "  antlerctl metadata restore n3/metalogger      # what it would lose, and how to go on\n  antlerctl metadata restore n3/metalogger --lose-after 81234 --reason \"both disks died\"",
+		Example: "  antlerctl metadata restore n3/metalogger      # dry run: show what would be lost\n  antlerctl metadata restore n3/metalogger --lose-after 81234 --reason \"both disks died\"",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Source = given[0]
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Source = argv[0]
 
 			return a.restore(cmd.Context(), request)
 		},
 	}
-	cmd.Flags().StringVar(&request.Target, "target", "", "the metadata node that shall serve (default: one whose replica runs)")
-	cmd.Flags().Uint64Var(&request.LoseAfter, "lose-after", 0, "yes, lose every change after this version (as shown without it)")
-	cmd.Flags().StringVar(&request.Reason, "reason", "", "why, for the record")
+	cmd.Flags().StringVar(&request.Target, "target", "", "metadata node that becomes active (default: one with a running replica)")
+	cmd.Flags().Uint64Var(&request.LoseAfter, "lose-after", 0, "confirm the loss of all changes after this metadata `VERSION`, as shown by the dry run")
+	addFlagAlias(cmd, "lose-after", "discard-after-version", "same as --lose-after `VERSION`")
+	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason for the decision, which the cluster records")
 
 	return cmd
 }
 
-// restoreWait is for mfsmaster to load the metadata twice: it gets a quarter of an hour at most.
-const restoreWait = 30*time.Minute + moveWait
+// restoreTimeout allows mfsmaster to load the metadata twice, for at most 15 minutes each time.
+const restoreTimeout = 30*time.Minute + failoverTimeout
 
 func (a *app) restore(ctx context.Context, request *antlerv1.RestoreRequest) error {
-	ctx, cancel := a.deadline(ctx, restoreWait)
+	ctx, cancel := a.withTimeout(ctx, restoreTimeout)
 	defer cancel()
 
-	ctx, conn, err := a.connect(ctx)
+	conn, err := a.connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.end()
+	defer closeConn(conn)
 
 	stream, err := antlerv1.NewMetadataServiceClient(conn).Restore(ctx, request)
 	if err != nil {
 		return err
 	}
 
-	defer a.reassure("still restoring")()
+	defer a.startWaitNotices("still restoring")()
 
-	begun, err := a.followRestore(stream.Recv)
+	started, err := a.followRestore(stream.Recv)
 
-	return restoreEnded(err, request, begun)
+	return restoreError(err, request, started)
 }
 
-// restoreEnded: without a person's decision there is nothing that could go on.
-func restoreEnded(err error, request *antlerv1.RestoreRequest, begun bool) error {
+// restoreError explains a timeout, except in a dry run, which starts nothing that could continue.
+func restoreError(err error, request *antlerv1.RestoreRequest, started bool) error {
 	if err == nil || request.GetLoseAfter() == 0 {
 		return err
 	}
 
-	return goesOn(err, "the restore", begun)
+	return explainTimeout(err, "the restore", started)
 }
 
-// followRestore shows the plan, or the progress, and says whether it has begun.
-func (a *app) followRestore(next func() (*antlerv1.RestoreResponse, error)) (begun bool, err error) {
+// followRestore prints the plan or the progress, and reports whether the restore has started.
+func (a *app) followRestore(next func() (*antlerv1.RestoreResponse, error)) (started bool, err error) {
 	for {
 		reply, err := next()
 		if errors.Is(err, io.EOF) {
-			return begun, errors.New("the node ended the call before the restore was done: look at `antlerctl status`")
+			return started, errors.New("the node closed the stream before the restore finished: check `antlerctl status`")
 		}
 
 		if err != nil {
-			return begun, err
+			return started, err
 		}
 
 		if plan := reply.GetPlan(); plan != nil {
-			return begun, a.show(plan, func(w io.Writer) error { return showPlan(w, plan) })
+			return started, a.show(plan, func(w io.Writer) error { return showPlan(w, plan) })
 		}
 
-		begun = begun || reply.GetProgress().GetWaiting() == ""
+		started = started || reply.GetProgress().GetWaiting() == ""
 
 		err = a.showItem(reply.GetProgress(), func(w io.Writer) error { return showProgress(w, reply.GetProgress()) })
 		if err != nil || reply.GetProgress().GetDone() {
-			return begun, err
+			return started, err
 		}
 	}
 }
@@ -309,23 +315,23 @@ func (a *app) followRestore(next func() (*antlerv1.RestoreResponse, error)) (beg
 func showPlan(w io.Writer, plan *antlerv1.RestorePlan) error {
 	source := plan.GetSource()
 
-	served := fmt.Sprintf("version %d was served", plan.GetServedVersion())
+	served := fmt.Sprintf("the cluster reached version %d", plan.GetServedVersion())
 	if plan.GetServedVersion() == 0 {
-		served = "this cluster has served nothing yet"
+		served = "this cluster has no metadata yet"
 	}
 
-	fmt.Fprintf(w, "%s reaches version %d; %s. %s would serve from it.\n", source.GetName(), source.GetVersion(), served, plan.GetTarget())
+	fmt.Fprintf(w, "%s reaches version %d; %s. %s would become the active node.\n", source.GetName(), source.GetVersion(), served, plan.GetTarget())
 
 	for _, part := range []struct {
 		title string
 		lines []string
-	}{{"Given up for good", plan.GetGivenUp()}, {"Look at these first", plan.GetBetter()}} {
+	}{{"Permanently lost", plan.GetGivenUp()}, {"Check these sources first", plan.GetBetter()}} {
 		if len(part.lines) > 0 {
 			fmt.Fprintf(w, "\n%s:\n  - %s\n", part.title, strings.Join(part.lines, "\n  - "))
 		}
 	}
 
-	_, err := fmt.Fprintf(w, "\nNothing was changed. To go on:\n  antlerctl metadata restore %s --target %s --lose-after %d --reason \"...\"\n",
+	_, err := fmt.Fprintf(w, "\nNothing was changed. To proceed:\n  antlerctl metadata restore %s --target %s --lose-after %d --reason \"...\"\n",
 		source.GetName(), plan.GetTarget(), source.GetVersion())
 
 	return err

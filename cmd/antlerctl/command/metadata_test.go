@@ -17,7 +17,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// fakeSources is a node without a replica that could serve.
+// fakeSources is the metadata service of a cluster that has no usable replica.
 type fakeSources struct {
 	antlerv1.UnimplementedMetadataServiceServer
 }
@@ -28,7 +28,7 @@ func sourceOfN3() *antlerv1.MetadataSource {
 
 func (fakeSources) ListSources(context.Context, *antlerv1.ListSourcesRequest) (*antlerv1.ListSourcesResponse, error) {
 	return &antlerv1.ListSourcesResponse{ServedVersion: 100, Silent: []string{"n1"}, Sources: []*antlerv1.MetadataSource{
-		sourceOfN3(), {Name: "n1/replica", Current: true, Note: "it has all"}, {Name: "n2/replica", Problem: "it is blank"},
+		sourceOfN3(), {Name: "n1/replica", Current: true, Note: "is current"}, {Name: "n2/replica", Problem: "it is blank"},
 	}}, nil
 }
 
@@ -57,8 +57,12 @@ func (fakeSources) Fetch(request *antlerv1.FetchRequest, stream antlerv1.Metadat
 func (fakeSources) Restore(request *antlerv1.RestoreRequest, stream antlerv1.MetadataService_RestoreServer) error {
 	if request.LoseAfter == 0 {
 		return stream.Send(&antlerv1.RestoreResponse{Plan: &antlerv1.RestorePlan{
-			Source: sourceOfN3(), Target: "n2", ServedVersion: 100, GivenUp: []string{"the changes 90 to 99"}, Better: []string{"n1 does not answer"},
+			Source: sourceOfN3(), Target: "n2", ServedVersion: 100, GivenUp: []string{"the changes 90 to 99"}, Better: []string{"n1 did not respond"},
 		}})
+	}
+
+	if request.LoseAfter != 90 {
+		return badField("lose_after", "is not the version of the source")
 	}
 
 	return stream.Send(&antlerv1.RestoreResponse{Progress: &antlerv1.Progress{Done: true, Node: "n2", Epoch: 9}})
@@ -69,14 +73,14 @@ func TestMetadataSources(t *testing.T) {
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "metadata", "sources")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, `SOURCE         VERSION  LAST CHANGE           LACKS  NOTE
-n3/metalogger  90       2023-11-14T22:13:20Z  10     -
-n1/replica     -        -                     0      it has all
-n2/replica     -        -                     -      PROBLEM: it is blank
+	require.Equal(t, `SOURCE         VERSION  LAST CHANGE           BEHIND  NOTE
+n3/metalogger  90       2023-11-14T22:13:20Z  10      -
+n1/replica     -        -                     0       is current
+n2/replica     -        -                     -       PROBLEM: it is blank
 
-n1 does not answer: it may hold more
+n1 did not respond and may hold newer metadata
 
-served up to version 100, as the quorum has recorded
+highest version recorded by the quorum: 100
 `, out)
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "metadata", "sources", "-o", "json")
@@ -93,19 +97,19 @@ func TestMetadataBackup(t *testing.T) {
 	require.FileExists(t, filepath.Join(dir, "metadata.mfs.back"))
 	require.FileExists(t, filepath.Join(dir, "changelog.1.mfs"))
 
-	// What is there is never written over.
+	// An existing directory is never overwritten.
 	code, _, errs = run(t, t.Context(), "", "-c", path, "metadata", "backup", dir)
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs, "it is there already")
+	require.Contains(t, errs, "it already exists")
 
-	// Nor is a directory made for it that should have been there.
-	below := filepath.Join(t.TempDir(), "unmounted", "kept")
-	code, _, errs = run(t, t.Context(), "", "-c", path, "metadata", "backup", below)
+	// A missing parent directory is not created.
+	child := filepath.Join(t.TempDir(), "unmounted", "kept")
+	code, _, errs = run(t, t.Context(), "", "-c", path, "metadata", "backup", child)
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs, "there is no directory "+filepath.Dir(below))
-	require.NoDirExists(t, filepath.Dir(below))
+	require.Contains(t, errs, "directory "+filepath.Dir(child)+" does not exist")
+	require.NoDirExists(t, filepath.Dir(child))
 
-	// And nothing is left of what is not whole.
+	// A failed backup leaves nothing behind.
 	for _, source := range []string{"n2/metalogger", "n9/metalogger"} {
 		other := filepath.Join(t.TempDir(), "kept")
 		code, _, errs = run(t, t.Context(), "", "-c", path, "metadata", "backup", other, "--source", source)
@@ -121,34 +125,34 @@ func TestMetadataRestoreShowsThePlanFirst(t *testing.T) {
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "metadata", "restore", "n3/metalogger")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, `n3/metalogger reaches version 90; version 100 was served. n2 would serve from it.
+	require.Equal(t, `n3/metalogger reaches version 90; the cluster reached version 100. n2 would become the active node.
 
-Given up for good:
+Permanently lost:
   - the changes 90 to 99
 
-Look at these first:
-  - n1 does not answer
+Check these sources first:
+  - n1 did not respond
 
-Nothing was changed. To go on:
+Nothing was changed. To proceed:
   antlerctl metadata restore n3/metalogger --target n2 --lose-after 90 --reason "..."
 `, out)
 
 	code, out, errs = run(t, t.Context(), "", "-c", path, "metadata", "restore", "n3/metalogger", "--lose-after", "90", "--reason", "fire")
 	require.Equal(t, exitOK, code, errs)
-	require.Contains(t, out, "n2 serves in epoch 9")
+	require.Contains(t, out, "n2 is active in epoch 9")
 }
 
-func TestPlanOfARestoreOntoANewCluster(t *testing.T) {
+func TestRestorePlanForNewCluster(t *testing.T) {
 	var out strings.Builder
 
 	require.NoError(t, showPlan(&out, &antlerv1.RestorePlan{Source: sourceOfN3(), Target: "n1"}))
-	require.Contains(t, out.String(), "n3/metalogger reaches version 90; this cluster has served nothing yet. n1 would serve from it.\n")
+	require.Contains(t, out.String(), "n3/metalogger reaches version 90; this cluster has no metadata yet. n1 would become the active node.\n")
 }
 
-// Nothing was decided, so nothing can go on.
-func TestALookAtARestoreDoesNotGoOn(t *testing.T) {
-	late := status.Error(codes.DeadlineExceeded, "context deadline exceeded")
-	require.Equal(t, late, restoreEnded(late, &antlerv1.RestoreRequest{}, false))
-	require.ErrorContains(t, restoreEnded(late, &antlerv1.RestoreRequest{LoseAfter: 90}, false), "no word of the restore came in time: it may not have begun")
-	require.ErrorContains(t, restoreEnded(late, &antlerv1.RestoreRequest{LoseAfter: 90}, true), "goes on without antlerctl")
+// A dry run starts nothing, so its timeout must not claim that a restore continues.
+func TestRestoreDryRunTimeoutIsUnchanged(t *testing.T) {
+	timeout := status.Error(codes.DeadlineExceeded, "context deadline exceeded")
+	require.Equal(t, timeout, restoreError(timeout, &antlerv1.RestoreRequest{}, false))
+	require.ErrorContains(t, restoreError(timeout, &antlerv1.RestoreRequest{LoseAfter: 90}, false), "timed out before the restore reported progress: it may not have started")
+	require.ErrorContains(t, restoreError(timeout, &antlerv1.RestoreRequest{LoseAfter: 90}, true), "continues in the background")
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,20 +10,19 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/api/config"
+	"antler/api/client"
 )
 
 func (a *app) servicesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "services",
-		Short: "The MooseFS processes of all nodes, or of one",
-		Long: `Show the processes of MooseFS that antlerd looks after: on every node that is
-alive, or with --node on one. With -o json there is one answer for each node; that of
-a node that is not heard of says "not_asked": true.`,
+		Short: "List the MooseFS processes",
+		Long: `List the MooseFS processes that antlerd supervises, on every reachable node or on the
+node selected with --node. With -o json there is one object per node; that of an
+unreachable node has "not_asked": true.`,
 		Example: "  antlerctl services\n  antlerctl services -n n2",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,7 +33,7 @@ a node that is not heard of says "not_asked": true.`,
 
 func (a *app) services(ctx context.Context) error {
 	if a.node != "" {
-		reply, err := a.servicesOf(ctx, "") // it is asked itself
+		reply, err := a.servicesOf(ctx, "") // the connection already goes to a.node
 		if err != nil {
 			return err
 		}
@@ -41,14 +41,14 @@ func (a *app) services(ctx context.Context) error {
 		return a.show(reply, func(w io.Writer) error { return showServices(w, []*antlerv1.ListServicesResponse{reply}) })
 	}
 
-	alive, notHeard, err := a.nodes(ctx)
+	alive, unreachable, err := a.nodesByReachability(ctx)
 	if err != nil {
 		return err
 	}
 
 	var (
-		answers []*antlerv1.ListServicesResponse
-		failed  failures
+		responses []*antlerv1.ListServicesResponse
+		failed    nodeErrors
 	)
 
 	for _, node := range alive {
@@ -59,31 +59,31 @@ func (a *app) services(ctx context.Context) error {
 			continue
 		}
 
-		answers = append(answers, reply)
+		responses = append(responses, reply)
 	}
 
 	if a.output == formatTable {
-		return firstOf(failed.err("list the services"), showServices(a.Out, answers))
+		return cmp.Or(failed.err("list the services"), showServices(a.Out, responses))
 	}
 
-	return firstOf(a.showEachAnswer(answers, notHeard), failed.err("list the services"))
+	return cmp.Or(a.showEachResponse(responses, unreachable), failed.err("list the services"))
 }
 
 func (a *app) servicesOf(ctx context.Context, node string) (*antlerv1.ListServicesResponse, error) {
-	return call(passedOn(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.ListServices, &antlerv1.ListServicesRequest{})
+	return call(client.ForwardTo(ctx, node), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.ListServices, &antlerv1.ListServicesRequest{})
 }
 
-// showEachAnswer also has one for each node that was not asked: a program must not
-// take it for a node that isn't there.
-func (a *app) showEachAnswer(answers []*antlerv1.ListServicesResponse, notAsked []string) error {
-	for _, reply := range answers {
+// showEachResponse prints the responses, and a placeholder for each unreachable node, so that a script does not
+// conclude that the node does not exist.
+func (a *app) showEachResponse(responses []*antlerv1.ListServicesResponse, unreachable []string) error {
+	for _, reply := range responses {
 		err := a.show(reply, nil)
 		if err != nil {
 			return err
 		}
 	}
 
-	for _, node := range notAsked {
+	for _, node := range unreachable {
 		err := a.showRaw(fmt.Appendf(nil, `{"node":%q,"services":[],"not_asked":true}`, node), "  ")
 		if err != nil {
 			return err
@@ -93,65 +93,61 @@ func (a *app) showEachAnswer(answers []*antlerv1.ListServicesResponse, notAsked 
 	return nil
 }
 
-// nodes are those of the cluster: those that are alive, and those not heard of.
-func (a *app) nodes(ctx context.Context) (alive, notHeard []string, err error) {
-	reply, err := call(ctx, a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+// nodesByReachability returns the names of the reachable and of the unreachable nodes. It prints a note for each
+// unreachable one.
+func (a *app) nodesByReachability(ctx context.Context) (alive, unreachable []string, err error) {
+	cluster, err := a.clusterStatus(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for _, node := range reply.GetCluster().GetNodes() {
+	for _, node := range cluster.GetNodes() {
 		if node.GetAlive() {
 			alive = append(alive, node.GetName())
 
 			continue
 		}
 
-		notHeard = append(notHeard, node.GetName())
-		a.note("%s is not heard of, and not asked", node.GetName())
+		unreachable = append(unreachable, node.GetName())
+		a.note("skipping %s: it is unreachable", node.GetName())
 	}
 
-	return alive, notHeard, nil
+	return alive, unreachable, nil
 }
 
-// nodeError is what one node of several had to say.
+// nodeError is the error from one of several nodes.
 type nodeError struct {
 	node string
 	error
 }
 
-// failures are those of several nodes that were asked the same.
-type failures []nodeError
+// nodeErrors collects the errors of a request that was sent to several nodes.
+type nodeErrors []nodeError
 
-// err names each of them.
-func (f failures) err(doing string) error {
+// err returns one error that names every failed node, or nil if none failed.
+func (f nodeErrors) err(operation string) error {
 	if len(f) == 0 {
 		return nil
 	}
 
 	var lines []string
 	for _, one := range f {
-		lines = append(lines, one.node+": "+message(status.Convert(one.error)))
+		lines = append(lines, one.node+": "+errorMessage(client.DecodeError(one.error)))
 	}
 
-	return reasonError{fmt.Errorf("%s: %s", doing, strings.Join(lines, "; ")), status.Code(f[0].error), "NODES_FAILED"}
+	return reasonError{fmt.Errorf("%s: %s", operation, strings.Join(lines, "; ")), status.Code(f[0].error), "NODES_FAILED"}
 }
 
-// passedOn has whichever node is asked pass the question on; "" keeps it there.
-func passedOn(ctx context.Context, node string) context.Context {
-	if node == "" {
-		return ctx
-	}
-
-	return metadata.AppendToOutgoingContext(ctx, config.NodeMetadata, node)
-}
-
-func showServices(w io.Writer, answers []*antlerv1.ListServicesResponse) error {
+func showServices(w io.Writer, responses []*antlerv1.ListServicesResponse) error {
 	rows := [][]string{{"NODE", "SERVICE", "STATE", "PID", "RESTARTS", "ERROR"}}
 
-	for _, reply := range answers {
+	for _, reply := range responses {
 		for _, s := range reply.GetServices() {
-			state, pid := fmt.Sprintf("ended (%d)", s.GetExitCode()), ""
+			state, pid := "stopped", ""
+			if s.GetExitCode() != 0 {
+				state = fmt.Sprintf("exited (%d)", s.GetExitCode())
+			}
+
 			if s.GetRunning() {
 				state, pid = "running", fmt.Sprint(s.GetPid())
 			}
@@ -168,19 +164,19 @@ func (a *app) logsCommand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "logs SERVICE",
-		Short: "What a service of a node wrote, or its system; -f: and goes on writing",
-		Long: `Show the log of a service, of which "antlerctl services" lists the names. Without
---node it is the node's on which this runs, or, from elsewhere, the serving node's:
-say which node for what runs on several.
+		Short: "Show the log of a service or of a node's system",
+		Long: `Show the log of a service. "antlerctl services" lists the service names. Without --node,
+the command reads the local node when it uses the unix socket, and the active node
+otherwise. Use --node for a service that runs on several nodes.
 
-"system" is all that an appliance's own system says: antlerd, the kernel, k3s. It goes
-back to before the node's last start, but for up to ten minutes before a power cut.`,
-		Example: "  antlerctl logs mfsmaster            # where it serves\n  antlerctl logs mfschunkserver -n n3 --tail 20\n  antlerctl logs system -n n1 --tail 50\n  antlerctl logs mfsmaster -n n1 -f",
+The name "system" selects the journal of an appliance node: antlerd, the kernel and k3s.
+It includes earlier boots, but may lack up to ten minutes before a power failure.`,
+		Example: "  antlerctl logs mfsmaster            # on the active node\n  antlerctl logs mfschunkserver -n n3 --tail 20\n  antlerctl logs system -n n1 --tail 50\n  antlerctl logs mfsmaster -n n1 -f",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Service = given[0]
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Service = argv[0]
 
-			err := a.chooseServing(cmd.Context())
+			err := a.selectActiveNode(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -188,38 +184,38 @@ back to before the node's last start, but for up to ten minutes before a power c
 			return a.streamLogs(cmd, request)
 		},
 	}
-	cmd.Flags().BoolVarP(&request.Follow, "follow", "f", false, "go on until Ctrl-C")
-	cmd.Flags().Uint32Var(&request.Tail, "tail", 0, "begin with the last so many lines (0: all)")
+	cmd.Flags().BoolVarP(&request.Follow, "follow", "f", false, "stream new lines until Ctrl-C")
+	cmd.Flags().Uint32Var(&request.Tail, "tail", 0, "number of past lines to show (0: all)")
 
 	return cmd
 }
 
-// chooseServing names the node that serves where a person has named none.
-func (a *app) chooseServing(ctx context.Context) error {
+// selectActiveNode makes the active node the default for --node. It does nothing when the unix socket is used.
+func (a *app) selectActiveNode(ctx context.Context) error {
 	path, err := a.configPath()
 	if err != nil || path == "" || a.node != "" {
 		return err
 	}
 
-	reply, err := call(ctx, a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+	cluster, err := a.clusterStatus(ctx)
 	if err != nil {
 		return err
 	}
 
-	if a.node = reply.GetCluster().GetServing().GetNode(); a.node == "" {
+	if a.node = cluster.GetServing().GetNode(); a.node == "" {
 		return reasonError{
-			errors.New("nobody serves, so say which node: -n NODE; `antlerctl services` shows what runs where"),
+			errors.New("there is no active node: select a node with -n NODE; `antlerctl services` lists the services of each node"),
 			codes.FailedPrecondition, "NOBODY_SERVES",
 		}
 	}
 
-	a.note("on %s, which serves (-n names another node)", a.node)
+	a.note("showing the active node, %s (use -n to select another)", a.node)
 
 	return nil
 }
 
 func (a *app) streamLogs(cmd *cobra.Command, request *antlerv1.StreamLogsRequest) error {
-	call := func(ctx context.Context, conn *session) (antlerv1.NodeService_StreamLogsClient, error) {
+	call := func(ctx context.Context, conn *client.Conn) (antlerv1.NodeService_StreamLogsClient, error) {
 		return antlerv1.NewNodeServiceClient(conn).StreamLogs(ctx, request)
 	}
 
@@ -233,21 +229,22 @@ func (a *app) streamLogs(cmd *cobra.Command, request *antlerv1.StreamLogsRequest
 func (a *app) getCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "get [TYPE [ID]]",
-		Short: "Any part of a node's state, as it is; without TYPE: what there is",
-		Long: `Show resources, the parts that a node's state consists of. A failover can be read
-off them in this order: authority, replicaspec, replica, masterspec, master,
-addressspec, address. Each node has its own: without --node it is the first that
-answers, and the first line says which.`,
-		Example: "  antlerctl get                       # which types there are\n  antlerctl get authority -n n1 -o yaml\n  antlerctl get report n2",
+		Short: "Show a node's resources, or list the resource types",
+		Long: `Show resources, which make up a node's state. Without TYPE, list the resource types.
+
+Each node has its own resources. Without --node the command reads the first node that
+responds, and names it in the first line. To trace a failover, read these types in
+order: authority, replicaspec, replica, masterspec, master, addressspec, address.`,
+		Example: "  antlerctl get                       # list the types\n  antlerctl get authority -n n1 -o yaml\n  antlerctl get report n2",
 		Args:    args(cobra.MaximumNArgs(2)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			request := &antlerv1.GetResourcesRequest{}
-			if len(given) > 0 {
-				request.Type = given[0]
+			if len(argv) > 0 {
+				request.Type = argv[0]
 			}
 
-			if len(given) > 1 {
-				request.Id = given[1]
+			if len(argv) > 1 {
+				request.Id = argv[1]
 			}
 
 			reply, err := call(cmd.Context(), a, antlerv1.NewNodeServiceClient, antlerv1.NodeServiceClient.GetResources, request)
@@ -255,27 +252,27 @@ answers, and the first line says which.`,
 				return err
 			}
 
-			return a.showGot(request.GetType(), reply)
+			return a.showGetResponse(request.GetType(), reply)
 		},
 	}
 }
 
-func (a *app) showGot(kind string, reply *antlerv1.GetResourcesResponse) error {
+func (a *app) showGetResponse(kind string, reply *antlerv1.GetResourcesResponse) error {
 	switch {
 	case a.output != formatTable:
 		return a.showSpecs(reply)
 	case kind == "":
 		return showTypes(a.Out, reply)
 	case len(reply.GetResources()) == 0:
-		a.note("there is no %s on %s: `antlerctl get` says what each type is about", kind, reply.GetNode())
+		a.note("no %s found on %s: `antlerctl get` describes each type", kind, reply.GetNode())
 	}
 
 	return showResources(a.Out, reply)
 }
 
-// showTypes lists what there is to get.
+// showTypes lists the resource types.
 func showTypes(w io.Writer, reply *antlerv1.GetResourcesResponse) error {
-	rows := [][]string{{"TYPE", "WHAT IT SAYS"}}
+	rows := [][]string{{"TYPE", "DESCRIPTION"}}
 
 	for _, r := range reply.GetResources() {
 		rows = append(rows, []string{r.GetName(), r.GetMeaning()})
@@ -284,7 +281,7 @@ func showTypes(w io.Writer, reply *antlerv1.GetResourcesResponse) error {
 	return table(w, rows)
 }
 
-// showResources prints each resource whole: a line that names it, and its spec.
+// showResources prints a heading and the complete spec of each resource.
 func showResources(w io.Writer, reply *antlerv1.GetResourcesResponse) error {
 	for _, r := range reply.GetResources() {
 		spec := "  " + strings.ReplaceAll(strings.TrimSpace(r.GetYaml()), "\n", "\n  ")
@@ -298,8 +295,7 @@ func showResources(w io.Writer, reply *antlerv1.GetResourcesResponse) error {
 	return nil
 }
 
-// showSpecs prints resources as Kubernetes' users expect them: metadata and
-// spec.
+// showSpecs prints resources in the Kubernetes style, as metadata and spec.
 func (a *app) showSpecs(reply *antlerv1.GetResourcesResponse) error {
 	for _, r := range reply.GetResources() {
 		meta := fmt.Sprintf(`{"metadata":{"node":%q,"type":%q,"id":%q,"version":%q,"phase":%q,"owner":%q},"spec":%s}`,

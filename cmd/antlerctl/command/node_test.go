@@ -15,7 +15,7 @@ import (
 	"antler/api/config"
 )
 
-// ListServices passes the question on, as a node does.
+// ListServices answers for the node to which the request is to be forwarded.
 func (n *fakeNode) ListServices(ctx context.Context, _ *antlerv1.ListServicesRequest) (*antlerv1.ListServicesResponse, error) {
 	node := "n2"
 
@@ -24,7 +24,7 @@ func (n *fakeNode) ListServices(ctx context.Context, _ *antlerv1.ListServicesReq
 		node = to[0]
 	}
 
-	if slices.Contains(n.deaf, node) {
+	if slices.Contains(n.failing, node) {
 		return nil, status.Error(codes.Internal, node+" has no containerd")
 	}
 
@@ -52,7 +52,7 @@ n3    mfschunkserver  running  7    0         -
 }
 
 func TestServicesNamesEveryNodeThatFails(t *testing.T) {
-	path := clusterWith(t, &fakeNode{deaf: []string{"n1", "n3"}})
+	path := clusterWith(t, &fakeNode{failing: []string{"n1", "n3"}})
 
 	for _, args := range [][]string{nil, {"-o", "json"}} {
 		code, out, errs := run(t, t.Context(), "", append([]string{"-c", path, "services"}, args...)...)
@@ -62,7 +62,7 @@ func TestServicesNamesEveryNodeThatFails(t *testing.T) {
 	}
 }
 
-func TestServicesNamesWhoWasNotAsked(t *testing.T) {
+func TestServicesListsUnreachableNodes(t *testing.T) {
 	known := healthy()
 	known.Nodes[2].Alive = false
 	path := clusterWith(t, &fakeNode{status: known})
@@ -74,16 +74,16 @@ func TestServicesNamesWhoWasNotAsked(t *testing.T) {
 
 	code, _, errs = run(t, t.Context(), "", "-c", path, "services")
 	require.Equal(t, exitOK, code, errs)
-	require.Contains(t, errs, "n3 is not heard of, and not asked\n")
+	require.Contains(t, errs, "skipping n3: it is unreachable\n")
 }
 
-func TestLogsOfTheServingNode(t *testing.T) {
+func TestLogsDefaultsToActiveNode(t *testing.T) {
 	path := cluster(t)
 
-	// The status says that n1 serves, which is down.
+	// The status names n1 as the active node, and n1 is down.
 	code, _, errs := run(t, t.Context(), "", "-c", path, "logs", "mfsmaster")
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errs, "on n1, which serves (-n names another node)\n")
+	require.Contains(t, errs, "showing the active node, n1 (use -n to select another)\n")
 	require.Contains(t, errs, "n1 at 127.0.0.1")
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "logs", "mfsmaster", "-n", "n2")
@@ -91,10 +91,10 @@ func TestLogsOfTheServingNode(t *testing.T) {
 	require.Equal(t, "mfsmaster wrote\n", out)
 }
 
-func TestLogsWhereNobodyServes(t *testing.T) {
+func TestLogsFailsWithoutActiveNode(t *testing.T) {
 	path := clusterWith(t, &fakeNode{status: &antlerv1.ClusterStatus{}})
 
-	// The command line is as it should be.
+	// This is a failure, not a usage error: the command line is valid.
 	code, _, errs := run(t, t.Context(), "", "-c", path, "logs", "mfsmaster", "-o", "json")
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, errs, `"code":"FailedPrecondition","reason":"NOBODY_SERVES"`)

@@ -30,52 +30,51 @@ func (a *app) checkOutput() error {
 	return usageError{fmt.Errorf("--output %s: use %s", a.output, strings.Join(formats(), ", "))}
 }
 
-// show prints an answer: by table in words, or else whole.
-func (a *app) show(answer proto.Message, table func(io.Writer) error) error {
+// show prints a response. It calls table for the table format, and prints the whole message for JSON and YAML.
+func (a *app) show(response proto.Message, table func(io.Writer) error) error {
 	if a.output == formatTable {
 		return table(a.Out)
 	}
 
-	return a.showData(answer, "  ")
+	return a.showData(response, "  ")
 }
 
-// showResult prints what a command did itself: by table in a line of words.
-func (a *app) showResult(result any, words string) error {
+// showResult prints a result that antlerctl produced itself: text for the table format, and result otherwise.
+func (a *app) showResult(result any, text string) error {
 	if a.output == formatTable {
-		_, err := fmt.Fprintln(a.Out, words)
+		_, err := fmt.Fprintln(a.Out, text)
 
 		return err
 	}
 
 	raw, err := json.Marshal(result)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	return a.showRaw(raw, "  ")
 }
 
-// showItem prints one answer of a stream: one line each as JSON.
-func (a *app) showItem(answer proto.Message, line func(io.Writer) error) error {
+// showItem prints one message of a stream. In JSON each message is one line.
+func (a *app) showItem(response proto.Message, line func(io.Writer) error) error {
 	if a.output == formatTable {
 		return line(a.Out)
 	}
 
-	return a.showData(answer, "")
+	return a.showData(response, "")
 }
 
-func (a *app) showData(answer proto.Message, indent string) error {
-	// Names as in the .proto files, and zero values too, so that a script finds
-	// every key.
-	raw, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(answer)
+func (a *app) showData(response proto.Message, indent string) error {
+	// Use the field names of the .proto files and include zero values, so that scripts find every key.
+	raw, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(response)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	return a.showRaw(raw, indent)
 }
 
-// showRaw prints what is JSON already.
+// showRaw prints encoded JSON in the selected format, JSON or YAML.
 func (a *app) showRaw(raw []byte, indent string) error {
 	if a.output == formatYAML {
 		return a.showYAML(raw)
@@ -86,7 +85,7 @@ func (a *app) showRaw(raw []byte, indent string) error {
 		err error
 	)
 
-	// protojson varies its blanks on purpose; a script's diff should not.
+	// protojson deliberately varies its whitespace. Normalize it, so that the output can be diffed.
 	if indent == "" {
 		err = json.Compact(&out, raw)
 	} else {
@@ -94,7 +93,7 @@ func (a *app) showRaw(raw []byte, indent string) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	_, err = fmt.Fprintln(a.Out, out.String())
@@ -107,12 +106,12 @@ func (a *app) showYAML(raw []byte) error {
 
 	err := yaml.Unmarshal(raw, &value)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	out, err := yaml.Marshal(value)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	_, err = fmt.Fprintf(a.Out, "---\n%s", out)
@@ -120,7 +119,7 @@ func (a *app) showYAML(raw []byte) error {
 	return err
 }
 
-// table writes rows in columns, the first row being the heads.
+// table writes rows in aligned columns. The first row is the header.
 func table(w io.Writer, rows [][]string) error {
 	writer := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 
@@ -131,7 +130,7 @@ func table(w io.Writer, rows [][]string) error {
 			}
 		}
 
-		// The writer keeps an error for Flush.
+		// Flush returns any write error.
 		_, _ = fmt.Fprintln(writer, strings.Join(row, "\t"))
 	}
 

@@ -11,25 +11,25 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-const releaseHelp = `End the use of a volume by a node that is away for good, so that pods on other nodes
-may have it.
+const releaseHelp = `Detach a volume from a node that is permanently down, so that pods on other nodes can
+use it.
 
-A volume that one node alone may use stays with that node while it is away: its pods
-may still write to it, whether the cluster hears of the node or not, and two writers
-destroy each other's files. So first make sure that the node has no power, or was
-reset: go there, or switch its socket off. Nobody else can know that.
+An exclusive volume stays attached to its node while that node is unreachable. The node's
+pods may still be writing to it, and two writers corrupt each other's files. So first make
+sure that the node is powered off or has been reset: inspect it, or cut its power. The
+cluster cannot check this for you.
 
-Without --yes nothing is changed: it shows what would be released, and the command
-that does it. It is refused for a node that was heard of a moment ago; --force is for
-when that is a mistake. Where nobody uses the volume from that node it changes nothing.
-The locks that the node's programs have on files are freed as well, in all volumes.
+Without --yes this is a dry run: it shows what would be released, and the command that
+does it. The release is refused if the node was reachable a moment ago; --force overrides
+that check. If the node does not use the volume, nothing changes. A release also frees the
+file locks that the node's processes hold, in all volumes.
 
-When the node is back its pods ask for the volume anew, and wait while another node has
-it. Kubernetes does not end the pods of a StatefulSet there by itself. To have all this
-done by the cluster set cluster.kubernetes.deadNode in the cluster file.`
+When the node returns, its pods request the volume again, and wait while another node has
+it. Kubernetes does not delete the node's StatefulSet pods by itself. To automate all of
+this, set cluster.kubernetes.deadNode in the cluster file.`
 
-const releaseExample = `  antlerctl volume release photos --node n2           # what would be released, and how to go on
-  antlerctl volume release photos --node n2 --yes     # n2 has no power
+const releaseExample = `  antlerctl volume release photos --node n2           # dry run: show what would be released
+  antlerctl volume release photos --node n2 --yes     # n2 is powered off
   antlerctl volume list -o json | jq -r '.volumes[] | select(any(.uses[]; .node == "n2")).name'`
 
 func (a *app) volumeRelease() *cobra.Command {
@@ -37,12 +37,12 @@ func (a *app) volumeRelease() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:     "release NAME --node NODE [--yes]",
-		Short:   "Take a volume from a node that is away for good",
+		Short:   "Detach a volume from a node that is permanently down",
 		Long:    releaseHelp,
 		Example: releaseExample,
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Name = given[0]
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Name = argv[0]
 
 			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Release, request)
 			if err != nil {
@@ -52,10 +52,10 @@ func (a *app) volumeRelease() *cobra.Command {
 			return a.show(reply, func(w io.Writer) error { return showRelease(w, request, reply) })
 		},
 	}
-	// Not the node that is asked, as elsewhere: that one doesn't answer.
-	cmd.Flags().StringVarP(&request.Node, "node", "n", "", "the node that is away for good")
-	cmd.Flags().BoolVar(&request.Confirm, "yes", false, "yes, it is without power or was reset")
-	cmd.Flags().BoolVar(&request.Force, "force", false, "also if it was heard of a moment ago")
+	// This shadows the global --node, which selects the node to contact. The node named here is unreachable.
+	cmd.Flags().StringVarP(&request.Node, "node", "n", "", "node that is permanently down")
+	cmd.Flags().BoolVar(&request.Confirm, "yes", false, "confirm that the node is powered off or has been reset")
+	cmd.Flags().BoolVar(&request.Force, "force", false, "release even if the node was reachable a moment ago")
 	_ = cmd.MarkFlagRequired("node")
 	_ = cmd.RegisterFlagCompletionFunc("node", a.completeNodes)
 
@@ -67,19 +67,19 @@ func showRelease(w io.Writer, request *antlerv1.VolumeServiceReleaseRequest, rep
 
 	switch {
 	case reply.GetUse() == nil:
-		fmt.Fprintf(w, "%s doesn't use %s: there is nothing to release\n", node, name)
+		fmt.Fprintf(w, "%s does not use %s: nothing to release\n", node, name)
 	case reply.GetDone():
 		fmt.Fprintf(w, "%s is released from %s\n", name, node)
 	default:
-		fmt.Fprintf(w, "%s is used by %s.\n", name, useLine(reply.GetUse()))
+		fmt.Fprintf(w, "%s is attached to %s.\n", name, formatAttachment(reply.GetUse()))
 
-		if heard := reply.GetLastHeard(); heard != nil {
-			fmt.Fprintf(w, "%s was last heard of at %s.\n", node, heard.AsTime().Format(time.RFC3339))
+		if lastContact := reply.GetLastHeard(); lastContact != nil {
+			fmt.Fprintf(w, "The last contact with %s was at %s.\n", node, lastContact.AsTime().Format(time.RFC3339))
 		}
 	}
 
 	for _, other := range reply.GetOthers() {
-		fmt.Fprintf(w, "It stays with %s.\n", useLine(other))
+		fmt.Fprintf(w, "It stays attached to %s.\n", formatAttachment(other))
 	}
 
 	if reply.GetDone() {
@@ -92,25 +92,25 @@ func showRelease(w io.Writer, request *antlerv1.VolumeServiceReleaseRequest, rep
 	}
 
 	_, err := fmt.Fprintf(w, `
-Once it is released another node may write to it at once, and %s may go on writing for as
-long as it runs: together they destroy files. See first that %s has no power, or was reset.
+After the release another node may write to the volume at once, and %s can keep writing for as
+long as it runs. Two writers corrupt files. First make sure that %s is powered off or has been reset.
 
-Nothing was changed. To go on:
+Nothing was changed. To proceed:
   %s
 `, node, node, command)
 
 	return err
 }
 
-// useLine is a use in words.
-func useLine(use *antlerv1.VolumeUse) string {
+// formatAttachment describes a node's attachment to a volume.
+func formatAttachment(use *antlerv1.VolumeUse) string {
 	words := []string{use.GetNode()}
 	if use.GetAlone() {
-		words = append(words, "alone")
+		words = append(words, "(exclusive)")
 	}
 
 	if use.GetReadOnly() {
-		words = append(words, "for reading")
+		words = append(words, "(read-only)")
 	}
 
 	return strings.Join(append(words, "since", use.GetSince().AsTime().Format(time.RFC3339)), " ")

@@ -7,33 +7,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestVolumeReleaseShowsFirstWhatMustBeTrue(t *testing.T) {
+func TestVolumeReleaseRequiresConfirmation(t *testing.T) {
 	path := cluster(t)
-	// n1 doesn't answer: another node is asked.
+	// n1 is down, so the request goes to another node.
 	release := func(more ...string) (code int, out, errs string) {
 		return run(t, t.Context(), "", append([]string{"-c", path, "volume", "release", "photos"}, more...)...)
 	}
 
 	code, out, errs := release("--node", "n1")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, `photos is used by n1 alone since 2026-03-01T12:00:00Z.
-n1 was last heard of at 2026-03-01T12:00:00Z.
-It stays with n9 for reading since 2026-03-01T12:00:00Z.
+	require.Equal(t, `photos is attached to n1 (exclusive) since 2026-03-01T12:00:00Z.
+The last contact with n1 was at 2026-03-01T12:00:00Z.
+It stays attached to n9 (read-only) since 2026-03-01T12:00:00Z.
 
-Once it is released another node may write to it at once, and n1 may go on writing for as
-long as it runs: together they destroy files. See first that n1 has no power, or was reset.
+After the release another node may write to the volume at once, and n1 can keep writing for as
+long as it runs. Two writers corrupt files. First make sure that n1 is powered off or has been reset.
 
-Nothing was changed. To go on:
+Nothing was changed. To proceed:
   antlerctl volume release photos --node n1 --yes
 `, out)
 
 	code, out, errs = release("-n", "n1", "--yes")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, "photos is released from n1\nIt stays with n9 for reading since 2026-03-01T12:00:00Z.\n", out)
+	require.Equal(t, "photos is released from n1\nIt stays attached to n9 (read-only) since 2026-03-01T12:00:00Z.\n", out)
 
 	code, out, errs = release("--node", "n3", "--yes")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, "n3 doesn't use photos: there is nothing to release\n", out)
+	require.Equal(t, "n3 does not use photos: nothing to release\n", out)
 
 	code, _, errs = release("--node", "n2", "--yes", "-o", "json")
 	require.Equal(t, exitFailed, code)
@@ -50,7 +50,7 @@ Nothing was changed. To go on:
 
 	code, _, errs = release("--yes")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errs, "--node is missing: write `antlerctl volume release NAME --node NODE [--yes]`")
+	require.Contains(t, errs, "missing --node: use `antlerctl volume release NAME --node NODE [--yes]`")
 }
 
 func TestVolumeReleaseCompletesNodes(t *testing.T) {

@@ -13,41 +13,41 @@ import (
 func (a *app) nodeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
-		Short:   "Configure or upgrade a node, or replace it for good",
-		Example: "  antlerctl node configure home/n3.yaml\n  antlerctl node upgrade antler-v2-arm64.img.xz -n n3\n  antlerctl node replace n3                  # what would be given up, and how to go on",
+		Short:   "Configure, upgrade or replace a node",
+		Example: "  antlerctl node configure home/n3.yaml\n  antlerctl node upgrade antler-v2-arm64.img.xz -n n3\n  antlerctl node replace n3                  # dry run: show what would be lost",
 	}
 	cmd.AddCommand(a.nodeConfigure(), a.nodeReplace(), a.nodeUpgrade())
 
 	return cmd
 }
 
-const replaceHelp = `Give a voter that came back without its memory its vote back: a new machine in
-the place of a dead one, or the old one with a new system disk.
+const replaceHelp = `Readmit a voter that has lost its Raft store: a new machine that replaces a failed one, or
+the old machine with a new system disk.
 
-Put the new machine there first: with the configuration file of the node that it
-replaces (same name, same address), and with a blank disk for its replica. Old disks
-with chunks that still work go in as they are. It starts, finds that the others
-remember another one, and waits. Its replica and its chunks are made and filled by
-themselves; this command is about its vote.
+Install the new machine first, with the configuration file of the node that it replaces
+(same name, same address) and a blank disk for its replica. Working chunk disks can be
+reused as they are. The node starts, finds that the other voters know it by another store,
+and waits. Its replica and its chunks are rebuilt automatically; this command only
+restores its vote.
 
-Without --forget nothing is changed: it shows what would be given up, and the
-command that does it. All other voters must be there, since each of them has to
-write down that the old store is void. Meanwhile service goes on; a failover would
-need all of them. If it is interrupted, repeat it.
+Without --forget (or its alias, --discard-store) this is a dry run: it shows what would be
+lost, and the command that performs the replacement. All other voters must be reachable,
+because each must record that the old store is invalid. Service is not interrupted, but a
+failover in the meantime would need all of them. If the command is interrupted, run it again.
 
-Your name (from your certificate) and the reason are kept in the cluster's record.`
+The cluster records your name (from your certificate) and the reason.`
 
 func (a *app) nodeReplace() *cobra.Command {
 	request := &antlerv1.ReplaceNodeRequest{}
 
 	cmd := &cobra.Command{
 		Use:     "replace NODE [--forget STORE --reason WHY]",
-		Short:   "Let a new machine, or one with a new system disk, vote in a node's place",
+		Short:   "Readmit a voter that has new hardware or a new system disk",
 		Long:    replaceHelp,
-		Example: "  antlerctl node replace n3                  # what would be given up, and how to go on\n  antlerctl node replace n3 --forget STORE --reason \"SD card died\"",
+		Example: "  antlerctl node replace n3                  # dry run: show what would be lost\n  antlerctl node replace n3 --forget STORE --reason \"SD card died\"",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Node = given[0]
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Node = argv[0]
 
 			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.ReplaceNode, request)
 			if err != nil {
@@ -57,8 +57,9 @@ func (a *app) nodeReplace() *cobra.Command {
 			return a.show(reply, func(w io.Writer) error { return showReplacement(w, reply) })
 		},
 	}
-	cmd.Flags().StringVar(&request.Forget, "forget", "", "yes, give up this store (its name as shown without --forget)")
-	cmd.Flags().StringVar(&request.Reason, "reason", "", "why, for the record")
+	cmd.Flags().StringVar(&request.Forget, "forget", "", "confirm that the old Raft store with the ID `STORE`, as shown by the dry run, is never used again")
+	addFlagAlias(cmd, "forget", "discard-store", "same as --forget `STORE`")
+	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason for the decision, which the cluster records")
 
 	return cmd
 }
@@ -72,7 +73,7 @@ func showReplacement(w io.Writer, reply *antlerv1.ReplaceNodeResponse) error {
 		return err
 	}
 
-	fmt.Fprintf(w, "%s has lost the store %s, and runs with the new, empty store %s.\n\nGiven up for good:\n", node, reply.GetOldStore(), reply.GetNewStore())
+	fmt.Fprintf(w, "%s has lost its Raft store %s, and runs with the new, empty store %s.\n\nPermanently lost:\n", node, reply.GetOldStore(), reply.GetNewStore())
 
 	for _, line := range reply.GetGivenUp() {
 		fmt.Fprintf(w, "  - %s\n", line)
@@ -82,7 +83,7 @@ func showReplacement(w io.Writer, reply *antlerv1.ReplaceNodeResponse) error {
 		fmt.Fprintf(w, "\nIts replica is %s\n", strings.TrimSpace(strings.Join([]string{r.GetPhase(), r.GetDisk(), r.GetError()}, " ")))
 	}
 
-	_, err := fmt.Fprintf(w, "\nNothing was changed. To go on:\n  antlerctl node replace %s --forget %s --reason \"...\"\n", node, reply.GetOldStore())
+	_, err := fmt.Fprintf(w, "\nNothing was changed. To proceed:\n  antlerctl node replace %s --forget %s --reason \"...\"\n", node, reply.GetOldStore())
 
 	return err
 }

@@ -6,19 +6,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNodeReplaceShowsWhatIsGivenUpFirst(t *testing.T) {
+func TestNodeReplaceRequiresConfirmation(t *testing.T) {
 	path := cluster(t)
 
 	code, out, errs := run(t, t.Context(), "", "-c", path, "node", "replace", "n1")
 	require.Equal(t, exitOK, code, errs)
-	require.Equal(t, `n1 has lost the store OLD, and runs with the new, empty store NEW.
+	require.Equal(t, `n1 has lost its Raft store OLD, and runs with the new, empty store NEW.
 
-Given up for good:
+Permanently lost:
   - store OLD
 
 Its replica is blank
 
-Nothing was changed. To go on:
+Nothing was changed. To proceed:
   antlerctl node replace n1 --forget OLD --reason "..."
 `, out)
 
@@ -32,7 +32,7 @@ Nothing was changed. To go on:
 	require.Contains(t, out, `"done": false`)
 }
 
-func TestNodeReplaceBlamesItsArgumentAndNoFlag(t *testing.T) {
+func TestNodeReplaceErrorNamesArgument(t *testing.T) {
 	code, _, errs := run(t, t.Context(), "", "-c", cluster(t), "node", "replace", "n9")
 	require.NotEqual(t, exitOK, code)
 	require.Contains(t, errs, "NODE: there is no such node")

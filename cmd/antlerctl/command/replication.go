@@ -14,36 +14,37 @@ import (
 func (a *app) replicationCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "replication",
-		Short:   "Move a replica of the metadata to another node, or end a split brain",
-		Example: "  antlerctl replication move                   # where the replicas are, and which one would move\n  antlerctl replication resolve --keep n2      # what each side has, and how to go on",
+		Short:   "Move a metadata replica, or resolve a split brain",
+		Example: "  antlerctl replication move                   # dry run: show which replica would move\n  antlerctl replication resolve --keep n2      # dry run: show both sides",
 	}
 	cmd.AddCommand(a.replicationMove(), a.replicationResolve())
 
 	return cmd
 }
 
-const moveHelp = `Move one of the two replicas of the metadata to another node: the one that serves
-fills it.
+const moveHelp = `Move one of the two metadata replicas to another node. The new replica resyncs from the
+active node.
 
-In the cluster file give the role "metadata" and a blank replica device to the new
-node, and take both from the old one. Make the configuration of all nodes anew with
-"antlerctl gen config", and give the new node and the one whose replica stays theirs.
-This command then shows what would move, and with --apply does it. Give the old node
-its configuration after that.
+  1. In the cluster file, give the new node the role "metadata" and a blank replica
+     device. Remove both from the old node.
+  2. Regenerate all configurations with "antlerctl gen config".
+  3. Configure the new node and the node that keeps its replica.
+  4. Run this command to see what would move, and again with --apply to move it.
+  5. Configure the old node.
 
-Service goes on. Until the new replica is filled there is one only: "antlerctl status"
-shows how far it is. What is on the old node's disk counts for nothing afterwards.
+Service is not interrupted. There is only one complete replica until the resync finishes;
+"antlerctl status" shows its progress. The data on the old node's disk is never used again.
 
-Your name (from your certificate) and the reason are kept in the cluster's record.`
+The cluster records your name (from your certificate) and the reason.`
 
 func (a *app) replicationMove() *cobra.Command {
 	request := &antlerv1.MoveReplicaRequest{}
 
 	cmd := &cobra.Command{
 		Use:     "move [--apply --reason WHY]",
-		Short:   "Have the replicas where the configuration says",
+		Short:   "Move a metadata replica to the configured node",
 		Long:    moveHelp,
-		Example: "  antlerctl replication move                   # where the replicas are, and which one would move\n  antlerctl replication move --apply --reason \"n2 is to go\"",
+		Example: "  antlerctl replication move                   # dry run: show which replica would move\n  antlerctl replication move --apply --reason \"retiring n2\"",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.MoveReplica, request)
@@ -54,8 +55,8 @@ func (a *app) replicationMove() *cobra.Command {
 			return a.show(reply, func(w io.Writer) error { return showReplicaMove(w, reply) })
 		},
 	}
-	cmd.Flags().BoolVar(&request.Apply, "apply", false, "yes, move it")
-	cmd.Flags().StringVar(&request.Reason, "reason", "", "why, for the record")
+	cmd.Flags().BoolVar(&request.Apply, "apply", false, "move the replica instead of doing a dry run")
+	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason for the decision, which the cluster records")
 
 	return cmd
 }
@@ -64,15 +65,15 @@ func showReplicaMove(w io.Writer, reply *antlerv1.MoveReplicaResponse) error {
 	from, to := reply.GetFrom(), reply.GetTo()
 	fmt.Fprintf(w, "The replicas are on %s.\n", strings.Join(reply.GetReplicas(), " and "))
 
-	text := fmt.Sprintf("That is what the configuration of %s says.\n", reply.GetNode())
+	text := fmt.Sprintf("This matches the configuration of %s.\n", reply.GetNode())
 
 	switch {
 	case reply.GetDone() && to != "":
-		text = fmt.Sprintf("%s is being filled; `antlerctl status` shows how far it is. %s can have its new configuration now.\n", to, from)
+		text = fmt.Sprintf("%s is resyncing; `antlerctl status` shows the progress. You can now configure %s.\n", to, from)
 	case reply.GetRefused() != "":
-		text = fmt.Sprintf("\nThe one of %s would move to %s. That can't be done now: %s\n", from, to, reply.GetRefused())
+		text = fmt.Sprintf("\nThe replica on %s would move to %s. This is not possible now: %s\n", from, to, reply.GetRefused())
 	case !reply.GetDone():
-		text = fmt.Sprintf("\nThe one of %s would move to %s. Until that is filled there is one replica only.\n\nNothing was changed. To go on:\n  antlerctl replication move --apply --reason \"...\"\n", from, to)
+		text = fmt.Sprintf("\nThe replica on %s would move to %s. There is only one complete replica until the resync finishes.\n\nNothing was changed. To proceed:\n  antlerctl replication move --apply --reason \"...\"\n", from, to)
 	}
 
 	_, err := fmt.Fprint(w, text)
@@ -80,55 +81,55 @@ func showReplicaMove(w io.Writer, reply *antlerv1.MoveReplicaResponse) error {
 	return err
 }
 
-const resolveHelp = `End a split brain by giving up what only one of the two replicas has.
+const resolveHelp = `Resolve a split brain by discarding the changes that only one of the two replicas has.
 
-It can come about when a person has made a node serve that lacked the other's
-writes (failover --force, metadata restore), and the other one comes back. The
-replicas then stay apart, and service goes on with one of them.
+A split brain can occur when an operator activates a node that lacks the other's writes
+(failover --force, metadata restore), and the other node then returns. The replicas stay
+disconnected, and service continues on one of them.
 
-Without --discard no replica is changed: the metadata of the side that would be
-given up is saved as a source on that node (antlerctl metadata sources), and you are
-shown what each side has, and the command that ends it.
+Without --discard this is a dry run that changes neither replica. It saves the metadata of
+the side to be discarded as a source on that node (see "antlerctl metadata sources"). Then
+it shows both sides, and the command that resolves the split brain.
 
-With it the quorum records your decision; that node saves its metadata again, and
-is then filled from the one that serves.
+With --discard, the quorum records your decision. That node saves its metadata again, and
+then resyncs from the active node.
 
-Your name (from your certificate) and the reason are kept in the cluster's record.`
+The cluster records your name (from your certificate) and the reason.`
 
 func (a *app) replicationResolve() *cobra.Command {
 	request := &antlerv1.ResolveSplitBrainRequest{}
 
 	cmd := &cobra.Command{
 		Use:     "resolve --keep NODE [--discard NODE --reason WHY]",
-		Short:   "Keep what one node has, and fill the other one from it",
+		Short:   "Resolve a split brain by discarding one replica's changes",
 		Long:    resolveHelp,
-		Example: "  antlerctl replication resolve --keep n2      # what each side has, and how to go on\n  antlerctl replication resolve --keep n2 --discard n1 --reason \"n1 was down while n2 served\"",
+		Example: "  antlerctl replication resolve --keep n2      # dry run: show both sides\n  antlerctl replication resolve --keep n2 --discard n1 --reason \"n1 was down while n2 was active\"",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.resolve(cmd, request)
 		},
 	}
-	cmd.Flags().StringVar(&request.Keep, "keep", "", "the node whose replica stays as it is: the one that serves")
-	cmd.Flags().StringVar(&request.Discard, "discard", "", "yes, give up what only this node has")
-	cmd.Flags().StringVar(&request.Reason, "reason", "", "why, for the record")
+	cmd.Flags().StringVar(&request.Keep, "keep", "", "node whose replica is kept; must be the active node")
+	cmd.Flags().StringVar(&request.Discard, "discard", "", "confirm the loss of the changes that only this node has")
+	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason for the decision, which the cluster records")
 
 	_ = cmd.MarkFlagRequired("keep")
 
 	return cmd
 }
 
-// resolve waits as long as it takes: a whole replica is read.
+// resolve has no default timeout, because the node reads a whole replica.
 func (a *app) resolve(cmd *cobra.Command, request *antlerv1.ResolveSplitBrainRequest) error {
-	ctx, cancel := a.deadline(cmd.Context(), 0)
+	ctx, cancel := a.withTimeout(cmd.Context(), 0)
 	defer cancel()
 
-	ctx, conn, err := a.connect(ctx)
+	conn, err := a.connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.end()
+	defer closeConn(conn)
 
-	defer a.reassure("still reading the replica")()
+	defer a.startWaitNotices("still reading the replica")()
 
 	reply, err := antlerv1.NewClusterServiceClient(conn).ResolveSplitBrain(ctx, request)
 	if err != nil {
@@ -142,7 +143,7 @@ func showSplitBrain(w io.Writer, reply *antlerv1.ResolveSplitBrainResponse) erro
 	keep, discard := reply.GetKeep().GetNode(), reply.GetDiscard().GetNode()
 
 	if reply.GetRecorded() {
-		_, err := fmt.Fprintf(w, "%s is filled from %s; what only it had is saved as %s. `antlerctl status` shows how far it is.\n", discard, keep, reply.GetSaved())
+		_, err := fmt.Fprintf(w, "%s is resyncing from %s; its own metadata is saved as %s. `antlerctl status` shows the progress.\n", discard, keep, reply.GetSaved())
 
 		return err
 	}
@@ -151,13 +152,13 @@ func showSplitBrain(w io.Writer, reply *antlerv1.ResolveSplitBrainResponse) erro
 		fmt.Fprintf(w, "%s:\n  - %s\n\n", side.GetNode(), strings.Join(side.GetStory(), "\n  - "))
 	}
 
-	fmt.Fprintf(w, "Given up for good, but for the metadata, which is saved as %s:\n  - %s\n", reply.GetSaved(), strings.Join(reply.GetGivenUp(), "\n  - "))
+	fmt.Fprintf(w, "Permanently lost, except for the metadata, which is saved as %s:\n  - %s\n", reply.GetSaved(), strings.Join(reply.GetGivenUp(), "\n  - "))
 
 	if at := reply.GetDiscard().GetTime(); at != nil {
-		fmt.Fprintf(w, "\nThe last change on %s is of %s, by its clock.\n", discard, at.AsTime().UTC().Format(time.RFC3339))
+		fmt.Fprintf(w, "\nThe last change on %s was at %s, by its clock.\n", discard, at.AsTime().UTC().Format(time.RFC3339))
 	}
 
-	_, err := fmt.Fprintf(w, "\nNo replica was changed. To go on:\n  antlerctl replication resolve --keep %s --discard %s --reason \"...\"\n", keep, discard)
+	_, err := fmt.Fprintf(w, "\nNo replica was changed. To proceed:\n  antlerctl replication resolve --keep %s --discard %s --reason \"...\"\n", keep, discard)
 
 	return err
 }

@@ -1,6 +1,5 @@
-// Package command is what antlerctl does: it parses what a person wants, asks a
-// node of the cluster over the API, and shows the answer in words or, for
-// programs, as JSON or YAML. All decisions are taken by antlerd.
+// Package command implements antlerctl. It parses the command line, calls the API through antler/api/client, and
+// prints the response as text, JSON or YAML. antlerd makes all decisions about the cluster.
 package command
 
 import (
@@ -16,7 +15,7 @@ import (
 	"antler/api/constants"
 )
 
-// Environment is what a command sees of the world.
+// Environment holds a command's output streams, environment variables and clock.
 type Environment struct {
 	Out, Err io.Writer
 	Getenv   func(string) string
@@ -31,7 +30,7 @@ const (
 	exitInterrupted = 130
 )
 
-// app is one run of antlerctl: the environment and the global flags.
+// app is the state of one antlerctl invocation: the environment and the global flags.
 type app struct {
 	Environment
 	config  string
@@ -40,7 +39,7 @@ type app struct {
 	timeout time.Duration
 }
 
-// Execute runs the command line and returns the exit code. An error is printed.
+// Execute runs the command line, prints the error if there is one, and returns the exit code.
 func Execute(ctx context.Context, env Environment, args []string) int {
 	root := New(env)
 	root.SetArgs(args)
@@ -51,11 +50,11 @@ func Execute(ctx context.Context, env Environment, args []string) int {
 	case err == nil:
 		return exitOK
 	case ctx.Err() != nil:
-		// Ctrl-C: the person knows why it ended.
+		// Interrupted by Ctrl-C, which needs no message.
 		return exitInterrupted
 	}
 
-	failed := failureOf(cmd, err)
+	failed := newFailure(cmd, err)
 	if wantsJSON(cmd, err, args) {
 		_, _ = fmt.Fprintln(env.Err, failed.json())
 	} else {
@@ -65,26 +64,26 @@ func Execute(ctx context.Context, env Environment, args []string) int {
 	return failed.ExitCode
 }
 
-// wantsJSON asks the parsed flags. Only where the line couldn't be parsed it guesses
-// from the line itself what they would have been.
+// wantsJSON reports whether to print an error as JSON. It uses the parsed flags, and scans the raw arguments only if
+// parsing failed.
 func wantsJSON(cmd *cobra.Command, err error, args []string) bool {
 	if cmd.Root().PersistentFlags().Lookup("output").Value.String() == formatJSON {
 		return true
 	}
 
-	var bad unparsed
+	var bad parseError
 
-	return errors.As(err, &bad) && hasOutput(cmd) && asksForJSON(args)
+	return errors.As(err, &bad) && usesOutputFormat(cmd) && argsRequestJSON(args)
 }
 
-// hasOutput: gen's -o is a place.
-func hasOutput(cmd *cobra.Command) bool {
+// usesOutputFormat reports whether cmd's -o is the global output format. In the gen commands it is a path.
+func usesOutputFormat(cmd *cobra.Command) bool {
 	own := cmd.Flags().Lookup("output")
 
 	return own == nil || own == cmd.Root().PersistentFlags().Lookup("output")
 }
 
-func asksForJSON(args []string) bool {
+func argsRequestJSON(args []string) bool {
 	for i, arg := range args {
 		switch arg {
 		case "-ojson", "-o=json", "--output=json":
@@ -99,43 +98,44 @@ func asksForJSON(args []string) bool {
 	return false
 }
 
-const rootHelp = `antlerctl looks at and steers a cluster of Antler nodes.
+const rootHelp = `antlerctl inspects and manages an Antler cluster.
 
-It reaches the cluster with a client configuration, which "antlerctl gen config"
-makes (admin.yaml, reader.yaml). Any node will do: the endpoints in it are tried
-in order, and what another node must carry out is passed on to it. On a node
-itself, root needs no configuration. A node that is a virtual machine on this host
-can also be reached past its network, at the address vsock:CID.
+It connects with a client configuration from "antlerctl gen config" (admin.yaml or
+reader.yaml), and tries its endpoints in order. Any node accepts any request, and
+forwards it if another node must handle it. On a node, root needs no configuration.
+A node in a virtual machine on this host is also reachable without its network, at
+the address vsock:CID.
 
-The client configuration is, in this order: --config, $ANTLERCONFIG,
-~/.antler/config.yaml, and else the unix socket of the node it runs on.
+antlerctl uses the first of: --config, $ANTLERCONFIG, ~/.antler/config.yaml, and the
+unix socket of the local node.
 
-The exit code is 0 when it is done, 1 when it failed, 2 when the command line is at
-fault (nothing was done), 130 after Ctrl-C. With -o json an error is one line on
-stderr, always of this shape:
+The exit code is 0 on success, 1 on failure, 2 for an invalid command line (nothing
+was changed), and 130 after Ctrl-C. With -o json, an error is one line on stderr and
+always has this form:
 
   {"error": {"code": "FailedPrecondition", "reason": "TARGET_NOT_UP_TO_DATE",
-   "message": "what is wrong", "hints": ["what to do"],
-   "fields": [{"field": "--size", "description": "what is wrong with it"}],
+   "message": "what failed", "hints": ["next step"],
+   "fields": [{"field": "--size", "description": "why it is invalid"}],
    "exit_code": 1}}
 
-code is one of gRPC's, reason a word within it; hints and fields may be empty.`
+code is a gRPC status code, and reason refines it. hints and fields may be empty.`
 
-const rootExample = `  antlerctl gen config cluster.yaml -o home     # a CA and everybody's files
+const rootExample = `  antlerctl gen config cluster.yaml -o home     # generate a CA and all configuration files
   antlerctl flash antler.img.xz /dev/sdX --node-config home/n1.yaml
   export ANTLERCONFIG=$PWD/home/admin.yaml
-  antlerctl status                              # who serves, what is wrong
-  antlerctl events -f                           # what happens, as it happens
-  antlerctl switchover                          # move the master in good order
+  antlerctl status                              # show the active node and any problems
+  antlerctl events -f                           # follow events
+  antlerctl switchover                          # move the master to the standby node
   antlerctl volume create photos --size 200GiB`
 
-// New returns the whole command.
+// New returns the root command with all its subcommands. It does no I/O, so a tool that only inspects the command
+// tree, such as the reference generator, can pass a zero Environment.
 func New(env Environment) *cobra.Command {
 	a := &app{Environment: env}
 
 	root := &cobra.Command{
 		Use:           "antlerctl",
-		Short:         "Look at and steer a cluster of Antler nodes",
+		Short:         "Inspect and manage an Antler cluster",
 		Long:          rootHelp,
 		Example:       rootExample,
 		SilenceErrors: true,
@@ -143,7 +143,7 @@ func New(env Environment) *cobra.Command {
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			err := checkRequired(cmd)
 
-			if err == nil && hasOutput(cmd) {
+			if err == nil && usesOutputFormat(cmd) {
 				err = a.checkOutput()
 			}
 
@@ -152,37 +152,37 @@ func New(env Environment) *cobra.Command {
 	}
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
-	root.SetFlagErrorFunc(flagMistake)
+	root.SetFlagErrorFunc(flagError)
 	root.SetHelpCommand(helpCommand())
 
 	flags := root.PersistentFlags()
-	flags.StringVarP(&a.config, "config", "c", "", "client configuration (default $ANTLERCONFIG, ~/.antler/config.yaml)")
-	flags.StringVarP(&a.node, "node", "n", "", "ask this node, and no other")
-	flags.StringVarP(&a.output, "output", "o", formatTable, "table, json or yaml")
-	flags.DurationVar(&a.timeout, "timeout", 0, "give up after this time (default 30s; what moves the master 2m; following never ends)")
+	flags.StringVarP(&a.config, "config", "c", "", "client configuration file (default $ANTLERCONFIG, then ~/.antler/config.yaml)")
+	flags.StringVarP(&a.node, "node", "n", "", "send requests to this node only")
+	flags.StringVarP(&a.output, "output", "o", formatTable, "output format: table, json or yaml")
+	flags.DurationVar(&a.timeout, "timeout", 0, "time limit (default 30s; longer for long operations, none with --follow)")
 
-	// Completion is a comfort: without a configuration there is just none.
+	// Completion is best effort: without a configuration it offers no nodes.
 	_ = root.RegisterFlagCompletionFunc("node", a.completeNodes)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 
 	a.addCommands(root)
 	root.InitDefaultCompletionCmd()
-	groups(root)
+	configureParents(root)
 
 	return root
 }
 
-// addCommands in the order in which a person needs them.
+// addCommands adds the subcommands, grouped by task.
 func (a *app) addCommands(root *cobra.Command) {
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Look:", []*cobra.Command{a.statusCommand(), a.eventsCommand(), a.servicesCommand(), a.logsCommand(), a.getCommand()}},
-		{"Use:", []*cobra.Command{a.volumeCommand()}},
-		{"Steer:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.votersCommand()}},
+		{"Inspect:", []*cobra.Command{a.statusCommand(), a.eventsCommand(), a.servicesCommand(), a.logsCommand(), a.getCommand()}},
+		{"Storage:", []*cobra.Command{a.volumeCommand()}},
+		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.votersCommand()}},
 		{"Set up:", []*cobra.Command{a.genCommand(), a.flashCommand(), a.kubeconfigCommand()}},
-		{"When something is lost:", []*cobra.Command{a.failoverCommand(), a.metadataCommand(), a.replicationCommand()}},
+		{"Recover:", []*cobra.Command{a.failoverCommand(), a.metadataCommand(), a.replicationCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 
@@ -198,7 +198,7 @@ func (a *app) addCommands(root *cobra.Command) {
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
-		Short:   "Print antlerctl's version (status shows the nodes')",
+		Short:   "Print the antlerctl version",
 		Example: "  antlerctl version\n  antlerctl status -o json | jq -r '.cluster.nodes[] | .name + \" \" + .version'",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -10,47 +10,47 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/client"
 )
 
 const (
-	// settleWait is what the rest of the cluster gets after a move: a chunkserver may
-	// take 5 s to try again, and needs another second or two.
-	settleWait = 15 * time.Second
-	// settlePoll is between two looks at the status.
-	settlePoll = 500 * time.Millisecond
+	// settleTimeout is how long to wait for the cluster to settle after the master has moved. A chunkserver retries
+	// after up to 5 s, and needs another second or two to register.
+	settleTimeout = 15 * time.Second
+	// settlePollInterval is the time between two status requests.
+	settlePollInterval = 500 * time.Millisecond
 )
 
-// settling waits after a move until the status shows no problem that was not there
-// before it.
-type settling struct {
+// settleWaiter waits, after the master has moved, until the status shows no problem that it did not show before.
+type settleWaiter struct {
 	*app
 
-	client antlerv1.ClusterServiceClient
-	began  time.Time
+	api    antlerv1.ClusterServiceClient
+	start  time.Time
 	before []*antlerv1.Problem
 }
 
-func (s *settling) rememberProblems(ctx context.Context) {
+func (s *settleWaiter) recordBaseline(ctx context.Context) {
 	s.before, _ = s.problems(ctx)
 }
 
-// problems of the cluster, as the node that was asked sees it.
-func (s *settling) problems(ctx context.Context) ([]*antlerv1.Problem, error) {
-	reply, err := s.client.GetStatus(ctx, &antlerv1.GetStatusRequest{})
+// problems returns the cluster's problems as the connected node sees them.
+func (s *settleWaiter) problems(ctx context.Context) ([]*antlerv1.Problem, error) {
+	reply, err := s.api.GetStatus(ctx, &antlerv1.GetStatusRequest{})
 
 	return reply.GetCluster().GetProblems(), err
 }
 
-// wholeness is the last line that programs get: what is wrong since the move, and
-// what was so before it and still is.
-type wholeness struct {
+// settleResult is the last line of JSON output. Whole is true if there are no problems. Remaining lists the problems
+// that appeared during the operation, and Before those that predate it and persist.
+type settleResult struct {
 	Whole     bool     `json:"whole"`
 	Remaining []string `json:"remaining"`
 	Before    []string `json:"before"`
 }
 
-func (s *settling) compare(now []*antlerv1.Problem) wholeness {
-	state := wholeness{Whole: len(now) == 0, Remaining: []string{}, Before: []string{}}
+func (s *settleWaiter) compare(now []*antlerv1.Problem) settleResult {
+	state := settleResult{Whole: len(now) == 0, Remaining: []string{}, Before: []string{}}
 
 	for _, problem := range now {
 		if s.isNew(problem) {
@@ -63,28 +63,18 @@ func (s *settling) compare(now []*antlerv1.Problem) wholeness {
 	return state
 }
 
-// isNew reports whether a problem was not there before.
-func (s *settling) isNew(problem *antlerv1.Problem) bool {
-	return !slices.ContainsFunc(s.before, func(old *antlerv1.Problem) bool { return identity(old) == identity(problem) })
+// isNew reports whether problem was absent before the operation.
+func (s *settleWaiter) isNew(problem *antlerv1.Problem) bool {
+	return !slices.ContainsFunc(s.before, func(old *antlerv1.Problem) bool { return client.SameProblem(old, problem) })
 }
 
-// identity is what a problem and its later self have in common. Its summary has
-// numbers in it that change, but is all that a node of an older version says.
-func identity(problem *antlerv1.Problem) [3]string {
-	if problem.GetReason() == "" {
-		return [3]string{problem.GetSummary()}
-	}
-
-	return [3]string{problem.GetReason(), problem.GetNode(), problem.GetSubject()}
-}
-
-// wait shows what is still missing, each time that it is something else. A cluster
-// that does not get whole is no failure of the move; Ctrl-C is the end all the same.
-func (s *settling) wait(given context.Context) error {
-	ctx, cancel := context.WithTimeout(given, settleWait)
+// wait polls until no new problem remains, and prints the remaining ones whenever they change. A timeout is not an
+// error, because the master has moved. Cancellation is.
+func (s *settleWaiter) wait(parent context.Context) error {
+	ctx, cancel := context.WithTimeout(parent, settleTimeout)
 	defer cancel()
 
-	told, state := "", wholeness{Remaining: []string{"no node has said how the cluster is"}, Before: []string{}}
+	reported, state := "", settleResult{Remaining: []string{"no node has reported the cluster status"}, Before: []string{}}
 
 	for {
 		now, err := s.problems(ctx)
@@ -93,55 +83,57 @@ func (s *settling) wait(given context.Context) error {
 		}
 
 		if len(state.Remaining) == 0 {
-			return s.end(state)
+			return s.showOutcome(state)
 		}
 
-		if text := strings.Join(state.Remaining, "; "); err == nil && text != told {
-			told = text
-			s.note("%6.2f s  still coming: %s", s.elapsed(), told)
+		if text := strings.Join(state.Remaining, "; "); err == nil && text != reported {
+			reported = text
+			s.note("%6.2f s  settling: %s", s.elapsed(), reported)
 		}
 
-		if pause(ctx, settlePoll) == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(settlePollInterval):
 			continue
 		}
 
-		err = s.end(state)
-		if errors.Is(given.Err(), context.Canceled) {
-			return given.Err()
+		err = s.showOutcome(state)
+		if errors.Is(parent.Err(), context.Canceled) {
+			return parent.Err()
 		}
 
 		return err
 	}
 }
 
-func (s *settling) elapsed() float64 { return s.Now().Sub(s.began).Seconds() }
+func (s *settleWaiter) elapsed() float64 { return s.Now().Sub(s.start).Seconds() }
 
-// end says how it stands.
-func (s *settling) end(state wholeness) error {
+// showOutcome prints the final state.
+func (s *settleWaiter) showOutcome(state settleResult) error {
 	if s.output != formatTable {
-		return s.showSettled(state)
+		return s.showResultLine(state)
 	}
 
 	if len(state.Remaining) > 0 {
-		_, err := fmt.Fprintf(s.Out, "not whole yet: %s: see `antlerctl status`\n", strings.Join(state.Remaining, "; "))
+		_, err := fmt.Fprintf(s.Out, "the cluster has not settled yet: %s: see `antlerctl status`\n", strings.Join(state.Remaining, "; "))
 
 		return err
 	}
 
-	word := "the cluster is whole"
+	outcome := "the cluster is healthy"
 	if !state.Whole {
-		word = "the cluster is as it was before (`antlerctl status` shows what is wrong)"
+		outcome = "no new problems; `antlerctl status` shows the existing ones"
 	}
 
-	_, err := fmt.Fprintf(s.Out, "%s, after %.1f s\n", word, s.elapsed())
+	_, err := fmt.Fprintf(s.Out, "%s (took %.1f s)\n", outcome, s.elapsed())
 
 	return err
 }
 
-func (s *settling) showSettled(state wholeness) error {
+func (s *settleWaiter) showResultLine(state settleResult) error {
 	raw, err := json.Marshal(state)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the output: %w", err)
 	}
 
 	if s.output == formatYAML {

@@ -15,73 +15,72 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// healing is a cluster with a problem of old, in which one more goes away at the
-// third look.
-type healing struct {
+// recoveringCluster has one persistent problem, and a second one that only the second status request sees.
+type recoveringCluster struct {
 	antlerv1.ClusterServiceClient
 
-	looks int
+	requests int
 }
 
-func (h *healing) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
-	h.looks++
+func (h *recoveringCluster) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
+	h.requests++
 
-	out := &antlerv1.ClusterStatus{Problems: []*antlerv1.Problem{{Summary: "n9 was not heard of"}}}
-	if h.looks > 1 && h.looks < 3 {
+	out := &antlerv1.ClusterStatus{Problems: []*antlerv1.Problem{{Summary: "n9 is unreachable"}}}
+	if h.requests > 1 && h.requests < 3 {
 		out.Problems = append(out.Problems, &antlerv1.Problem{Summary: "n2 took over, and 1 of 3 chunkservers are back"})
 	}
 
 	return &antlerv1.GetStatusResponse{Cluster: out}, nil
 }
 
-// syncing has a problem of old whose summary is another one at each look.
-type syncing struct {
+// resyncingCluster has a persistent problem whose summary changes with every status request.
+type resyncingCluster struct {
 	antlerv1.ClusterServiceClient
 
-	looks int
+	requests int
 }
 
-func (s *syncing) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
-	s.looks++
+func (s *resyncingCluster) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
+	s.requests++
 
 	return &antlerv1.GetStatusResponse{Cluster: &antlerv1.ClusterStatus{Problems: []*antlerv1.Problem{
 		{Reason: "SERVICE_DOWN", Node: "n2", Subject: "mfsmetalogger", Summary: "it does not run"},
-		{Reason: "REPLICA_SYNCING", Node: "n2", Summary: fmt.Sprintf("%d %% are done", s.looks)},
+		{Reason: "REPLICA_SYNCING", Node: "n2", Summary: fmt.Sprintf("resyncing (%d %%)", s.requests)},
 	}}}, nil
 }
 
-// silent is a node that went away.
-type silent struct {
+// unreachableCluster fails every status request.
+type unreachableCluster struct {
 	antlerv1.ClusterServiceClient
 }
 
-func (silent) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
+func (unreachableCluster) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.CallOption) (*antlerv1.GetStatusResponse, error) {
 	return nil, status.Error(codes.Unavailable, "gone")
 }
 
-func TestAMoveIsOverWhenNothingNewIsMissing(t *testing.T) {
+func TestSettleReturnsWhenNewProblemsClear(t *testing.T) {
 	var out, errs bytes.Buffer
 
 	now := time.Unix(1000, 0)
-	s := &settling{
-		app:    &app{Environment: Environment{Out: &out, Err: &errs, Now: func() time.Time { return now }}, output: formatTable},
-		client: &healing{}, began: now.Add(-4 * time.Second),
+	s := &settleWaiter{
+		app: &app{Environment: Environment{Out: &out, Err: &errs, Now: func() time.Time { return now }}, output: formatTable},
+		api: &recoveringCluster{}, start: now.Add(-4 * time.Second),
 	}
 
-	s.rememberProblems(t.Context())
+	s.recordBaseline(t.Context())
 	require.NoError(t, s.wait(t.Context()))
-	require.Equal(t, "  4.00 s  still coming: n2 took over, and 1 of 3 chunkservers are back\n", errs.String())
-	require.Equal(t, "the cluster is as it was before (`antlerctl status` shows what is wrong), after 4.0 s\n", out.String())
+	require.Equal(t, "  4.00 s  settling: n2 took over, and 1 of 3 chunkservers are back\n", errs.String())
+	require.Equal(t, "no new problems; `antlerctl status` shows the existing ones (took 4.0 s)\n", out.String())
 }
 
-func TestAProblemOfOldIsKnownAgain(t *testing.T) {
+func TestSettleMatchesProblemsByReason(t *testing.T) {
 	var out, errs bytes.Buffer
 
-	s := &settling{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, client: &syncing{}}
-	s.rememberProblems(t.Context())
+	s := &settleWaiter{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, api: &resyncingCluster{}}
+	s.recordBaseline(t.Context())
 	require.NoError(t, s.wait(t.Context()))
 	require.Empty(t, errs.String())
-	require.Contains(t, out.String(), "the cluster is as it was before")
+	require.Contains(t, out.String(), "no new problems")
 
 	for _, other := range []*antlerv1.Problem{
 		{Reason: "SERVICE_DOWN", Node: "n2", Subject: "mfschunkserver"},
@@ -93,52 +92,52 @@ func TestAProblemOfOldIsKnownAgain(t *testing.T) {
 	}
 }
 
-func TestAMoveIsOverEvenIfTheClusterIsNotWhole(t *testing.T) {
+func TestSettleTimeoutIsNotAnError(t *testing.T) {
 	var out, errs bytes.Buffer
 
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(0, 0))
 	defer cancel()
 
-	s := &settling{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, client: &healing{looks: 1}}
+	s := &settleWaiter{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, api: &recoveringCluster{requests: 1}}
 	require.NoError(t, s.wait(ctx))
-	require.Equal(t, "not whole yet: n9 was not heard of; n2 took over, and 1 of 3 chunkservers are back: see `antlerctl status`\n", out.String())
+	require.Equal(t, "the cluster has not settled yet: n9 is unreachable; n2 took over, and 1 of 3 chunkservers are back: see `antlerctl status`\n", out.String())
 
 	out.Reset()
 
-	s.client = silent{}
+	s.api = unreachableCluster{}
 	require.NoError(t, s.wait(ctx))
-	require.Equal(t, "not whole yet: no node has said how the cluster is: see `antlerctl status`\n", out.String())
+	require.Equal(t, "the cluster has not settled yet: no node has reported the cluster status: see `antlerctl status`\n", out.String())
 
 	out.Reset()
 
-	s.output, s.client = formatJSON, &healing{looks: 1}
+	s.output, s.api = formatJSON, &recoveringCluster{requests: 1}
 	require.NoError(t, s.wait(ctx))
-	require.Equal(t, `{"whole":false,"remaining":["n9 was not heard of","n2 took over, and 1 of 3 chunkservers are back"],"before":[]}`+"\n", out.String())
+	require.Equal(t, `{"whole":false,"remaining":["n9 is unreachable","n2 took over, and 1 of 3 chunkservers are back"],"before":[]}`+"\n", out.String())
 }
 
-func TestAClusterThatWasNotWholeIsNotCalledWhole(t *testing.T) {
+func TestSettleReportsExistingProblems(t *testing.T) {
 	var out, errs bytes.Buffer
 
-	s := &settling{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatJSON}, client: &healing{looks: 3}}
-	s.rememberProblems(t.Context())
+	s := &settleWaiter{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatJSON}, api: &recoveringCluster{requests: 3}}
+	s.recordBaseline(t.Context())
 	require.NoError(t, s.wait(t.Context()))
-	require.Equal(t, `{"whole":false,"remaining":[],"before":["n9 was not heard of"]}`+"\n", out.String())
+	require.Equal(t, `{"whole":false,"remaining":[],"before":["n9 is unreachable"]}`+"\n", out.String())
 
-	// One that has gone meanwhile is not held against it.
+	// Earlier problems that have since cleared are not reported.
 	out.Reset()
 
-	s.output, s.before = formatTable, []*antlerv1.Problem{{Summary: "n8 was not heard of"}, {Summary: "n9 was not heard of"}}
-	require.NoError(t, s.end(s.compare(nil)))
-	require.Contains(t, out.String(), "the cluster is whole, after ")
+	s.output, s.before = formatTable, []*antlerv1.Problem{{Summary: "n8 is unreachable"}, {Summary: "n9 is unreachable"}}
+	require.NoError(t, s.showOutcome(s.compare(nil)))
+	require.Contains(t, out.String(), "the cluster is healthy (took ")
 }
 
-func TestCtrlCEndsTheWaitForTheRest(t *testing.T) {
+func TestSettleStopsOnCancel(t *testing.T) {
 	var out, errs bytes.Buffer
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	s := &settling{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, client: &healing{looks: 1}}
+	s := &settleWaiter{app: &app{Environment: Environment{Out: &out, Err: &errs, Now: time.Now}, output: formatTable}, api: &recoveringCluster{requests: 1}}
 	require.ErrorIs(t, s.wait(ctx), context.Canceled)
-	require.Contains(t, out.String(), "not whole yet: ")
+	require.Contains(t, out.String(), "the cluster has not settled yet: ")
 }

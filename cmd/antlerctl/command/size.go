@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// sizeHelp explains how sizes are written.
+// sizeHelp explains the size syntax.
 const sizeHelp = "10GiB (or 10Gi) is 10 * 2^30 bytes, 10GB (or 10G) is 10 * 10^9"
 
-// parseSize reads a size such as 10GiB, 1.5T or 1048576.
+// parseSize parses a size such as 10GiB, 1.5T or 1048576.
 func parseSize(text string) (uint64, error) {
 	number := strings.TrimRight(text, "KMGTPEibBkmgtpe ")
 	unit := strings.ToLower(strings.TrimSpace(text[len(number):]))
@@ -41,7 +41,7 @@ func parseSize(text string) (uint64, error) {
 	return uint64(bytes), nil
 }
 
-// formatSize writes a size for people, such as 1.5 TiB.
+// formatSize formats a size in binary units, such as 1.5 TiB.
 func formatSize(bytes uint64) string {
 	if bytes < 1024 {
 		return fmt.Sprintf("%d B", bytes)
@@ -58,7 +58,7 @@ func formatSize(bytes uint64) string {
 	return strings.TrimSuffix(text, ".0") + " " + "KMGTPE"[unit-1:unit] + "iB"
 }
 
-// sizeFlag is a size on the command line.
+// sizeFlag is a flag that holds a size in bytes.
 type sizeFlag uint64
 
 // String implements pflag.Value.

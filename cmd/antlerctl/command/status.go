@@ -14,14 +14,16 @@ import (
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "One screen: who serves, the nodes, space, and what is wrong",
-		Long: `Show who serves, the quorum, all nodes with their replicas, the space, and every
-problem with what to do about it. With --node, show what that node itself knows.
-METALOGGER is when the last change was made that the copy of the metadata there has:
-there is one each half minute, also where nobody changes anything.
+		Short: "Show the cluster status and any problems",
+		Long: `Show the active node, the quorum, the storage space, each node with its replica, and every
+problem with advice. With --node, show only what that node knows locally.
 
-The exit code is 0 whenever a node has answered; scripts look at .cluster.health
-in the JSON.`,
+METALOGGER is the age of the newest change in the node's metalogger. Even an idle cluster
+makes a change every 30 s. A replica is marked "(outdated)" if DRBD reports it as UpToDate
+but the quorum has recorded that it may lack acknowledged writes.
+
+The exit code is 0 whenever a node responds. Scripts should check .cluster.health in the
+JSON output.`,
 		Example: "  antlerctl status\n  antlerctl status -n n2          # as n2 sees it\n  antlerctl status -o json | jq -r .cluster.serving.node",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -31,20 +33,20 @@ in the JSON.`,
 				return err
 			}
 
-			return a.show(reply, func(w io.Writer) error { return screen(w, reply.GetCluster()) })
+			return a.show(reply, func(w io.Writer) error { return showStatus(w, reply.GetCluster()) })
 		},
 	}
 }
 
-// screen prints the status in words.
-func screen(out io.Writer, c *antlerv1.ClusterStatus) error {
+// showStatus prints the status as text.
+func showStatus(out io.Writer, c *antlerv1.ClusterStatus) error {
 	w := &strings.Builder{}
 
 	health := strings.TrimPrefix(c.GetHealth().String(), "HEALTH_")
 
 	head := [][2]string{
 		{"cluster", fmt.Sprintf("%s is %s", c.GetName(), health)},
-		{"serves", servingLine(c)},
+		{"active", activeLine(c)},
 		{"quorum", quorumLine(c.GetAuthority())},
 		{"space", spaceLine(c.GetSpace())},
 	}
@@ -57,7 +59,7 @@ func screen(out io.Writer, c *antlerv1.ClusterStatus) error {
 
 	rows := [][]string{{"NODE", "ADDRESS", "STATE", "REPLICA", "METALOGGER", "SERVICES", "ROLES"}}
 	for _, node := range c.GetNodes() {
-		rows = append(rows, nodeRow(node, c.GetTime().AsTime()))
+		rows = append(rows, nodeRow(c, node))
 	}
 
 	err := table(w, rows)
@@ -65,37 +67,66 @@ func screen(out io.Writer, c *antlerv1.ClusterStatus) error {
 		return err
 	}
 
-	for _, problem := range c.GetProblems() {
-		mark := "warning"
-		if problem.GetSeverity() == antlerv1.Problem_SEVERITY_ERROR {
-			mark = "WRONG"
-		}
+	showProblems(w, c.GetProblems())
 
-		fmt.Fprintf(w, "\n%s: %s\n", mark, problem.GetSummary())
-
-		if problem.GetAdvice() != "" {
-			fmt.Fprintf(w, "  -> %s\n", problem.GetAdvice())
-		}
-	}
-
-	fmt.Fprintf(w, "\nas %s saw it at %s\n", c.GetAnsweredBy(), c.GetTime().AsTime().Format(time.RFC3339))
+	fmt.Fprintf(w, "\nreported by %s at %s\n", c.GetAnsweredBy(), c.GetTime().AsTime().Format(time.RFC3339))
 
 	_, err = io.WriteString(out, w.String())
 
 	return err
 }
 
-func servingLine(c *antlerv1.ClusterStatus) string {
+// showProblems prints each problem once. Consecutive problems with the same advice form a group, and the advice follows
+// the group.
+func showProblems(w io.Writer, problems []*antlerv1.Problem) {
+	type group struct {
+		lines  []string
+		advice string
+	}
+
+	var groups []group
+
+	seen := map[[2]string]bool{}
+
+	for _, problem := range problems {
+		line, advice := "WARNING: "+problem.GetSummary(), problem.GetAdvice()
+		if problem.GetSeverity() == antlerv1.Problem_SEVERITY_ERROR {
+			line = "ERROR: " + problem.GetSummary()
+		}
+
+		if seen[[2]string{line, advice}] {
+			continue
+		}
+
+		seen[[2]string{line, advice}] = true
+
+		if last := len(groups) - 1; last >= 0 && advice != "" && groups[last].advice == advice {
+			groups[last].lines = append(groups[last].lines, line)
+		} else {
+			groups = append(groups, group{[]string{line}, advice})
+		}
+	}
+
+	for _, g := range groups {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(g.lines, "\n"))
+
+		if g.advice != "" {
+			fmt.Fprintf(w, "  -> %s\n", g.advice)
+		}
+	}
+}
+
+func activeLine(c *antlerv1.ClusterStatus) string {
 	serving := c.GetServing()
 	if serving.GetNode() == "" {
-		return "nobody"
+		return "none"
 	}
 
 	parts := []string{serving.GetNode()}
 
 	if serving.Since != nil {
 		since := serving.GetSince().AsTime()
-		parts[0] += fmt.Sprintf(" since %s (%s)", since.Format(time.RFC3339), span(c.GetTime().AsTime().Sub(since)))
+		parts[0] += fmt.Sprintf(" since %s (%s)", since.Format(time.RFC3339), formatDuration(c.GetTime().AsTime().Sub(since)))
 	}
 
 	parts = append(parts, fmt.Sprintf("epoch %d", serving.GetEpoch()))
@@ -113,21 +144,22 @@ func quorumLine(authority *antlerv1.Authority) string {
 		leader = "leader " + authority.GetLeader()
 	}
 
-	return fmt.Sprintf("%s, %d of %d voters are there", leader, authority.GetVotersAlive(), authority.GetVoters())
+	return fmt.Sprintf("%s, %d of %d voters reachable", leader, authority.GetVotersAlive(), authority.GetVoters())
 }
 
 func spaceLine(space *antlerv1.Space) string {
 	if space.GetTotalBytes() == 0 && space.GetChunkservers() == 0 {
-		return fmt.Sprintf("unknown, %d chunkservers are expected", space.GetChunkserversExpected())
+		return fmt.Sprintf("unknown, %d chunkservers configured", space.GetChunkserversExpected())
 	}
 
-	return fmt.Sprintf("%s free of %s, %d of %d chunkservers, %d chunks",
+	return fmt.Sprintf("%s free of %s, %d of %d chunkservers connected, %d chunks",
 		formatSize(space.GetFreeBytes()), formatSize(space.GetTotalBytes()), space.GetChunkservers(), space.GetChunkserversExpected(), space.GetChunks())
 }
 
-func nodeRow(node *antlerv1.NodeStatus, now time.Time) []string {
+func nodeRow(c *antlerv1.ClusterStatus, node *antlerv1.NodeStatus) []string {
 	return []string{
-		node.GetName(), node.GetAddress(), nodeState(node), replicaState(node), metaloggerState(node, now), servicesState(node), strings.Join(node.GetRoles(), ","),
+		node.GetName(), node.GetAddress(), nodeState(node), replicaState(node, c.GetAuthority().GetFormed()),
+		metaloggerState(node, c.GetTime().AsTime()), servicesState(node), strings.Join(node.GetRoles(), ","),
 	}
 }
 
@@ -136,19 +168,20 @@ func nodeState(node *antlerv1.NodeStatus) string {
 		return "DOWN"
 	}
 
-	state := "alive"
+	state := "up"
 	if node.GetServing() {
-		state = "serves"
+		state = "active"
 	}
 
 	if node.GetLeader() {
-		state += ",leads"
+		state += ",leader"
 	}
 
 	return state
 }
 
-func replicaState(node *antlerv1.NodeStatus) string {
+// replicaState describes the node's replica. Until the cluster is formed, the quorum tracks no replica as up to date.
+func replicaState(node *antlerv1.NodeStatus, formed bool) string {
 	replica := node.GetReplica()
 
 	switch {
@@ -165,10 +198,15 @@ func replicaState(node *antlerv1.NodeStatus) string {
 		state += fmt.Sprintf(" %.0f%%", replica.GetSyncPercent())
 	}
 
+	// A disconnected replica can still call itself UpToDate, which would contradict the problem list.
+	if formed && replica.GetDisk() == "UpToDate" && !replica.GetUpToDate() {
+		state += " (outdated)"
+	}
+
 	return state
 }
 
-// metaloggerState is how old the last change is that the node's metalogger holds.
+// metaloggerState returns the age of the newest change in the node's metalogger.
 func metaloggerState(node *antlerv1.NodeStatus, now time.Time) string {
 	logger := node.GetMetalogger()
 
@@ -180,7 +218,7 @@ func metaloggerState(node *antlerv1.NodeStatus, now time.Time) string {
 	case logger.LastChange == nil:
 		return "empty"
 	default:
-		return span(max(0, now.Sub(logger.GetLastChange().AsTime()))) + " ago"
+		return formatDuration(max(0, now.Sub(logger.GetLastChange().AsTime()))) + " ago"
 	}
 }
 
@@ -189,14 +227,14 @@ func servicesState(node *antlerv1.NodeStatus) string {
 	case !node.GetAlive():
 		return "unknown"
 	case len(node.GetServicesDown()) > 0:
-		return "down: " + strings.Join(node.GetServicesDown(), ",")
+		return "not running: " + strings.Join(node.GetServicesDown(), ",")
 	default:
 		return "ok"
 	}
 }
 
-// span is a length of time for people, to about two digits.
-func span(d time.Duration) string {
+// formatDuration formats d with at most two units.
+func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 
 	switch {

@@ -52,8 +52,8 @@ func degraded() *antlerv1.ClusterStatus {
 	c.Authority.Leader, c.Authority.VotersAlive = "n1", 2
 	c.Space.Chunkservers = 1
 	c.Problems = []*antlerv1.Problem{
-		{Severity: antlerv1.Problem_SEVERITY_ERROR, Node: "n3", Summary: "n3 was not heard of since 2026-03-01T11:58:00Z", Advice: "look at its power, its console and its network; it comes back by itself"},
-		{Severity: antlerv1.Problem_SEVERITY_WARNING, Node: "n2", Summary: "the replica on n2 is being made equal, 45 % are done", Advice: "wait: until then only one replica holds everything"},
+		{Severity: antlerv1.Problem_SEVERITY_ERROR, Node: "n3", Summary: "n3 is unreachable (last contact 2026-03-01T11:58:00Z)", Advice: "check its power, console and network; it rejoins automatically"},
+		{Severity: antlerv1.Problem_SEVERITY_WARNING, Node: "n2", Summary: "replica on n2 is resyncing (45 %)", Advice: "wait: only one replica is complete until the resync finishes"},
 	}
 
 	return c
@@ -73,7 +73,7 @@ func down() *antlerv1.ClusterStatus {
 	return c
 }
 
-// golden compares with testdata/NAME; `go test ./cmd/... -update` writes it.
+// golden compares got with testdata/NAME. `go test ./cmd/antlerctl/command -update` rewrites the file.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 
@@ -88,24 +88,55 @@ func golden(t *testing.T, name, got string) {
 	require.Equal(t, string(want), got)
 }
 
-func TestScreen(t *testing.T) {
+func TestStatusOutput(t *testing.T) {
 	for name, status := range map[string]*antlerv1.ClusterStatus{"healthy": healthy(), "degraded": degraded(), "down": down()} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
 
-			require.NoError(t, screen(&out, status))
+			require.NoError(t, showStatus(&out, status))
 			golden(t, "status-"+name+".txt", out.String())
 		})
 	}
 }
 
-func TestSpan(t *testing.T) {
+func TestStatusPrintsProblemsAndAdviceOnce(t *testing.T) {
+	problem := func(summary, advice string) *antlerv1.Problem {
+		return &antlerv1.Problem{Severity: antlerv1.Problem_SEVERITY_ERROR, Summary: summary, Advice: advice}
+	}
+
+	var out bytes.Buffer
+
+	showProblems(&out, []*antlerv1.Problem{
+		problem("n2 is unreachable", "check its power"), problem("n3 is unreachable", "check its power"),
+		problem("disk failed", ""), problem("disk failed", ""), problem("no active master", ""),
+	})
+	require.Equal(t, `
+ERROR: n2 is unreachable
+ERROR: n3 is unreachable
+  -> check its power
+
+ERROR: disk failed
+
+ERROR: no active master
+`, out.String())
+}
+
+func TestStatusMarksOutdatedReplica(t *testing.T) {
+	node := healthy().GetNodes()[1]
+	require.Equal(t, "Secondary UpToDate", replicaState(node, true))
+
+	node.Replica.UpToDate = false
+	require.Equal(t, "Secondary UpToDate (outdated)", replicaState(node, true))
+	require.Equal(t, "Secondary UpToDate", replicaState(node, false), "the cluster is not formed yet")
+}
+
+func TestFormatDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		1500 * time.Millisecond: "1s",
 		90 * time.Second:        "1m30s",
 		125 * time.Minute:       "2h5m",
 		50 * time.Hour:          "2d2h",
 	} {
-		require.Equal(t, want, span(d))
+		require.Equal(t, want, formatDuration(d))
 	}
 }

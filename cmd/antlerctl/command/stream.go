@@ -7,27 +7,29 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
+
+	"antler/api/client"
 )
 
-// stream shows what a call sends, one item after the other, until it ends. With
-// follow it has no deadline: Ctrl-C ends it.
+// stream prints each message of a server stream until the stream closes. With follow there is no default timeout, and
+// Ctrl-C stops it.
 func stream[T proto.Message, S interface{ Recv() (T, error) }](
 	a *app, cmd *cobra.Command, follow bool,
-	call func(context.Context, *session) (S, error), line func(io.Writer, T) error,
+	call func(context.Context, *client.Conn) (S, error), line func(io.Writer, T) error,
 ) error {
-	wait := callWait
+	timeout := defaultTimeout
 	if follow {
-		wait = 0
+		timeout = 0
 	}
 
-	ctx, cancel := a.deadline(cmd.Context(), wait)
+	ctx, cancel := a.withTimeout(cmd.Context(), timeout)
 	defer cancel()
 
-	ctx, conn, err := a.connect(ctx)
+	conn, err := a.connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.end()
+	defer closeConn(conn)
 
 	items, err := call(ctx, conn)
 	if err != nil {

@@ -1,73 +1,65 @@
 package command
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/client"
 	"antler/image/flash"
 )
 
-const upgradeNodeHelp = `Write the system of an image (.img or .img.xz) to the slot of the node's card that
-is not in use, check what was written, and restart the node to try it. The new
-system stays when the cluster finds the node healthy: quorum, replica, chunkservers.
-If it doesn't get there, or doesn't start at all, the node goes back to the system
-that it has now by itself.
+const upgradeNodeHelp = `Write the system from an image (.img or .img.xz) to the inactive slot of the node's
+card, verify it, and reboot the node into it on trial. The node commits the new system
+once the cluster finds the node healthy (quorum, replica, chunkservers). If it does not
+become healthy, or does not boot, it rolls back to the current system automatically.
 
-It is refused unless the cluster is healthy, so that it does not need this node
-meanwhile; on the node that serves also until the replicas were compared since they were
-connected ("antlerctl upgrade" waits for it). That is looked at before anything is
-written, and again before the restart: a system that may not be tried then is left
-alone, and the same command writes it again. If this command is interrupted after the
-node was told to restart, the node goes on alone; "antlerctl node upgrade" again says how
-it ended, or repeats it.`
+The upgrade is refused unless the cluster is healthy and can tolerate the node's
+absence. On the active node it is also refused until an online verify of the replicas
+has completed since they last connected ("antlerctl upgrade" waits for that). These
+conditions are checked before writing and again before the reboot. If the second check
+fails, the new system is not booted; run the command again to rewrite it.
 
-const upgradeHelp = `Upgrade every node, one after the other, as "antlerctl node upgrade" does: the one
-that serves last. The next one is begun only when the last one has committed its new
-system and the cluster is healthy again, so that both replicas are never away at a
-time. It stops at the first node that fell back. Nodes that run the image's system
-already are left alone, so it may be repeated.`
+If the command is interrupted after the reboot has been requested, the node continues
+on its own. Run the command again to see the result or to retry.`
 
-// Times of an upgrade.
-const (
-	// upgradeWait is the default of --timeout, for one node.
-	upgradeWait = 45 * time.Minute
-	// upgradePoll is between two looks at a node that restarts.
-	upgradePoll = 3 * time.Second
-	// upgradePart is how much is sent at a time.
-	upgradePart = 1 << 20
-)
+const upgradeHelp = `Perform a rolling upgrade: run "antlerctl node upgrade" on one node at a time, the
+active node last.
+
+A node is upgraded only when the previous one has committed its new system and the
+cluster is healthy again, so the two replicas are never down together. The upgrade stops
+at the first node that rolls back. Nodes that already run the image's system are
+skipped, so the command is safe to repeat. --timeout applies to each node (default 45m).`
 
 func (a *app) nodeUpgrade() *cobra.Command {
 	return &cobra.Command{
 		Use:     "upgrade IMAGE -n NODE",
-		Short:   "Put an image's system on a node, and keep it if the node is healthy with it",
+		Short:   "Upgrade one node, with automatic rollback",
 		Long:    upgradeNodeHelp,
 		Example: "  antlerctl node upgrade antler-v2-arm64.img.xz -n n3",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			if a.node == "" {
-				return usageError{errors.New("say which node: -n NODE; `antlerctl upgrade IMAGE` takes them all, one after the other")}
+				return usageError{errors.New("select a node with -n NODE, or upgrade all nodes with `antlerctl upgrade IMAGE`")}
 			}
 
-			err := checkSystem(given[0])
+			open := imageOpener(argv[0])
+
+			err := checkImage(open)
 			if err != nil {
 				return err
 			}
 
-			ctx, cancel := a.deadline(cmd.Context(), upgradeWait)
-			defer cancel()
+			c, err := a.newClient()
+			if err != nil {
+				return err
+			}
 
-			return a.upgradeNode(ctx, given[0])
+			return c.UpgradeNode(cmd.Context(), a.node, open, a.upgradeOptions())
 		},
 	}
 }
@@ -75,309 +67,95 @@ func (a *app) nodeUpgrade() *cobra.Command {
 func (a *app) upgradeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "upgrade IMAGE",
-		Short:   "Upgrade every node, one after the other",
+		Short:   "Upgrade all nodes, one at a time",
 		Long:    upgradeHelp,
 		Example: "  antlerctl upgrade antler-v2-arm64.img.xz",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			if a.node != "" {
-				return usageError{errors.New("this takes every node; for one there is `antlerctl node upgrade IMAGE -n NODE`")}
+				return usageError{errors.New("this command upgrades all nodes: to upgrade one, use `antlerctl node upgrade IMAGE -n NODE`")}
 			}
 
-			// Before any node is bothered.
-			err := checkSystem(given[0])
+			open := imageOpener(argv[0])
+
+			err := checkImage(open)
 			if err != nil {
 				return err
 			}
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus, &antlerv1.GetStatusRequest{})
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 
-			for _, node := range servingLast(reply.GetCluster()) {
-				err = a.upgradeInTurn(cmd.Context(), node, given[0])
-				if err != nil {
-					return fmt.Errorf("%s: %w", node, err)
-				}
+			options := a.upgradeOptions()
+
+			options.Status, err = a.clusterStatus(cmd.Context())
+			if err != nil {
+				return err
 			}
 
-			return nil
+			return c.Upgrade(cmd.Context(), open, options)
 		},
 	}
 }
 
-// servingLast are the names of the nodes in the order in which they are upgraded.
-func servingLast(cluster *antlerv1.ClusterStatus) []string {
-	var others, last []string
-
-	for _, node := range cluster.GetNodes() {
-		if node.GetServing() {
-			last = append(last, node.GetName())
-		} else {
-			others = append(others, node.GetName())
-		}
+// checkImage validates the image before any node is contacted.
+func checkImage(open client.OpenImage) error {
+	image, err := open()
+	if err != nil {
+		return fmt.Errorf("%w; nothing was changed", err)
 	}
 
-	return append(others, last...)
+	return image.Data.Close()
 }
 
-// upgradeInTurn waits until the cluster can do without the node.
-func (a *app) upgradeInTurn(ctx context.Context, node, path string) error {
-	ctx, cancel := a.deadline(ctx, upgradeWait)
-	defer cancel()
-
-	return a.inTurn(ctx, node, func(one *app) error { return one.upgradeNode(ctx, path) })
-}
-
-// inTurn does something to the node as soon as the cluster can do without it.
-func (a *app) inTurn(ctx context.Context, node string, do func(one *app) error) error {
-	one, told := *a, ""
-	one.node = node
-
-	for {
-		err := do(&one)
-		if status.Code(err) != codes.FailedPrecondition || !hasReason(err, "NOT_HEALTHY") {
-			return err
-		}
-
-		if why := status.Convert(err).Message(); why != told {
-			told = why
-			a.note("%s: %s: waiting", node, why)
-		}
-
-		err = pause(ctx, upgradePoll)
+func imageOpener(path string) client.OpenImage {
+	return func() (*client.Image, error) {
+		system, err := flash.OpenSystem(path)
 		if err != nil {
-			return err
-		}
-	}
-}
-
-// checkSystem looks at the image before any node is asked.
-func checkSystem(path string) error {
-	image, err := openSystem(path)
-	if err != nil {
-		return fmt.Errorf("%w; nothing was done", err)
-	}
-
-	return image.Close()
-}
-
-func openSystem(path string) (*flash.System, error) {
-	image, err := flash.OpenSystem(path)
-	if err != nil {
-		return nil, fmt.Errorf("%w: name the image to upgrade to, antler-VERSION-arm64.img or .img.xz", err)
-	}
-
-	return image, nil
-}
-
-// upgraded is how it ended on one node.
-type upgraded struct {
-	Node    string `json:"node"`
-	Version string `json:"version"`
-	Slot    string `json:"slot"`
-	// Changed is false where the node ran the image's system already.
-	Changed bool `json:"changed"`
-}
-
-// upgradeNode writes, and waits for what becomes of it.
-func (a *app) upgradeNode(ctx context.Context, path string) error {
-	image, err := openSystem(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = image.Close() }()
-
-	before, err := a.system(ctx)
-	if status.Code(err) == codes.Unimplemented {
-		return fmt.Errorf("%s runs a version that has one slot and can't be upgraded in place: write its card anew with `antlerctl flash`", a.node)
-	}
-
-	if err != nil {
-		return err
-	}
-
-	if before.GetNotUpgradable() != "" {
-		return fmt.Errorf("%s: %s", a.node, before.GetNotUpgradable())
-	}
-
-	if before.GetRoot() == image.Root && !before.GetTrial() {
-		return a.showResult(upgraded{a.node, before.GetVersion(), before.GetSlot(), false},
-			fmt.Sprintf("%s: runs this system already, version %s in slot %s", a.node, before.GetVersion(), before.GetSlot()))
-	}
-
-	slot, err := a.sendSystem(ctx, image)
-	if err != nil {
-		return err
-	}
-
-	a.note("%s: slot %s is written and read back; it restarts", a.node, slot)
-
-	return a.awaitTrial(ctx, before.GetBootId(), slot)
-}
-
-func (a *app) system(ctx context.Context) (*antlerv1.GetSystemResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callWait)
-	defer cancel()
-
-	ctx, conn, err := a.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.end()
-
-	return antlerv1.NewNodeServiceClient(conn).GetSystem(ctx, &antlerv1.GetSystemRequest{})
-}
-
-// sendSystem streams the system, and returns the slot that it was written to.
-func (a *app) sendSystem(ctx context.Context, image *flash.System) (string, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-
-	ctx, conn, err := a.connect(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer conn.end()
-
-	stream, err := antlerv1.NewNodeServiceClient(conn).Upgrade(ctx)
-	if err != nil {
-		return "", err
-	}
-
-	sent := make(chan error, 1)
-
-	go func() {
-		err := sendParts(stream, image)
-		if err != nil {
-			cancel() // the node must not wait for the rest
+			return nil, fmt.Errorf("%w: specify an Antler image, antler-VERSION-arm64.img or .img.xz", err)
 		}
 
-		sent <- err
-	}()
-
-	report := a.progress()
-
-	for {
-		reply, err := stream.Recv()
-		if err != nil {
-			return "", firstOf(readError(sent), err)
-		}
-
-		if reply.GetDone() {
-			return reply.GetSlot(), nil
-		}
-
-		report(reply.GetStep(), int64(reply.GetDoneBytes()), int64(reply.GetTotalBytes()))
+		return &client.Image{
+			Root: system.Root,
+			Header: &antlerv1.UpgradeRequest_Begin{
+				Arguments: system.Arguments,
+				RootSize:  uint64(system.RootSize), KernelSize: uint64(len(system.Kernel)), InitrdSize: uint64(len(system.Initrd)),
+				KernelSha256: system.KernelSHA256(), InitrdSha256: system.InitrdSHA256(),
+			},
+			Data: struct {
+				io.Reader
+				io.Closer
+			}{system.Data(), system},
+		}, nil
 	}
 }
 
-// readError is what kept the image from being sent, if that came first.
-func readError(sent <-chan error) error {
-	select {
-	case err := <-sent:
-		return err
-	default:
-		return nil
-	}
-}
+// upgradeOptions returns options that print the progress and the result of each node.
+func (a *app) upgradeOptions() client.UpgradeOptions {
+	transfer := a.progress()
 
-func firstOf(first, second error) error {
-	if first != nil {
-		return first
-	}
-
-	return second
-}
-
-func sendParts(stream antlerv1.NodeService_UpgradeClient, image *flash.System) error {
-	err := stream.Send(&antlerv1.UpgradeRequest{Part: &antlerv1.UpgradeRequest_Begin_{Begin: &antlerv1.UpgradeRequest_Begin{
-		Arguments: image.Arguments,
-		RootSize:  uint64(image.RootSize), KernelSize: uint64(len(image.Kernel)), InitrdSize: uint64(len(image.Initrd)),
-		KernelSha256: image.KernelSHA256(), InitrdSha256: image.InitrdSHA256(),
-	}}})
-
-	data, buffer := image.Data(), make([]byte, upgradePart)
-
-	for err == nil {
-		n, readErr := io.ReadFull(data, buffer)
-		if n > 0 {
-			// gRPC has the message in its own form when Send returns.
-			err = stream.Send(&antlerv1.UpgradeRequest{Part: &antlerv1.UpgradeRequest_Data{Data: buffer[:n]}})
-		}
-
-		if errors.Is(readErr, io.EOF) || errors.Is(readErr, io.ErrUnexpectedEOF) {
-			return stream.CloseSend()
-		}
-
-		if readErr != nil {
-			return fmt.Errorf("read the image: %w", readErr)
-		}
-	}
-
-	if errors.Is(err, io.EOF) {
-		return nil // the node has ended the call, and Recv says why
-	}
-
-	return err
-}
-
-// awaitTrial waits until the node has started again and made up its mind.
-func (a *app) awaitTrial(ctx context.Context, bootID, slot string) error {
-	told := ""
-
-	for {
-		err := pause(ctx, upgradePoll)
-		if err != nil {
-			return fmt.Errorf("%s has not said how its upgrade ended: %w: look at `antlerctl status`", a.node, err)
-		}
-
-		now, err := a.system(ctx)
-		if err != nil || now.GetBootId() == bootID {
-			continue // it is going down, or not back yet
-		}
-
-		if now.GetTrial() {
-			if now.GetMissing() != told {
-				told = now.GetMissing()
-				a.note("%s: slot %s runs on trial: %s", a.node, now.GetSlot(), orElse(told, "healthy, and is to stay so for a moment"))
+	return client.UpgradeOptions{
+		Timeout: a.timeout,
+		OnProgress: func(p client.Progress) {
+			switch p.Stage {
+			case client.StageWaiting:
+				a.note("%s: waiting: %s", p.Node, p.Detail)
+			case client.StageTransferring:
+				transfer(p.Detail, p.DoneBytes, p.TotalBytes)
+			case client.StageRebooting:
+				a.note("%s: slot %s written and verified; rebooting", p.Node, p.Slot)
+			case client.StageTrial:
+				a.note("%s: running slot %s on trial: %s", p.Node, p.Slot, cmp.Or(p.Detail, "healthy; commits if it stays healthy"))
+			}
+		},
+		OnResult: func(r client.UpgradeResult) error {
+			if !r.Changed {
+				return a.showResult(r, fmt.Sprintf("%s: already runs this system, version %s in slot %s", r.Node, r.Version, r.Slot))
 			}
 
-			continue
-		}
-
-		if now.GetSlot() != slot {
-			return fmt.Errorf("%s is back in slot %s with version %s: %s", a.node, now.GetSlot(), now.GetVersion(), now.GetLastUpgrade())
-		}
-
-		return a.showResult(upgraded{a.node, now.GetVersion(), slot, true},
-			fmt.Sprintf("%s: upgraded to version %s, in slot %s", a.node, now.GetVersion(), slot))
-	}
-}
-
-// hasReason reports whether a node gave this reason for its error.
-func hasReason(err error, reason string) bool {
-	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
-		info, ok := detail.(*errdetails.ErrorInfo)
-
-		return ok && info.GetReason() == reason
-	})
-}
-
-func orElse(text, instead string) string {
-	if text == "" {
-		return instead
-	}
-
-	return text
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
+			return a.showResult(r, fmt.Sprintf("%s: upgraded to version %s, in slot %s", r.Node, r.Version, r.Slot))
+		},
 	}
 }

@@ -1,22 +1,21 @@
 package command
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	antlerv1 "antler/api/antler/v1"
+	"antler/api/client"
 )
 
-func TestUpgradeWantsToKnowWhich(t *testing.T) {
+func TestUpgradeValidatesArguments(t *testing.T) {
 	code, _, errs := run(t, t.Context(), "", "node", "upgrade", "antler.img")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errs, "say which node: -n NODE")
+	require.Contains(t, errs, "select a node with -n NODE")
 
 	code, _, errs = run(t, t.Context(), "", "upgrade", "antler.img", "-n", "n1")
 	require.Equal(t, exitUsage, code)
@@ -26,28 +25,38 @@ func TestUpgradeWantsToKnowWhich(t *testing.T) {
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, errs, "open the image")
 
-	// Neither is a node asked, nor blamed.
-	notOne := filepath.Join(t.TempDir(), "photo.jpg")
-	require.NoError(t, os.WriteFile(notOne, []byte("photo"), 0o600))
+	// An invalid image is rejected before any node is contacted, and the error names no node.
+	notImage := filepath.Join(t.TempDir(), "photo.jpg")
+	require.NoError(t, os.WriteFile(notImage, []byte("photo"), 0o600))
 
-	code, _, errs = run(t, t.Context(), "", "upgrade", notOne)
+	code, _, errs = run(t, t.Context(), "", "upgrade", notImage)
 	require.Equal(t, exitFailed, code)
-	require.Regexp(t, `^antlerctl: .*photo\.jpg is not an image of Antler, or not a whole one: .*: name the image to upgrade to, antler-VERSION-arm64\.img or \.img\.xz; nothing was done\n$`, errs)
+	require.Regexp(t, `^antlerctl: .*photo\.jpg is not a complete Antler image: .*: specify an Antler image, antler-VERSION-arm64\.img or \.img\.xz; nothing was changed\n$`, errs)
 
-	// It may go away while the nodes are taken one after the other.
-	require.NotContains(t, (&app{}).upgradeNode(t.Context(), notOne).Error(), "nothing was done")
+	// The image can become unreadable in the middle of a rolling upgrade, when nodes have already changed.
+	_, err := imageOpener(notImage)()
+	require.NotContains(t, err.Error(), "nothing was changed")
 }
 
-func TestTheServingNodeIsUpgradedLast(t *testing.T) {
-	require.Equal(t, []string{"n2", "n3", "n1"}, servingLast(&antlerv1.ClusterStatus{Nodes: []*antlerv1.NodeStatus{
-		{Name: "n1", Serving: true}, {Name: "n2"}, {Name: "n3"},
-	}}))
-}
+func TestUpgradeOutput(t *testing.T) {
+	a := testApp()
+	options := a.upgradeOptions()
 
-func TestHasReason(t *testing.T) {
-	answer, err := status.New(codes.FailedPrecondition, "not now").WithDetails(&errdetails.ErrorInfo{Reason: "NOT_HEALTHY", Domain: "antler"})
-	require.NoError(t, err)
-	require.True(t, hasReason(answer.Err(), "NOT_HEALTHY"))
-	require.False(t, hasReason(answer.Err(), "OTHER"))
-	require.False(t, hasReason(nil, "NOT_HEALTHY"))
+	for _, p := range []client.Progress{
+		{Stage: client.StageWaiting, Node: "n1", Detail: "n3 is unreachable"},
+		{Stage: client.StageRebooting, Node: "n1", Slot: "b"},
+		{Stage: client.StageTrial, Node: "n1", Slot: "b", Detail: "no quorum"},
+	} {
+		options.OnProgress(p)
+	}
+
+	require.Equal(t, "n1: waiting: n3 is unreachable\nn1: slot b written and verified; rebooting\nn1: running slot b on trial: no quorum\n", fmt.Sprint(a.Err))
+
+	result := client.UpgradeResult{Node: "n1", Version: "v2", Slot: "b", Changed: true}
+	require.NoError(t, options.OnResult(result))
+	require.Equal(t, "n1: upgraded to version v2, in slot b\n", fmt.Sprint(a.Out))
+
+	a.Out, a.output = &bytes.Buffer{}, formatJSON
+	require.NoError(t, options.OnResult(result))
+	require.JSONEq(t, `{"node": "n1", "version": "v2", "slot": "b", "changed": true}`, fmt.Sprint(a.Out))
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// usageError is a mistake in the command line.
+// usageError is an error in the command line.
 type usageError struct{ error }
 
-// unparsed is a usageError for which the flags are not known.
-type unparsed struct{ error }
+// parseError wraps a usageError from flag parsing, after which the flag values are unreliable.
+type parseError struct{ error }
 
-func (u unparsed) Unwrap() error { return u.error }
+func (u parseError) Unwrap() error { return u.error }
 
-// mistake is a usageError that ends with where to read on.
-func mistake(cmd *cobra.Command, format string, args ...any) error {
+// usageErrorf returns a usageError that ends with a pointer to the command's help.
+func usageErrorf(cmd *cobra.Command, format string, args ...any) error {
 	return usageError{fmt.Errorf("%s: see `%s --help`", fmt.Sprintf(format, args...), cmd.CommandPath())}
 }
 
-// synopsis is the command as it is to be written.
+// synopsis returns the usage line of cmd, with its full command path.
 func synopsis(cmd *cobra.Command) string {
 	if !cmd.HasParent() {
 		return cmd.Use
@@ -30,35 +30,35 @@ func synopsis(cmd *cobra.Command) string {
 	return cmd.Parent().CommandPath() + " " + cmd.Use
 }
 
-// args wraps a check of arguments so that its error is a usageError.
+// args wraps an argument validator so that it returns a usageError.
 func args(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, given []string) error {
-		if check(cmd, given) == nil {
+	return func(cmd *cobra.Command, argv []string) error {
+		if check(cmd, argv) == nil {
 			return nil
 		}
 
-		if len(given) == 0 {
-			return mistake(cmd, "something is missing: write `%s`", synopsis(cmd))
+		if len(argv) == 0 {
+			return usageErrorf(cmd, "missing argument: use `%s`", synopsis(cmd))
 		}
 
-		// The first that could not be there.
-		for n := range given {
-			if check(cmd, given[:n]) == nil {
-				return mistake(cmd, "%q is one too many: write `%s`", given[n], synopsis(cmd))
+		// Find the first surplus argument.
+		for n := range argv {
+			if check(cmd, argv[:n]) == nil {
+				return usageErrorf(cmd, "unexpected argument %q: use `%s`", argv[n], synopsis(cmd))
 			}
 		}
 
-		return mistake(cmd, "something is missing after %q: write `%s`", given[len(given)-1], synopsis(cmd))
+		return usageErrorf(cmd, "missing argument after %q: use `%s`", argv[len(argv)-1], synopsis(cmd))
 	}
 }
 
-func noArgs(cmd *cobra.Command, given []string) error { return args(cobra.NoArgs)(cmd, given) }
+func noArgs(cmd *cobra.Command, argv []string) error { return args(cobra.NoArgs)(cmd, argv) }
 
-// groups has each command that only holds others show its help, and say what is
-// wrong with a name that none of them has.
-func groups(cmd *cobra.Command) {
-	for _, below := range cmd.Commands() {
-		groups(below)
+// configureParents makes every command that has subcommands print its help when it is run alone, and reject an unknown
+// subcommand with suggestions.
+func configureParents(cmd *cobra.Command) {
+	for _, child := range cmd.Commands() {
+		configureParents(child)
 	}
 
 	if !cmd.HasSubCommands() {
@@ -66,18 +66,18 @@ func groups(cmd *cobra.Command) {
 	}
 
 	cmd.SuggestionsMinimumDistance, cmd.DisableFlagsInUseLine = 2, true
-	cmd.Args = func(cmd *cobra.Command, given []string) error {
-		if len(given) == 0 {
+	cmd.Args = func(cmd *cobra.Command, argv []string) error {
+		if len(argv) == 0 {
 			return nil
 		}
 
-		return unknownCommand(cmd, given[0])
+		return unknownCommand(cmd, argv[0])
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 }
 
 func unknownCommand(cmd *cobra.Command, name string) error {
-	return mistake(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), didYouMean(cmd.SuggestionsFor(name)))
+	return usageErrorf(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), didYouMean(cmd.SuggestionsFor(name)))
 }
 
 func didYouMean(names []string) string {
@@ -88,42 +88,41 @@ func didYouMean(names []string) string {
 	return ": did you mean " + strings.Join(names, " or ") + "?"
 }
 
-// flagMistake explains what pflag found. What stands before a flag that a group of
-// commands doesn't have is a command that it doesn't have either.
-func flagMistake(cmd *cobra.Command, err error) error {
+// flagError converts an error from pflag. If cmd has subcommands, an argument before the unknown flag must be a
+// misspelled subcommand, so flagError reports that instead.
+func flagError(cmd *cobra.Command, err error) error {
 	if cmd.HasSubCommands() {
 		if name := cmd.Flags().Arg(0); name != "" {
-			return unparsed{unknownCommand(cmd, name)}
+			return parseError{unknownCommand(cmd, name)}
 		}
 	}
 
-	var near string
+	var similar string
 
 	if name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --"); unknown {
-		near = didYouMean(nearFlags(cmd, name))
+		similar = didYouMean(similarFlags(cmd, name))
 	}
 
-	return unparsed{mistake(cmd, "%v%s", err, near)}
+	return parseError{usageErrorf(cmd, "%v%s", err, similar)}
 }
 
-// nearFlags are found as cobra finds near commands.
-func nearFlags(cmd *cobra.Command, name string) []string {
+// similarFlags returns the flags whose names resemble name, using cobra's suggestion algorithm for commands.
+func similarFlags(cmd *cobra.Command, name string) []string {
 	all := &cobra.Command{SuggestionsMinimumDistance: 2}
 
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		all.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
 	})
 
-	var near []string
+	var similar []string
 	for _, found := range all.SuggestionsFor(name) {
-		near = append(near, "--"+found)
+		similar = append(similar, "--"+found)
 	}
 
-	return near
+	return similar
 }
 
-// checkRequired names all flags that are missing at once. Cobra's own check comes
-// after it.
+// checkRequired reports all missing required flags in one error. It runs before cobra's own check.
 func checkRequired(cmd *cobra.Command) error {
 	var missing []string
 
@@ -137,23 +136,23 @@ func checkRequired(cmd *cobra.Command) error {
 		return nil
 	}
 
-	return mistake(cmd, "%s is missing: write `%s`", strings.Join(missing, " and "), synopsis(cmd))
+	return usageErrorf(cmd, "missing %s: use `%s`", strings.Join(missing, " and "), synopsis(cmd))
 }
 
-// helpCommand is cobra's, but for what it says to a name that nobody has.
+// helpCommand replaces cobra's help command, so that an unknown command name is a usage error.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "help [COMMAND]",
-		Short:   "The help of a command",
+		Short:   "Show the help of a command",
 		Example: "  antlerctl help volume create",
-		RunE: func(cmd *cobra.Command, given []string) error {
-			found, rest, err := cmd.Root().Find(given)
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			found, rest, err := cmd.Root().Find(argv)
 			if err == nil && len(rest) == 0 {
 				return found.Help()
 			}
 
 			if found == nil || len(rest) == 0 {
-				found, rest = cmd.Root(), given
+				found, rest = cmd.Root(), argv
 			}
 
 			return unknownCommand(found, rest[0])

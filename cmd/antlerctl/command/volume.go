@@ -16,14 +16,14 @@ func (a *app) volumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "volume",
 		Aliases: []string{"volumes", "vol"},
-		Short:   "Create, adopt, list, resize, delete, undelete and release volumes",
-		Long: `A volume is a directory on MooseFS with a size that it can't outgrow, a number of
-copies of all its data, and a time for which deleted files can be had back. Each
-node that has MooseFS mounted shows its files below /var/lib/antler/mnt/volumes.`,
+		Short:   "Manage volumes",
+		Long: `A volume is a MooseFS directory with a size quota, a number of copies of its data, and a
+trash time during which deleted files can be recovered. Every node that mounts MooseFS
+has the volumes under /var/lib/antler/mnt/volumes.`,
 		Example: `  antlerctl volume create photos --size 200GiB
   antlerctl volume list
   antlerctl volume expand photos --size 400GiB
-  antlerctl volume delete photos                # it can be had back for 7 days
+  antlerctl volume delete photos                # recoverable for 7 days
   antlerctl volume undelete photos`,
 	}
 	cmd.AddCommand(a.volumeCreate(), a.volumeAdopt(), a.volumeGet(), a.volumeList(), a.volumeExpand(), a.volumeDelete(), a.volumeUndelete(), a.volumeRelease())
@@ -41,18 +41,19 @@ func (a *app) volumeCreate() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "create NAME --size SIZE",
-		Short: "Create a volume; doing it again changes nothing",
-		Long: `Create a volume. A write that would make it larger than its size fails (EDQUOT), and
-with --inodes so does making more files and directories than that.
-The copies are kept on as many chunkservers: with more than there are it is created
-all the same, with a warning, and so is one that is larger than what is free.
+		Short: "Create a volume",
+		Long: `Create a volume. A write that would exceed its size fails with EDQUOT, and so does creating
+more files and directories than --inodes allows.
 
-With a name that exists and the same settings it succeeds and changes nothing; with
-others it is refused.`,
+Each copy is stored on a different chunkserver. If there are fewer chunkservers than copies,
+or less free space than the size, the volume is still created, with a warning.
+
+The command is idempotent: it succeeds if the volume exists with the same settings, and
+fails if the settings differ.`,
 		Example: "  antlerctl volume create photos --size 200GiB\n  antlerctl volume create scratch --size 1TiB --copies 1 --trash-time 0s",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Name, request.SizeBytes = given[0], uint64(size)
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Name, request.SizeBytes = argv[0], uint64(size)
 
 			if cmd.Flags().Changed("trash-time") {
 				request.TrashTime = durationpb.New(trash)
@@ -63,30 +64,30 @@ others it is refused.`,
 				return err
 			}
 
-			return a.showChanged(reply)
+			return a.showVolumeResponse(reply)
 		},
 	}
-	cmd.Flags().Var(&size, "size", "the most that it may hold: "+sizeHelp)
-	cmd.Flags().Uint64Var(&request.InodeLimit, "inodes", 0, "the most files and directories that it may hold (default: any number)")
-	cmd.Flags().Uint32Var(&request.Copies, "copies", 0, "copies of all data, 1 to 9 (default: the cluster's)")
-	cmd.Flags().StringVar(&request.StorageClass, "storage-class", "", "a storage class of MooseFS, instead of --copies")
-	cmd.Flags().DurationVar(&trash, "trash-time", 0, "how long deleted files can be had back (default: the cluster's)")
+	cmd.Flags().Var(&size, "size", "size quota: "+sizeHelp)
+	cmd.Flags().Uint64Var(&request.InodeLimit, "inodes", 0, "maximum number of files and directories (default: unlimited)")
+	cmd.Flags().Uint32Var(&request.Copies, "copies", 0, "number of copies of the data, 1 to 9 (default: the cluster setting)")
+	cmd.Flags().StringVar(&request.StorageClass, "storage-class", "", "MooseFS storage class, instead of --copies")
+	cmd.Flags().DurationVar(&trash, "trash-time", 0, "how long deleted files stay recoverable (default: the cluster setting)")
 	_ = cmd.MarkFlagRequired("size")
 
 	return cmd
 }
 
-// changed is the answer to what has made or changed a volume.
-type changed interface {
+// volumeResponse is the response of a call that creates or changes a volume.
+type volumeResponse interface {
 	proto.Message
 	GetVolume() *antlerv1.Volume
 	GetWarnings() []string
 }
 
-// showChanged warns a person; a program finds the warnings in the answer.
-func (a *app) showChanged(reply changed) error {
+// showVolumeResponse prints the volume. Warnings go to stderr for the table format; JSON and YAML include them.
+func (a *app) showVolumeResponse(reply volumeResponse) error {
 	for _, warning := range reply.GetWarnings() {
-		a.note("warning: %s", warning)
+		a.note("WARNING: %s", warning)
 	}
 
 	return a.show(reply, func(w io.Writer) error { return showVolumes(w, reply.GetVolume()) })
@@ -98,9 +99,9 @@ func (a *app) volumeGet() *cobra.Command {
 		Short:   "Show one volume",
 		Example: "  antlerctl volume get photos\n  antlerctl volume get photos -o json | jq -r .volume.path",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Get,
-				&antlerv1.VolumeServiceGetRequest{Name: given[0]})
+				&antlerv1.VolumeServiceGetRequest{Name: argv[0]})
 			if err != nil {
 				return err
 			}
@@ -116,7 +117,7 @@ func (a *app) volumeList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List volumes, or with --archived those that can be brought back",
+		Short:   "List volumes",
 		Example: "  antlerctl volume list\n  antlerctl volume list --archived",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -132,7 +133,7 @@ func (a *app) volumeList() *cobra.Command {
 			return a.show(reply, func(w io.Writer) error { return showVolumes(w, reply.GetVolumes()...) })
 		},
 	}
-	cmd.Flags().BoolVar(&archived, "archived", false, "list deleted volumes")
+	cmd.Flags().BoolVar(&archived, "archived", false, "list the deleted volumes that can be undeleted")
 
 	return cmd
 }
@@ -151,22 +152,22 @@ func (a *app) volumeExpand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "expand NAME --size SIZE",
-		Short: "Make a volume larger",
-		Long: `Set the size that a volume can't outgrow. It can't be made smaller: create another
-one, and copy.`,
-		Example: "  antlerctl volume expand photos --size 400GiB      # the new size, not what is added",
+		Short: "Increase the size of a volume",
+		Long: `Increase the size quota of a volume. A volume cannot shrink: create a smaller one and copy
+the data.`,
+		Example: "  antlerctl volume expand photos --size 400GiB      # the new size, not the increment",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, argv []string) error {
 			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Expand,
-				&antlerv1.VolumeServiceExpandRequest{Name: given[0], SizeBytes: uint64(size)})
+				&antlerv1.VolumeServiceExpandRequest{Name: argv[0], SizeBytes: uint64(size)})
 			if err != nil {
 				return err
 			}
 
-			return a.showChanged(reply)
+			return a.showVolumeResponse(reply)
 		},
 	}
-	cmd.Flags().Var(&size, "size", "the most that it may hold: "+sizeHelp)
+	cmd.Flags().Var(&size, "size", "new size quota: "+sizeHelp)
 	_ = cmd.MarkFlagRequired("size")
 
 	return cmd
@@ -178,13 +179,13 @@ func (a *app) volumeDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "delete NAME",
 		Aliases: []string{"rm"},
-		Short:   "Delete a volume; it can be brought back for a while",
-		Long: `Take a volume away, with all its files, into an archive from which "antlerctl volume
-undelete" brings it back. Its space is free when its time there is over.`,
+		Short:   "Delete a volume (recoverable for a limited time)",
+		Long: `Move a volume with all its files to the archive, from which "antlerctl volume undelete"
+can restore it. Its space is freed when the retention period (--keep-for) expires.`,
 		Example: "  antlerctl volume delete photos\n  antlerctl volume delete photos --keep-for 720h",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request := &antlerv1.VolumeServiceDeleteRequest{Name: given[0]}
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request := &antlerv1.VolumeServiceDeleteRequest{Name: argv[0]}
 			if cmd.Flags().Changed("keep-for") {
 				request.KeepFor = durationpb.New(keep)
 			}
@@ -195,14 +196,14 @@ undelete" brings it back. Its space is free when its time there is over.`,
 			}
 
 			return a.show(reply, func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "%s is deleted; until %s, `antlerctl volume undelete %s` brings it back\n",
-					given[0], reply.GetArchived().GetExpires().AsTime().Format(time.RFC3339), given[0])
+				_, err := fmt.Fprintf(w, "%s is deleted; until %s, `antlerctl volume undelete %s` restores it\n",
+					argv[0], reply.GetArchived().GetExpires().AsTime().Format(time.RFC3339), argv[0])
 
 				return err
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&keep, "keep-for", 0, "how long it can be brought back (default 168h)")
+	cmd.Flags().DurationVar(&keep, "keep-for", 0, "retention period, during which the volume can be undeleted (default 168h)")
 
 	return cmd
 }
@@ -212,14 +213,14 @@ func (a *app) volumeUndelete() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "undelete NAME",
-		Short: "Bring a deleted volume back",
-		Long: `Bring a deleted volume back, under its old name. Of several of that name it is the
-one that was deleted last; "antlerctl volume list --archived" shows them all, with
-the ids for --archive-id and until when each can be had back.`,
+		Short: "Restore a deleted volume",
+		Long: `Restore a deleted volume under its old name. If several have that name, the most recently
+deleted one is restored. "antlerctl volume list --archived" lists them all, with their
+expiry times and the IDs for --archive-id.`,
 		Example: "  antlerctl volume undelete photos\n  antlerctl volume list --archived\n  antlerctl volume undelete photos --archive-id ARCHIVE-ID",
 		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			request.Name = given[0]
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			request.Name = argv[0]
 
 			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
 			if err != nil {
@@ -229,7 +230,7 @@ the ids for --archive-id and until when each can be had back.`,
 			return a.show(reply, func(w io.Writer) error { return showVolumes(w, reply.GetVolume()) })
 		},
 	}
-	cmd.Flags().StringVar(&request.ArchiveId, "archive-id", "", "which one, of several of that name: antlerctl volume list --archived shows them (default: the last deleted)")
+	cmd.Flags().StringVar(&request.ArchiveId, "archive-id", "", "archive ID, from antlerctl volume list --archived (default: the most recently deleted)")
 
 	return cmd
 }
@@ -252,7 +253,7 @@ func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
 	return table(w, rows)
 }
 
-// formatInodes returns how many there are, and of how many if that is limited.
+// formatInodes returns the number of used inodes, followed by the limit if there is one.
 func formatInodes(v *antlerv1.Volume) string {
 	if v.GetInodeLimit() == 0 {
 		return fmt.Sprint(v.GetUsedInodes())

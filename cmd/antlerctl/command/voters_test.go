@@ -9,7 +9,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-func TestVotersSaysWhatToDoNext(t *testing.T) {
+func TestVotersShowsNextStep(t *testing.T) {
 	three := []string{"n1", "n2", "n3"}
 
 	for _, test := range []struct {
@@ -17,16 +17,16 @@ func TestVotersSaysWhatToDoNext(t *testing.T) {
 		reply      *antlerv1.ChangeVotersResponse
 	}{
 		{
-			"as configured", "vote         n1, n2, n3\n\nThat is what the configuration says.\n",
+			"as configured", "voters       n1, n2, n3\n\nThis matches the configuration.\n",
 			&antlerv1.ChangeVotersResponse{Voters: three, Done: true},
 		},
 		{
-			"pending", "vote         n1, n2, n3\nwould join   n4, n5\n\nNothing was changed. To go on:\n  antlerctl voters --apply --reason \"...\"\n",
+			"pending", "voters       n1, n2, n3\nwould join   n4, n5\n\nNothing was changed. To proceed:\n  antlerctl voters --apply --reason \"...\"\n",
 			&antlerv1.ChangeVotersResponse{Voters: three, Join: []string{"n4", "n5"}},
 		},
 		{
-			"refused", "vote         n1, n2, n3\nwould leave  n3\n\nThat can't be done now: n2 must be there\n",
-			&antlerv1.ChangeVotersResponse{Voters: three, Leave: []string{"n3"}, Refused: "n2 must be there"},
+			"refused", "voters       n1, n2, n3\nwould leave  n3\n\nThis is not possible now: n2 is unreachable\n",
+			&antlerv1.ChangeVotersResponse{Voters: three, Leave: []string{"n3"}, Refused: "n2 is unreachable"},
 		},
 	} {
 		var out strings.Builder
