@@ -23,17 +23,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Health says in one word how the cluster is.
+// Health summarizes the state of the cluster.
 type Health int32
 
 const (
+	// HEALTH_UNSPECIFIED is never sent.
 	Health_HEALTH_UNSPECIFIED Health = 0
-	// HEALTH_OK: it serves and can lose any one node.
+	// HEALTH_OK means that a master is active and the cluster can tolerate the loss of any one node.
 	Health_HEALTH_OK Health = 1
-	// HEALTH_DEGRADED: it serves, but `problems` says what a further fault would
-	// do or what is wrong.
+	// HEALTH_DEGRADED means that a master is active, but `problems` lists a fault or reduced redundancy.
 	Health_HEALTH_DEGRADED Health = 2
-	// HEALTH_DOWN: nobody serves.
+	// HEALTH_DOWN means that no master is active.
 	Health_HEALTH_DOWN Health = 3
 )
 
@@ -80,14 +80,15 @@ func (Health) EnumDescriptor() ([]byte, []int) {
 	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// Severity of a problem.
+// Severity ranks a problem.
 type Problem_Severity int32
 
 const (
+	// SEVERITY_UNSPECIFIED is never sent.
 	Problem_SEVERITY_UNSPECIFIED Problem_Severity = 0
-	// SEVERITY_WARNING: it works, but not as well or as safely as it should.
+	// SEVERITY_WARNING means that the cluster works, but with reduced performance or safety.
 	Problem_SEVERITY_WARNING Problem_Severity = 1
-	// SEVERITY_ERROR: something doesn't work.
+	// SEVERITY_ERROR means that a component does not work.
 	Problem_SEVERITY_ERROR Problem_Severity = 2
 )
 
@@ -132,10 +133,10 @@ func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
 	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9, 0}
 }
 
-// GetStatusRequest asks for the state of the cluster.
+// GetStatusRequest requests the cluster status.
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// local asks for what this node knows itself; no other node is asked.
+	// local returns only what the answering node knows itself, without contacting other nodes.
 	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -178,7 +179,7 @@ func (x *GetStatusRequest) GetLocal() bool {
 	return false
 }
 
-// GetStatusResponse is the state of the cluster.
+// GetStatusResponse holds the cluster status.
 type GetStatusResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       *ClusterStatus         `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -223,22 +224,28 @@ func (x *GetStatusResponse) GetCluster() *ClusterStatus {
 	return nil
 }
 
-// ClusterStatus is one screen about the cluster.
+// ClusterStatus is the state of the cluster, as `antlerctl status` shows it.
 type ClusterStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name and id as in the configuration.
+	// name is the cluster name from the configuration.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Id   string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// answered_by is the node that put this together, at `time` by its clock.
-	AnsweredBy string                 `protobuf:"bytes,3,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`
-	Time       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	Health     Health                 `protobuf:"varint,5,opt,name=health,proto3,enum=antler.v1.Health" json:"health,omitempty"`
-	Serving    *Serving               `protobuf:"bytes,6,opt,name=serving,proto3" json:"serving,omitempty"`
-	Authority  *Authority             `protobuf:"bytes,7,opt,name=authority,proto3" json:"authority,omitempty"`
-	// nodes in the order of the configuration.
+	// id is the cluster ID from the configuration.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// answered_by is the node that assembled this status.
+	AnsweredBy string `protobuf:"bytes,3,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`
+	// time is when the status was assembled, by that node's clock.
+	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// health summarizes the status.
+	Health Health `protobuf:"varint,5,opt,name=health,proto3,enum=antler.v1.Health" json:"health,omitempty"`
+	// serving describes the active master.
+	Serving *Serving `protobuf:"bytes,6,opt,name=serving,proto3" json:"serving,omitempty"`
+	// authority is the state of the Raft quorum.
+	Authority *Authority `protobuf:"bytes,7,opt,name=authority,proto3" json:"authority,omitempty"`
+	// nodes lists all nodes, in the order of the configuration.
 	Nodes []*NodeStatus `protobuf:"bytes,8,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Space *Space        `protobuf:"bytes,9,opt,name=space,proto3" json:"space,omitempty"`
-	// problems, the gravest first; empty when all is well.
+	// space is the capacity of the chunkservers.
+	Space *Space `protobuf:"bytes,9,opt,name=space,proto3" json:"space,omitempty"`
+	// problems lists errors first, then warnings. It is empty if the cluster is healthy.
 	Problems      []*Problem `protobuf:"bytes,10,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -344,25 +351,25 @@ func (x *ClusterStatus) GetProblems() []*Problem {
 	return nil
 }
 
-// Serving says which master serves.
+// Serving describes the active node, which runs mfsmaster.
 type Serving struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that serves; empty when nobody does.
+	// node is the name of the active node, or empty if there is none.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// epoch in which it serves.
+	// epoch is the current epoch.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// since when it serves; unset when unknown.
+	// since is when the node became active. It is unset if that is unknown.
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	// phase of the master on that node: stopped, formatting, mounting,
-	// recovering, starting, serving, restarting, stopping or failed.
+	// phase is the state of the epoch holder's master: stopped, formatting, mounting, recovering, starting,
+	// serving, restarting, saving, stopping, unmounting, full or failed.
 	Phase string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
-	// addresses, floating, with prefix length, that the node holds.
+	// addresses lists the floating (virtual IP) addresses that the node holds, with their prefix lengths.
 	Addresses []string `protobuf:"bytes,5,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// meta_version as the master last told it.
+	// meta_version is the metadata version that mfsmaster last reported.
 	MetaVersion uint64 `protobuf:"varint,6,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
-	// master_version is that of mfsmaster, for example "4.57.5".
+	// master_version is the version of mfsmaster, for example "4.57.5".
 	MasterVersion string `protobuf:"bytes,7,opt,name=master_version,json=masterVersion,proto3" json:"master_version,omitempty"`
-	// restarts of mfsmaster in place since this epoch began.
+	// restarts counts the in-place restarts of mfsmaster in this epoch.
 	Restarts      uint32 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,22 +461,24 @@ func (x *Serving) GetRestarts() uint32 {
 	return 0
 }
 
-// Authority is the quorum's record of who may serve.
+// Authority is the state of the Raft group that decides which node is active.
 type Authority struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// formed says that the voters agreed on a first record.
+	// formed is true once the cluster has been bootstrapped: the replica's file system and the metadata exist.
 	Formed bool `protobuf:"varint,1,opt,name=formed,proto3" json:"formed,omitempty"`
-	// quorum says that the answering node has a leader to talk to.
+	// quorum is true if the answering node can reach a Raft leader.
 	Quorum bool `protobuf:"varint,2,opt,name=quorum,proto3" json:"quorum,omitempty"`
-	// leader of the quorum; empty when there is none.
+	// leader is the Raft leader, or empty if there is none.
 	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	// epoch is the fencing number of the last grant, holder the node it names.
-	Epoch  uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// epoch is the fencing token of the latest grant of the right to run mfsmaster.
+	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// holder is the node that holds that epoch, or empty if it has been released.
 	Holder string `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
-	// up_to_date lists the nodes whose replica holds every acknowledged write.
+	// up_to_date lists the nodes whose replica has every acknowledged write.
 	UpToDate []string `protobuf:"bytes,6,rep,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
-	// voters in the configuration, and how many of them were heard of lately.
-	Voters        uint32 `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`
+	// voters is the number of voters in the configuration.
+	Voters uint32 `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`
+	// voters_alive is the number of voters that are reachable.
 	VotersAlive   uint32 `protobuf:"varint,8,opt,name=voters_alive,json=votersAlive,proto3" json:"voters_alive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -561,28 +570,33 @@ func (x *Authority) GetVotersAlive() uint32 {
 	return 0
 }
 
-// NodeStatus is one node.
+// NodeStatus is the state of one node.
 type NodeStatus struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// roles: metadata, witness, chunkserver, metalogger, client.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the node name from the configuration.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// address is the node's own IP address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// roles lists the node's roles: metadata, witness, chunkserver, metalogger, client.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
-	// alive says that the node was heard of lately; last_heard when, of one that
-	// wasn't.
-	Alive     bool                   `protobuf:"varint,4,opt,name=alive,proto3" json:"alive,omitempty"`
+	// alive is true if the node is reachable, that is, it has reported recently.
+	Alive bool `protobuf:"varint,4,opt,name=alive,proto3" json:"alive,omitempty"`
+	// last_heard is the time of the last contact with an unreachable node. It is unset if the node is reachable
+	// or the time is unknown.
 	LastHeard *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`
-	Leader    bool                   `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	Serving   bool                   `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"`
-	// replica is set for metadata nodes.
+	// leader is true if the node is the Raft leader.
+	Leader bool `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	// serving is true if the node is the active node.
+	Serving bool `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"`
+	// replica is set for nodes that hold a metadata replica.
 	Replica *Replica `protobuf:"bytes,8,opt,name=replica,proto3" json:"replica,omitempty"`
-	// services_down are the names of services that should run and don't.
+	// services_down lists the services that should be running and are not.
 	ServicesDown []string `protobuf:"bytes,9,rep,name=services_down,json=servicesDown,proto3" json:"services_down,omitempty"`
-	// version of antlerd.
+	// version is the version of antlerd.
 	Version string `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
-	// error that the node reports about itself, with what to do next.
+	// error is an error that the node reports about itself, with the next step.
 	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
-	// metalogger is set for nodes with one.
+	// metalogger is set for nodes with the metalogger role.
 	Metalogger    *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -702,14 +716,14 @@ func (x *NodeStatus) GetMetalogger() *Metalogger {
 	return nil
 }
 
-// Metalogger is how far the metadata goes that a node's metalogger holds. It is looked at
-// every few seconds.
+// Metalogger describes how current the metadata of a node's metalogger is. antlerd checks it every few
+// seconds.
 type Metalogger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// meta_version that its changes reach; 0 before the first.
+	// meta_version is the metadata version that the metalogger has reached, or 0 before the first change.
 	MetaVersion uint64 `protobuf:"varint,1,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
-	// last_change is when the last of them was made, by the clock of the node that served
-	// then; unset before the first.
+	// last_change is the time of its newest change, by the clock of the node that was active then. It is unset
+	// before the first change.
 	LastChange    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -759,25 +773,29 @@ func (x *Metalogger) GetLastChange() *timestamppb.Timestamp {
 	return nil
 }
 
-// Replica is the DRBD replica of a metadata node.
+// Replica is the state of a node's DRBD replica of the metadata.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// phase: missing, refused, blank, down or up.
+	// phase is one of: missing (no device), refused (the device is too small or holds foreign data), blank
+	// (waiting for the quorum's consent to initialize it), down (not attached) or up (attached).
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// role, disk and connection in DRBD's own words.
-	Role       string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	Disk       string `protobuf:"bytes,3,opt,name=disk,proto3" json:"disk,omitempty"`
+	// role is the DRBD role: Primary or Secondary.
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// disk is the DRBD disk state, for example UpToDate or Inconsistent.
+	Disk string `protobuf:"bytes,3,opt,name=disk,proto3" json:"disk,omitempty"`
+	// connection is the DRBD connection state, for example Connected.
 	Connection string `protobuf:"bytes,4,opt,name=connection,proto3" json:"connection,omitempty"`
-	// sync_percent done while resynchronising, in 0..100; 100 otherwise.
+	// sync_percent is the progress of a resync, from 0 to 100. It is 100 if no resync is running.
 	SyncPercent float64 `protobuf:"fixed64,5,opt,name=sync_percent,json=syncPercent,proto3" json:"sync_percent,omitempty"`
-	// suspended says why I/O is frozen; empty when it isn't.
+	// suspended is the reason why DRBD has suspended I/O, or empty if it has not.
 	Suspended string `protobuf:"bytes,6,opt,name=suspended,proto3" json:"suspended,omitempty"`
-	// up_to_date says that the quorum counts on this replica.
+	// up_to_date is true if the quorum has recorded that this replica has every acknowledged write.
 	UpToDate bool `protobuf:"varint,7,opt,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
-	// error says what is wrong and what to do next.
+	// error describes a failure of the replica, with the next step.
 	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
-	// comparison of both replicas, which the node that serves has made since they were
-	// connected last: outstanding, different; empty: they were the same, or none is made.
+	// comparison is the state of the DRBD online verify that the active node runs after the replicas connect:
+	// "outstanding" (not finished), "different" (mismatch found), or empty (the replicas match, or no verify is
+	// due).
 	Comparison    string `protobuf:"bytes,9,opt,name=comparison,proto3" json:"comparison,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -876,15 +894,18 @@ func (x *Replica) GetComparison() string {
 	return ""
 }
 
-// Space is what the master counts.
+// Space is the storage capacity as mfsmaster reports it.
 type Space struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// total_bytes and free_bytes of all chunkservers, copies counted each.
+	// total_bytes is the raw capacity of all chunkservers. Each copy of a chunk uses its own space.
 	TotalBytes uint64 `protobuf:"varint,1,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	FreeBytes  uint64 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	Chunks     uint64 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
-	// chunkservers connected, and how many the configuration has.
-	Chunkservers         uint32 `protobuf:"varint,4,opt,name=chunkservers,proto3" json:"chunkservers,omitempty"`
+	// free_bytes is the raw free space of all chunkservers.
+	FreeBytes uint64 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// chunks is the number of chunks.
+	Chunks uint64 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	// chunkservers is the number of connected chunkservers.
+	Chunkservers uint32 `protobuf:"varint,4,opt,name=chunkservers,proto3" json:"chunkservers,omitempty"`
+	// chunkservers_expected is the number of chunkservers in the configuration.
 	ChunkserversExpected uint32 `protobuf:"varint,5,opt,name=chunkservers_expected,json=chunkserversExpected,proto3" json:"chunkservers_expected,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -955,21 +976,23 @@ func (x *Space) GetChunkserversExpected() uint32 {
 	return 0
 }
 
-// Problem is something that a person should know.
+// Problem is a condition that needs the operator's attention.
 type Problem struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Severity Problem_Severity       `protobuf:"varint,1,opt,name=severity,proto3,enum=antler.v1.Problem_Severity" json:"severity,omitempty"`
-	// node concerned; empty for the cluster.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// severity ranks the problem.
+	Severity Problem_Severity `protobuf:"varint,1,opt,name=severity,proto3,enum=antler.v1.Problem_Severity" json:"severity,omitempty"`
+	// node is the affected node, or empty for the whole cluster.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// summary says what is wrong, advice what to do about it.
+	// summary is a human-readable description. Its text may change between releases.
 	Summary string `protobuf:"bytes,3,opt,name=summary,proto3" json:"summary,omitempty"`
-	Advice  string `protobuf:"bytes,4,opt,name=advice,proto3" json:"advice,omitempty"`
-	// reason is a word for what is wrong, for example "NODE_DOWN"; empty from a
-	// node of an older version. Two answers speak of the same problem if reason,
-	// node and subject are the same: summary has numbers in it that change.
+	// advice is the suggested next step. It may be empty.
+	Advice string `protobuf:"bytes,4,opt,name=advice,proto3" json:"advice,omitempty"`
+	// reason is a stable code for the problem, for example "NODE_DOWN". Older nodes leave it empty. Two
+	// responses describe the same problem if reason, node and subject are equal; the summary contains numbers
+	// that change.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// subject tells problems of one reason and node apart: a service, a disk, a
-	// module, or how many chunkservers are missing. Empty where there is one only.
+	// subject distinguishes problems with the same reason and node: a service, a disk, a kernel module, or the
+	// number of missing chunkservers. It is empty if there can be only one.
 	Subject       string `protobuf:"bytes,6,opt,name=subject,proto3" json:"subject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1047,17 +1070,17 @@ func (x *Problem) GetSubject() string {
 	return ""
 }
 
-// WatchEventsRequest chooses events.
+// WatchEventsRequest selects events.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// since leaves out what happened before this time.
+	// since omits events before this time.
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
-	// tail leaves out all but the last so many past events; 0 means all that are
-	// kept (2,000 for each node, since antlerd's start).
+	// tail limits past events to the last N. 0 returns all that are kept: 2,000 per node, since antlerd
+	// started.
 	Tail uint32 `protobuf:"varint,2,opt,name=tail,proto3" json:"tail,omitempty"`
-	// follow goes on with new events until the caller ends the call.
+	// follow streams new events until the caller cancels the call.
 	Follow bool `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
-	// local asks for the events of the asked node only.
+	// local returns only the events of the answering node.
 	Local         bool `protobuf:"varint,4,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1121,7 +1144,7 @@ func (x *WatchEventsRequest) GetLocal() bool {
 	return false
 }
 
-// WatchEventsResponse is one event.
+// WatchEventsResponse holds one event.
 type WatchEventsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Event         *Event                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
@@ -1166,19 +1189,20 @@ func (x *WatchEventsResponse) GetEvent() *Event {
 	return nil
 }
 
-// Event is something that happened on a node.
+// Event is an entry of a node's event log.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// time by the node's clock.
+	// time is when the event occurred, by the node's clock.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
-	Node string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// sequence counts a node's events since antlerd's start, from 1.
+	// node is the node on which it occurred.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// sequence numbers a node's events from 1, since antlerd started.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// kind, for example "authority.granted"; the table is in the manual.
+	// kind is a stable identifier, for example "authority.granted". The event reference lists all kinds.
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	// epoch in which it happened; 0 where there is none.
+	// epoch is the epoch to which the event belongs, or 0 if there is none.
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// message for people.
+	// message is a human-readable description. Its text may change between releases.
 	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1256,14 +1280,13 @@ func (x *Event) GetMessage() string {
 	return ""
 }
 
-// SwitchoverRequest asks for a planned move of the master.
+// SwitchoverRequest requests a planned move of the master.
 type SwitchoverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// target metadata node; empty: the other one.
+	// target is the metadata node that becomes active. If empty, it is the standby.
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	// now: don't wait until all of the target's replica was compared with the one that
-	// serves, and move even if they differ. What the target's disk forgot in a power cut,
-	// though it had said that it was written, may be lost for good then.
+	// now skips the wait for the online verify of the replicas, and switches over even if they differ. Writes
+	// that the target's disk reported as durable but lost in a power failure may then be lost permanently.
 	Now           bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1313,7 +1336,7 @@ func (x *SwitchoverRequest) GetNow() bool {
 	return false
 }
 
-// SwitchoverResponse is one step of a switchover.
+// SwitchoverResponse is one progress message of a switchover.
 type SwitchoverResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Progress      *Progress              `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
@@ -1358,14 +1381,14 @@ func (x *SwitchoverResponse) GetProgress() *Progress {
 	return nil
 }
 
-// FailoverRequest carries a person's decision.
+// FailoverRequest carries the operator's decision to force a failover.
 type FailoverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// target metadata node that shall serve.
+	// target is the metadata node that becomes active.
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	// force must be true: writes that only the other replica has are given up.
+	// force must be true. It confirms the loss of writes that exist only on the other replica.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	// reason, recorded in the event log.
+	// reason is the operator's justification. It is required, and is recorded in the event log.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1422,7 +1445,7 @@ func (x *FailoverRequest) GetReason() string {
 	return ""
 }
 
-// FailoverResponse is one step of a failover.
+// FailoverResponse is one progress message of a forced failover.
 type FailoverResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Progress      *Progress              `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
@@ -1467,18 +1490,21 @@ func (x *FailoverResponse) GetProgress() *Progress {
 	return nil
 }
 
-// Progress of moving the master.
+// Progress is one step of a switchover, forced failover or restore.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// event that was just seen; unset in the last message.
+	// event is an event that has just occurred. It is unset in the last message and while `waiting` is set.
 	Event *Event `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
-	// elapsed since the call began, and once nothing is waited for any more since then.
+	// elapsed is the time since the call began or, once any initial wait is over, since the end of that wait.
 	Elapsed *durationpb.Duration `protobuf:"bytes,2,opt,name=elapsed,proto3" json:"elapsed,omitempty"`
-	// done is true in the last message, when `node` serves in `epoch`.
-	Done  bool   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	Node  string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// done is true in the last message, when `node` is active in `epoch`.
+	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	// node is the new active node. It is set with `done`.
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// epoch is the new epoch. It is set with `done`.
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// waiting says what is waited for before the move begins; unset once it has.
+	// waiting describes what the operation waits for before it starts. It is empty once the operation has
+	// started.
 	Waiting       string `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1556,15 +1582,14 @@ func (x *Progress) GetWaiting() string {
 	return ""
 }
 
-// ReplaceNodeRequest names a voter, and carries a person's decision about it.
+// ReplaceNodeRequest names a voter and carries the operator's decision to replace it.
 type ReplaceNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that was replaced, under the name of the one before.
+	// node is the name of the voter, which the replacement shares with its predecessor.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// forget names the old store, which may never be used again; empty: only say
-	// what would be done.
+	// forget is the ID of the old Raft store, which may never be used again. If empty, the call is a dry run.
 	Forget string `protobuf:"bytes,2,opt,name=forget,proto3" json:"forget,omitempty"`
-	// reason, kept in the cluster's record; needed with `forget`.
+	// reason is the operator's justification, which the cluster records. It is required with `forget`.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1621,19 +1646,21 @@ func (x *ReplaceNodeRequest) GetReason() string {
 	return ""
 }
 
-// ReplaceNodeResponse is what was found and whether it was done.
+// ReplaceNodeResponse describes a replacement, whether planned or completed.
 type ReplaceNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// old_store that the cluster remembers, new_store with which the node runs.
+	// node is the name of the voter.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// old_store is the ID of the Raft store by which the other voters know the node.
 	OldStore string `protobuf:"bytes,2,opt,name=old_store,json=oldStore,proto3" json:"old_store,omitempty"`
+	// new_store is the ID of the Raft store that the node runs with now.
 	NewStore string `protobuf:"bytes,3,opt,name=new_store,json=newStore,proto3" json:"new_store,omitempty"`
-	// given_up says, line by line, what is lost for good by it.
+	// given_up describes the data that the replacement loses permanently, one item per entry.
 	GivenUp []string `protobuf:"bytes,4,rep,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
-	// replica of the node, if it has one: it is made anew and filled by itself
-	// once its device is blank.
+	// replica is the node's replica, if it has one. It is recreated and resynced automatically once its device
+	// is blank.
 	Replica *Replica `protobuf:"bytes,5,opt,name=replica,proto3" json:"replica,omitempty"`
-	// done says that the node votes with its new store.
+	// done is true if the node votes with its new store.
 	Done          bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1711,12 +1738,12 @@ func (x *ReplaceNodeResponse) GetDone() bool {
 	return false
 }
 
-// ChangeVotersRequest carries a person's decision.
+// ChangeVotersRequest carries the operator's decision to change the voters.
 type ChangeVotersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// apply it; else only say what would be done.
+	// apply performs the change. If false, the call is a dry run.
 	Apply bool `protobuf:"varint,1,opt,name=apply,proto3" json:"apply,omitempty"`
-	// reason, kept in the cluster's record; needed with `apply`.
+	// reason is the operator's justification, which the cluster records. It is required with `apply`.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1766,19 +1793,19 @@ func (x *ChangeVotersRequest) GetReason() string {
 	return ""
 }
 
-// ChangeVotersResponse says who votes, and by how much that differs from the
-// configuration, or did before it was done.
+// ChangeVotersResponse lists the voters, and how they differ from the configuration (or differed before the
+// change).
 type ChangeVotersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// voters of the quorum now, sorted by name.
+	// voters lists the current Raft voters, sorted by name.
 	Voters []string `protobuf:"bytes,1,rep,name=voters,proto3" json:"voters,omitempty"`
-	// join are the voters of the configuration that don't vote yet, leave the nodes that
-	// vote and are none of them.
-	Join  []string `protobuf:"bytes,2,rep,name=join,proto3" json:"join,omitempty"`
+	// join lists the configured voters that were not Raft voters.
+	Join []string `protobuf:"bytes,2,rep,name=join,proto3" json:"join,omitempty"`
+	// leave lists the Raft voters that are not voters in the configuration.
 	Leave []string `protobuf:"bytes,3,rep,name=leave,proto3" json:"leave,omitempty"`
-	// done says that the quorum's voters are those of the configuration.
+	// done is true if the Raft voters match the configuration.
 	Done bool `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
-	// refused says why they can't be taken over now, where it was only asked.
+	// refused is set by a dry run, and explains why the change is not possible now.
 	Refused       string `protobuf:"bytes,5,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1849,12 +1876,12 @@ func (x *ChangeVotersResponse) GetRefused() string {
 	return ""
 }
 
-// MoveReplicaRequest carries a person's decision.
+// MoveReplicaRequest carries the operator's decision to move a replica.
 type MoveReplicaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// apply it; else only say what would be done.
+	// apply performs the move. If false, the call is a dry run.
 	Apply bool `protobuf:"varint,1,opt,name=apply,proto3" json:"apply,omitempty"`
-	// reason, kept in the cluster's record; needed with `apply`.
+	// reason is the operator's justification, which the cluster records. It is required with `apply`.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1904,20 +1931,21 @@ func (x *MoveReplicaRequest) GetReason() string {
 	return ""
 }
 
-// MoveReplicaResponse says where the replicas are, and which one is to move.
+// MoveReplicaResponse lists the nodes with a replica, and the pending or completed move.
 type MoveReplicaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// replicas are on these nodes by the quorum's record, sorted by name.
+	// replicas lists the nodes that hold a replica according to the replicated state, sorted by name.
 	Replicas []string `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// from is the node whose replica moves, or moved, to the other one. Both are empty
-	// where the record says what the configuration says.
+	// from is the node that loses its replica. It is empty if the replicated state already matched the
+	// configuration.
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	// done says that the record says what the configuration says.
+	// to is the node that gains a replica. It is empty whenever `from` is.
+	To string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	// done is true if the replicated state matches the configuration.
 	Done bool `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
-	// refused says why it can't be done now, where it was only asked.
+	// refused is set by a dry run, and explains why the move is not possible now.
 	Refused string `protobuf:"bytes,5,opt,name=refused,proto3" json:"refused,omitempty"`
-	// node whose configuration it is: the one that serves.
+	// node is the node whose configuration was used: the active node.
 	Node          string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1995,15 +2023,14 @@ func (x *MoveReplicaResponse) GetNode() string {
 	return ""
 }
 
-// ResolveSplitBrainRequest carries a person's decision.
+// ResolveSplitBrainRequest carries the operator's decision about a split brain.
 type ResolveSplitBrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// keep is the node whose replica stays as it is: the one that serves.
+	// keep is the node whose replica is kept. It must be the active node.
 	Keep string `protobuf:"bytes,1,opt,name=keep,proto3" json:"keep,omitempty"`
-	// discard is the other one, whose own writes are given up; empty: only say what
-	// would be.
+	// discard is the other node, whose own writes are discarded. If empty, the call is a dry run.
 	Discard string `protobuf:"bytes,2,opt,name=discard,proto3" json:"discard,omitempty"`
-	// reason, kept in the cluster's record; needed with `discard`.
+	// reason is the operator's justification, which the cluster records. It is required with `discard`.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2060,17 +2087,20 @@ func (x *ResolveSplitBrainRequest) GetReason() string {
 	return ""
 }
 
-// ResolveSplitBrainResponse is both sides, and whether the decision is recorded.
+// ResolveSplitBrainResponse describes both sides of a split brain, and whether the decision is recorded.
 type ResolveSplitBrainResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Keep    *SplitBrainSide        `protobuf:"bytes,1,opt,name=keep,proto3" json:"keep,omitempty"`
-	Discard *SplitBrainSide        `protobuf:"bytes,2,opt,name=discard,proto3" json:"discard,omitempty"`
-	// saved is the source that now holds the metadata of the side to discard
-	// (see MetadataService.ListSources).
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// keep is the side that is kept.
+	Keep *SplitBrainSide `protobuf:"bytes,1,opt,name=keep,proto3" json:"keep,omitempty"`
+	// discard is the side that is discarded.
+	Discard *SplitBrainSide `protobuf:"bytes,2,opt,name=discard,proto3" json:"discard,omitempty"`
+	// saved is the name of the source that now holds the discarded side's metadata (see
+	// MetadataService.ListSources).
 	Saved string `protobuf:"bytes,3,opt,name=saved,proto3" json:"saved,omitempty"`
-	// given_up says, line by line, what is lost for good by it.
+	// given_up describes the data that the resolution loses permanently, one item per entry.
 	GivenUp []string `protobuf:"bytes,4,rep,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
-	// recorded: the replica is being filled from the other one.
+	// recorded is true if the quorum has recorded the decision. The discarded replica then resyncs from the
+	// other.
 	Recorded      bool `protobuf:"varint,5,opt,name=recorded,proto3" json:"recorded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2141,15 +2171,16 @@ func (x *ResolveSplitBrainResponse) GetRecorded() bool {
 	return false
 }
 
-// SplitBrainSide is one of two replicas that were written apart from each other.
+// SplitBrainSide is one of two replicas that have diverged.
 type SplitBrainSide struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// version that its metadata reaches, and the time of the last change in it by
-	// the node's clock, as far as that is known.
-	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Time    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// story says, line by line, what the quorum knows of it.
+	// node is the node that holds the replica.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// version is the metadata version of the replica, if known.
+	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// time is the time of its last change by the node's clock, if known.
+	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	// story is the history of this side as the quorum knows it, one human-readable item per entry.
 	Story         []string `protobuf:"bytes,4,rep,name=story,proto3" json:"story,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

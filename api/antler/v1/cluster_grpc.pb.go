@@ -33,49 +33,45 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService is the cluster as a whole: who serves, what happened, and the
-// two ways to move the master. Any node answers; a call that another node must
-// carry out is passed on to it.
+// ClusterService reports the state of the cluster and performs operations on it: switchover, forced failover,
+// membership changes and split-brain resolution. Any node accepts a call, and forwards it if another node
+// must handle it.
+//
+// Errors from antlerd carry a google.rpc.ErrorInfo with a stable reason code, and may carry hints
+// (google.rpc.Help) and invalid fields (google.rpc.BadRequest). Match the status code and the reason, not the
+// message.
 type ClusterServiceClient interface {
-	// GetStatus tells the state of the whole cluster as far as the asked node can
-	// know it. Needs the role reader.
+	// GetStatus returns the status of the whole cluster, as far as the answering node knows it. Requires the
+	// reader role.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
-	// WatchEvents replays what happened and, when asked to, goes on as it
-	// happens. Without `local` the events of all reachable nodes are merged.
-	// Needs the role reader.
+	// WatchEvents streams past events and, with `follow`, new ones. Without `local` it merges the events of all
+	// reachable nodes. Requires the reader role.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
-	// Switchover moves the master to another metadata node in good order: it
-	// saves and stops first. Progress is streamed; the last message has `done`.
-	// Refused with FAILED_PRECONDITION if the target isn't up to date. Needs the
-	// role admin.
+	// Switchover moves the master to another metadata node cleanly: the old master saves its metadata and stops
+	// first. It streams progress, and the last message has `done` set. Fails with FAILED_PRECONDITION if the
+	// target is not up to date. Requires the admin role.
 	Switchover(ctx context.Context, in *SwitchoverRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SwitchoverResponse], error)
-	// Failover grants the authority by a person's word, where the cluster itself
-	// must not: it can lose acknowledged writes. Needs `force`, a reason, and the
-	// role admin.
+	// Failover forces a grant of the authority when an automatic failover would be unsafe. It can lose
+	// acknowledged writes. Requires `force`, `reason` and the admin role.
 	Failover(ctx context.Context, in *FailoverRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FailoverResponse], error)
-	// ReplaceNode gives a voter that came back without its memory (a new machine,
-	// a new system disk) its vote back. Without `forget` it only says what would be
-	// done. Refused with FAILED_PRECONDITION unless the node runs with a new store
-	// and every other voter answers. May be repeated after any error. Needs the
-	// role admin.
+	// ReplaceNode readmits a voter that has lost its Raft store (a new machine or a new system disk). Without
+	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node runs with a new store and every
+	// other voter is reachable. Safe to retry after any error. Requires the admin role.
 	ReplaceNode(ctx context.Context, in *ReplaceNodeRequest, opts ...grpc.CallOption) (*ReplaceNodeResponse, error)
-	// ChangeVoters has the quorum take over the voters that the configuration names:
-	// a changed file alone changes nobody's vote. Without `apply` it only says who
-	// would join and who would leave. Refused with FAILED_PRECONDITION unless every
-	// voter of the configuration answers, and names the same ones. May be repeated
-	// after any error. Needs the role admin.
+	// ChangeVoters changes the Raft voters to those in the configuration; a configuration change alone never
+	// does. Without `apply` it is a dry run that lists the nodes that would join and leave. Fails with
+	// FAILED_PRECONDITION unless every configured voter is reachable and has the same voters in its
+	// configuration. Safe to retry after any error. Requires the admin role.
 	ChangeVoters(ctx context.Context, in *ChangeVotersRequest, opts ...grpc.CallOption) (*ChangeVotersResponse, error)
-	// MoveReplica has the quorum take over on which nodes the replicas are by the
-	// configuration: one that is new there is filled from the one that serves, and takes
-	// the place of the other one. Without `apply` it only says what would be done.
-	// Refused with FAILED_PRECONDITION while the replica that is to go serves, or the new
-	// node has no blank device for it. Needs the role admin.
+	// MoveReplica moves a metadata replica to the node that the configuration names. The new replica resyncs
+	// from the active node and replaces the standby's. Without `apply` it is a dry run. Fails with
+	// FAILED_PRECONDITION if the replica to remove is on the active node, or if the new node has no blank
+	// device. Requires the admin role.
 	MoveReplica(ctx context.Context, in *MoveReplicaRequest, opts ...grpc.CallOption) (*MoveReplicaResponse, error)
-	// ResolveSplitBrain ends a split brain by giving up what only one of the two
-	// replicas has. Without `discard` it only says what each side has, after it
-	// has saved the metadata of the side that would be given up. Refused with
-	// FAILED_PRECONDITION unless the side to keep serves and the other is in a
-	// split brain with it. Needs the role admin.
+	// ResolveSplitBrain resolves a split brain by discarding the changes that only one replica has. Without
+	// `discard` it saves the metadata of the side that would be discarded, and describes both sides. Fails with
+	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Requires
+	// the admin role.
 	ResolveSplitBrain(ctx context.Context, in *ResolveSplitBrainRequest, opts ...grpc.CallOption) (*ResolveSplitBrainResponse, error)
 }
 
@@ -198,49 +194,45 @@ func (c *clusterServiceClient) ResolveSplitBrain(ctx context.Context, in *Resolv
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService is the cluster as a whole: who serves, what happened, and the
-// two ways to move the master. Any node answers; a call that another node must
-// carry out is passed on to it.
+// ClusterService reports the state of the cluster and performs operations on it: switchover, forced failover,
+// membership changes and split-brain resolution. Any node accepts a call, and forwards it if another node
+// must handle it.
+//
+// Errors from antlerd carry a google.rpc.ErrorInfo with a stable reason code, and may carry hints
+// (google.rpc.Help) and invalid fields (google.rpc.BadRequest). Match the status code and the reason, not the
+// message.
 type ClusterServiceServer interface {
-	// GetStatus tells the state of the whole cluster as far as the asked node can
-	// know it. Needs the role reader.
+	// GetStatus returns the status of the whole cluster, as far as the answering node knows it. Requires the
+	// reader role.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
-	// WatchEvents replays what happened and, when asked to, goes on as it
-	// happens. Without `local` the events of all reachable nodes are merged.
-	// Needs the role reader.
+	// WatchEvents streams past events and, with `follow`, new ones. Without `local` it merges the events of all
+	// reachable nodes. Requires the reader role.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
-	// Switchover moves the master to another metadata node in good order: it
-	// saves and stops first. Progress is streamed; the last message has `done`.
-	// Refused with FAILED_PRECONDITION if the target isn't up to date. Needs the
-	// role admin.
+	// Switchover moves the master to another metadata node cleanly: the old master saves its metadata and stops
+	// first. It streams progress, and the last message has `done` set. Fails with FAILED_PRECONDITION if the
+	// target is not up to date. Requires the admin role.
 	Switchover(*SwitchoverRequest, grpc.ServerStreamingServer[SwitchoverResponse]) error
-	// Failover grants the authority by a person's word, where the cluster itself
-	// must not: it can lose acknowledged writes. Needs `force`, a reason, and the
-	// role admin.
+	// Failover forces a grant of the authority when an automatic failover would be unsafe. It can lose
+	// acknowledged writes. Requires `force`, `reason` and the admin role.
 	Failover(*FailoverRequest, grpc.ServerStreamingServer[FailoverResponse]) error
-	// ReplaceNode gives a voter that came back without its memory (a new machine,
-	// a new system disk) its vote back. Without `forget` it only says what would be
-	// done. Refused with FAILED_PRECONDITION unless the node runs with a new store
-	// and every other voter answers. May be repeated after any error. Needs the
-	// role admin.
+	// ReplaceNode readmits a voter that has lost its Raft store (a new machine or a new system disk). Without
+	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node runs with a new store and every
+	// other voter is reachable. Safe to retry after any error. Requires the admin role.
 	ReplaceNode(context.Context, *ReplaceNodeRequest) (*ReplaceNodeResponse, error)
-	// ChangeVoters has the quorum take over the voters that the configuration names:
-	// a changed file alone changes nobody's vote. Without `apply` it only says who
-	// would join and who would leave. Refused with FAILED_PRECONDITION unless every
-	// voter of the configuration answers, and names the same ones. May be repeated
-	// after any error. Needs the role admin.
+	// ChangeVoters changes the Raft voters to those in the configuration; a configuration change alone never
+	// does. Without `apply` it is a dry run that lists the nodes that would join and leave. Fails with
+	// FAILED_PRECONDITION unless every configured voter is reachable and has the same voters in its
+	// configuration. Safe to retry after any error. Requires the admin role.
 	ChangeVoters(context.Context, *ChangeVotersRequest) (*ChangeVotersResponse, error)
-	// MoveReplica has the quorum take over on which nodes the replicas are by the
-	// configuration: one that is new there is filled from the one that serves, and takes
-	// the place of the other one. Without `apply` it only says what would be done.
-	// Refused with FAILED_PRECONDITION while the replica that is to go serves, or the new
-	// node has no blank device for it. Needs the role admin.
+	// MoveReplica moves a metadata replica to the node that the configuration names. The new replica resyncs
+	// from the active node and replaces the standby's. Without `apply` it is a dry run. Fails with
+	// FAILED_PRECONDITION if the replica to remove is on the active node, or if the new node has no blank
+	// device. Requires the admin role.
 	MoveReplica(context.Context, *MoveReplicaRequest) (*MoveReplicaResponse, error)
-	// ResolveSplitBrain ends a split brain by giving up what only one of the two
-	// replicas has. Without `discard` it only says what each side has, after it
-	// has saved the metadata of the side that would be given up. Refused with
-	// FAILED_PRECONDITION unless the side to keep serves and the other is in a
-	// split brain with it. Needs the role admin.
+	// ResolveSplitBrain resolves a split brain by discarding the changes that only one replica has. Without
+	// `discard` it saves the metadata of the side that would be discarded, and describes both sides. Fails with
+	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Requires
+	// the admin role.
 	ResolveSplitBrain(context.Context, *ResolveSplitBrainRequest) (*ResolveSplitBrainResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

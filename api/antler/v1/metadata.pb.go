@@ -22,10 +22,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ListSourcesRequest asks for all sources.
+// ListSourcesRequest requests the metadata sources.
 type ListSourcesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// local asks for those of the asked node only.
+	// local returns only the sources of the answering node.
 	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -68,15 +68,17 @@ func (x *ListSourcesRequest) GetLocal() bool {
 	return false
 }
 
-// ListSourcesResponse is the sources, those that reach furthest first.
+// ListSourcesResponse lists the metadata sources.
 type ListSourcesResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Sources []*MetadataSource      `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
-	// served_version is the highest meta version that the quorum has recorded, which
-	// it does every few seconds; served_id is the metadata's id.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// sources is sorted by version, highest first.
+	Sources []*MetadataSource `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
+	// served_version is the highest metadata version that the quorum has recorded. The quorum records it every
+	// few seconds.
 	ServedVersion uint64 `protobuf:"varint,2,opt,name=served_version,json=servedVersion,proto3" json:"served_version,omitempty"`
-	ServedId      uint64 `protobuf:"varint,3,opt,name=served_id,json=servedId,proto3" json:"served_id,omitempty"`
-	// silent are the nodes that did not answer: they may hold more.
+	// served_id is the ID of the metadata that the cluster has served.
+	ServedId uint64 `protobuf:"varint,3,opt,name=served_id,json=servedId,proto3" json:"served_id,omitempty"`
+	// silent lists the nodes that did not respond. They may hold newer metadata.
 	Silent        []string `protobuf:"bytes,4,rep,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -140,27 +142,28 @@ func (x *ListSourcesResponse) GetSilent() []string {
 	return nil
 }
 
-// MetadataSource is a place that holds metadata.
+// MetadataSource is a copy of the metadata: a replica, a metalogger or a backup.
 type MetadataSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is NODE/KIND, for example "n3/metalogger".
+	// name has the form NODE/KIND, for example "n3/metalogger".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// path on that node; empty where it can't be looked at.
+	// path is the directory on that node. It is empty if the source cannot be read.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// version that can be reached from it; 0: nothing can.
-	Version    uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// version is the metadata version that a restore from the source reaches, or 0 if it reaches none.
+	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// metadata_id is the MooseFS metadata ID, which identifies the file system.
 	MetadataId uint64 `protobuf:"varint,4,opt,name=metadata_id,json=metadataId,proto3" json:"metadata_id,omitempty"`
-	// time of the last change in it, by the node's clock.
+	// time is the time of the last change in the source, by the node's clock.
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
-	// lost_changes are those that were served and that it lacks, as far as the
-	// quorum has recorded.
+	// lost_changes is the number of changes that the source lacks, compared with the version that the quorum
+	// has recorded.
 	LostChanges uint64 `protobuf:"varint,6,opt,name=lost_changes,json=lostChanges,proto3" json:"lost_changes,omitempty"`
-	// problem says why it holds nothing, or less than it seems.
+	// problem explains why the source is unusable, or holds less than it appears to.
 	Problem string `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`
-	// note says what else there is to know of it, which is no problem.
+	// note is further information that is not a problem.
 	Note string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
-	// current: it is a replica with every acknowledged write, as far as the quorum
-	// knows. One that doesn't serve can't be read, so its version is 0 all the same.
+	// current is true for a replica that has every acknowledged write according to the quorum. A standby
+	// replica cannot be read, so its `version` is 0 even then.
 	Current       bool `protobuf:"varint,9,opt,name=current,proto3" json:"current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -259,10 +262,10 @@ func (x *MetadataSource) GetCurrent() bool {
 	return false
 }
 
-// FetchRequest names a source.
+// FetchRequest selects the source to download.
 type FetchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// source by its name; empty: what the serving master has, saved for this call.
+	// source is the name of a source. If empty, the active master saves its metadata, and that is sent.
 	Source        string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -305,11 +308,13 @@ func (x *FetchRequest) GetSource() string {
 	return ""
 }
 
-// FetchResponse is a piece of a file. A file's pieces come one after another.
+// FetchResponse is a piece of a file. The pieces of each file are consecutive.
 type FetchResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// file is the name of the file.
+	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	// data is the next piece of its content.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -358,16 +363,17 @@ func (x *FetchResponse) GetData() []byte {
 	return nil
 }
 
-// RestoreRequest names a source, and carries a person's decision.
+// RestoreRequest names a source and carries the operator's decision to restore from it.
 type RestoreRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Source string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
-	// target is the metadata node that shall serve; empty: one whose replica runs.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// source is the name of a source from ListSources.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// target is the metadata node that becomes active. If empty, a node with a running replica is chosen.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	// lose_after is the version that the source reaches: every change after it is
-	// given up for good. 0: only say what would be lost.
+	// lose_after confirms the restore, and must be the version that the source reaches. All changes after that
+	// version are lost permanently. If 0, the call is a dry run.
 	LoseAfter uint64 `protobuf:"varint,3,opt,name=lose_after,json=loseAfter,proto3" json:"lose_after,omitempty"`
-	// reason, kept in the cluster's record; needed with `lose_after`.
+	// reason is the operator's justification, which the cluster records. It is required with `lose_after`.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -431,11 +437,13 @@ func (x *RestoreRequest) GetReason() string {
 	return ""
 }
 
-// RestoreResponse is the plan, or one step of the restore.
+// RestoreResponse is the result of a dry run, or one progress message of a restore.
 type RestoreResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Plan          *RestorePlan           `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
-	Progress      *Progress              `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// plan is set by a dry run.
+	Plan *RestorePlan `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	// progress is set by a restore.
+	Progress      *Progress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -484,16 +492,19 @@ func (x *RestoreResponse) GetProgress() *Progress {
 	return nil
 }
 
-// RestorePlan says what a restore comes to.
+// RestorePlan describes what a restore would do.
 type RestorePlan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// source as it is after it was copied to the target and looked at there.
-	Source        *MetadataSource `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
-	Target        string          `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	ServedVersion uint64          `protobuf:"varint,3,opt,name=served_version,json=servedVersion,proto3" json:"served_version,omitempty"`
-	// given_up says, line by line, what is lost for good by it.
+	// source describes the source after it was copied to the target and inspected there.
+	Source *MetadataSource `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// target is the node that would become active.
+	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	// served_version is the highest metadata version that the quorum has recorded.
+	ServedVersion uint64 `protobuf:"varint,3,opt,name=served_version,json=servedVersion,proto3" json:"served_version,omitempty"`
+	// given_up describes the data that the restore loses permanently, one item per entry.
 	GivenUp []string `protobuf:"bytes,4,rep,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
-	// better are sources that reach further.
+	// better describes the sources that are newer or may be newer, such as those on unreachable nodes, one
+	// human-readable item per entry.
 	Better        []string `protobuf:"bytes,5,rep,name=better,proto3" json:"better,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

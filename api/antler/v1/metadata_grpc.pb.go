@@ -28,20 +28,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MetadataService is for when the replicas are not enough: what else still holds
-// metadata, a copy of it to keep elsewhere, and the way back from such a copy.
+// MetadataService provides disaster recovery for the metadata: it lists the remaining copies, downloads a
+// backup, and restores the cluster from a copy.
 type MetadataServiceClient interface {
-	// ListSources tells every place that holds metadata, and how far each goes. It
-	// reads all changelogs, which may take a while. Needs the role reader.
+	// ListSources lists every copy of the metadata and the version that it reaches. It reads all changelogs,
+	// which may be slow. Requires the reader role.
 	ListSources(ctx context.Context, in *ListSourcesRequest, opts ...grpc.CallOption) (*ListSourcesResponse, error)
-	// Fetch streams the files that a restore from a source needs, whole and under
-	// the names that mfsmaster gives them. They hold the names of all files. Needs
-	// the role admin.
+	// Fetch streams the complete files that a restore from a source needs, under mfsmaster's file names. They
+	// contain the name of every file in the file system. Requires the admin role.
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchResponse], error)
-	// Restore forms the cluster anew from a source. Without `lose_after` it only
-	// says what that would lose: one message with `plan`. Refused with
-	// FAILED_PRECONDITION while anybody serves or may serve. Nothing that is on a
-	// replica is deleted. Needs the role admin.
+	// Restore restores the cluster from a source. Without `lose_after` it is a dry run that returns one message
+	// with `plan`. Fails with FAILED_PRECONDITION while a node is active or may become active. It deletes
+	// nothing from a replica. Requires the admin role.
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreResponse], error)
 }
 
@@ -105,20 +103,18 @@ type MetadataService_RestoreClient = grpc.ServerStreamingClient[RestoreResponse]
 // All implementations must embed UnimplementedMetadataServiceServer
 // for forward compatibility.
 //
-// MetadataService is for when the replicas are not enough: what else still holds
-// metadata, a copy of it to keep elsewhere, and the way back from such a copy.
+// MetadataService provides disaster recovery for the metadata: it lists the remaining copies, downloads a
+// backup, and restores the cluster from a copy.
 type MetadataServiceServer interface {
-	// ListSources tells every place that holds metadata, and how far each goes. It
-	// reads all changelogs, which may take a while. Needs the role reader.
+	// ListSources lists every copy of the metadata and the version that it reaches. It reads all changelogs,
+	// which may be slow. Requires the reader role.
 	ListSources(context.Context, *ListSourcesRequest) (*ListSourcesResponse, error)
-	// Fetch streams the files that a restore from a source needs, whole and under
-	// the names that mfsmaster gives them. They hold the names of all files. Needs
-	// the role admin.
+	// Fetch streams the complete files that a restore from a source needs, under mfsmaster's file names. They
+	// contain the name of every file in the file system. Requires the admin role.
 	Fetch(*FetchRequest, grpc.ServerStreamingServer[FetchResponse]) error
-	// Restore forms the cluster anew from a source. Without `lose_after` it only
-	// says what that would lose: one message with `plan`. Refused with
-	// FAILED_PRECONDITION while anybody serves or may serve. Nothing that is on a
-	// replica is deleted. Needs the role admin.
+	// Restore restores the cluster from a source. Without `lose_after` it is a dry run that returns one message
+	// with `plan`. Fails with FAILED_PRECONDITION while a node is active or may become active. It deletes
+	// nothing from a replica. Requires the admin role.
 	Restore(*RestoreRequest, grpc.ServerStreamingServer[RestoreResponse]) error
 	mustEmbedUnimplementedMetadataServiceServer()
 }

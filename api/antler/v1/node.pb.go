@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ListServicesRequest asks for the node's services.
+// ListServicesRequest requests the node's services.
 type ListServicesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -58,11 +58,13 @@ func (*ListServicesRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_node_proto_rawDescGZIP(), []int{0}
 }
 
-// ListServicesResponse is the node's services in the order of their names.
+// ListServicesResponse lists the node's services.
 type ListServicesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Services      []*Service             `protobuf:"bytes,2,rep,name=services,proto3" json:"services,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// services is sorted by name.
+	Services      []*Service `protobuf:"bytes,2,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -111,19 +113,22 @@ func (x *ListServicesResponse) GetServices() []*Service {
 	return nil
 }
 
-// Service is one supervised process.
+// Service is a process that antlerd supervises.
 type Service struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Running bool                   `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
-	// pid on the node; 0 when it doesn't run.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name identifies the service, for example "mfsmaster".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// running is true if the process is running.
+	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
+	// pid is the process ID on the node, or 0 if the process is not running.
 	Pid int32 `protobuf:"varint,3,opt,name=pid,proto3" json:"pid,omitempty"`
-	// restarts since antlerd started, exit_code of the last end.
+	// restarts counts the restarts since antlerd started.
 	Restarts uint32 `protobuf:"varint,4,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	ExitCode int32  `protobuf:"varint,5,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	// adopted says that it was found running when antlerd started.
+	// exit_code is the code of the most recent exit.
+	ExitCode int32 `protobuf:"varint,5,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// adopted is true if the process was already running when antlerd started.
 	Adopted bool `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`
-	// error says what is wrong and what to do next.
+	// error describes a failure of the service, with the next step.
 	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -208,16 +213,15 @@ func (x *Service) GetError() string {
 	return ""
 }
 
-// StreamLogsRequest chooses a log.
+// StreamLogsRequest selects a log.
 type StreamLogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service as ListServices names it, or "system" for the journal of the node's system
-	// where it is an appliance: antlerd, the kernel and all else, also from before its last
-	// start.
+	// service is a name from ListServices, or "system" for the journal of an appliance node. The journal covers
+	// antlerd, the kernel and all other units, and includes earlier boots.
 	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// tail is the number of past lines to begin with; 0: all that are kept.
+	// tail limits past lines to the last N. 0 returns all that are kept.
 	Tail uint32 `protobuf:"varint,2,opt,name=tail,proto3" json:"tail,omitempty"`
-	// follow goes on with new lines until the caller ends the call.
+	// follow streams new lines until the caller cancels the call.
 	Follow        bool `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -274,10 +278,10 @@ func (x *StreamLogsRequest) GetFollow() bool {
 	return false
 }
 
-// StreamLogsResponse is some lines of a log.
+// StreamLogsResponse holds a batch of log lines.
 type StreamLogsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// lines without their line ends.
+	// lines have no line terminators.
 	Lines         []string `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -320,13 +324,13 @@ func (x *StreamLogsResponse) GetLines() []string {
 	return nil
 }
 
-// GetResourcesRequest chooses resources.
+// GetResourcesRequest selects resources.
 type GetResourcesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// type, or one of its aliases: "AuthorityStatuses.antler", "authority",
-	// "replica", ... An empty type lists the types there are.
+	// type is a resource type, such as "AuthorityStatuses.antler", or an alias, such as "authority" or
+	// "replica". If empty, the response lists the available types.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// id of one resource; empty: all of the type.
+	// id selects one resource. If empty, all resources of the type are returned.
 	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -376,11 +380,12 @@ func (x *GetResourcesRequest) GetId() string {
 	return ""
 }
 
-// GetResourcesResponse is the resources found.
+// GetResourcesResponse lists the matching resources.
 type GetResourcesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Resources     []*Resource            `protobuf:"bytes,2,rep,name=resources,proto3" json:"resources,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the node that the response describes.
+	Node          string      `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Resources     []*Resource `protobuf:"bytes,2,rep,name=resources,proto3" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,23 +434,26 @@ func (x *GetResourcesResponse) GetResources() []*Resource {
 	return nil
 }
 
-// Resource is one COSI resource.
+// Resource is a COSI resource or, in a listing of types, a resource type.
 type Resource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Type  string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// version counts changes.
+	// type is the full name of the resource's type.
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// id identifies the resource within its type.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// version increases with every change.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// phase: running or tearingDown.
+	// phase is running or tearingDown.
 	Phase string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
-	// owner is the controller that writes it.
+	// owner is the controller that writes the resource.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
-	// yaml and json hold the same spec.
+	// yaml is the spec, encoded as YAML.
 	Yaml string `protobuf:"bytes,6,opt,name=yaml,proto3" json:"yaml,omitempty"`
+	// json is the same spec, encoded as JSON.
 	Json string `protobuf:"bytes,7,opt,name=json,proto3" json:"json,omitempty"`
-	// meaning says in one line what a type is about, and name what people call it;
-	// only where the types are listed.
-	Meaning       string `protobuf:"bytes,8,opt,name=meaning,proto3" json:"meaning,omitempty"`
+	// meaning is a one-line description of a type. It is set only in a listing of types.
+	Meaning string `protobuf:"bytes,8,opt,name=meaning,proto3" json:"meaning,omitempty"`
+	// name is the short name of a type. It is set only in a listing of types.
 	Name          string `protobuf:"bytes,9,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,14 +552,14 @@ func (x *Resource) GetName() string {
 	return ""
 }
 
-// ConfigureRequest carries a configuration.
+// ConfigureRequest carries a node configuration.
 type ConfigureRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// config is the file that `antlerctl gen config` made for the node.
+	// config is the file that `antlerctl gen config` generated for the node.
 	Config []byte `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
-	// check it only, and say what would be done.
+	// check makes the call a dry run that only validates the file and reports what it would do.
 	Check bool `protobuf:"varint,2,opt,name=check,proto3" json:"check,omitempty"`
-	// force a restart of the machine though the cluster needs it.
+	// force reboots the machine even if the cluster cannot tolerate its absence.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -608,16 +616,18 @@ func (x *ConfigureRequest) GetForce() bool {
 	return false
 }
 
-// ConfigureResponse says what becomes of it.
+// ConfigureResponse describes the effect of a configuration.
 type ConfigureResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// in_force says that the node runs with this configuration already.
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// in_force is true if the configuration is already applied: the node runs with it.
 	InForce bool `protobuf:"varint,2,opt,name=in_force,json=inForce,proto3" json:"in_force,omitempty"`
-	// restarts_machine: the whole machine starts anew, else antlerd alone.
+	// restarts_machine is true if applying the configuration reboots the machine, and false if only antlerd
+	// restarts.
 	RestartsMachine bool `protobuf:"varint,3,opt,name=restarts_machine,json=restartsMachine,proto3" json:"restarts_machine,omitempty"`
-	// missing is what keeps the node from being healthy in the cluster's eyes; empty if
-	// nothing does.
+	// missing describes the health condition that the node does not meet. It is empty if the cluster finds the
+	// node healthy.
 	Missing       string `protobuf:"bytes,4,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -681,7 +691,7 @@ func (x *ConfigureResponse) GetMissing() string {
 	return ""
 }
 
-// GetSystemRequest asks for the node's system.
+// GetSystemRequest requests the node's system.
 type GetSystemRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -718,30 +728,30 @@ func (*GetSystemRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
-// GetSystemResponse is the node's system.
+// GetSystemResponse describes the system that the node runs.
 type GetSystemResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// version of antlerd, and so of the image.
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// version is the version of antlerd, and therefore of the image.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// boot_id is another one after every start of the machine.
+	// boot_id changes with every boot of the machine.
 	BootId string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// slot that runs: a or b; empty on a machine without slots.
+	// slot is the running slot, "a" or "b". It is empty on a machine without slots.
 	Slot string `protobuf:"bytes,4,opt,name=slot,proto3" json:"slot,omitempty"`
-	// default_slot is the one that the next start takes.
+	// default_slot is the slot that the next boot uses.
 	DefaultSlot string `protobuf:"bytes,5,opt,name=default_slot,json=defaultSlot,proto3" json:"default_slot,omitempty"`
-	// trial says that the system runs for once, and has not shown yet that it is
-	// to stay.
+	// trial is true if the system was booted once on trial and is not committed yet.
 	Trial bool `protobuf:"varint,6,opt,name=trial,proto3" json:"trial,omitempty"`
-	// missing says what the trial still waits for.
+	// missing describes the health condition that the trial is still waiting for.
 	Missing string `protobuf:"bytes,7,opt,name=missing,proto3" json:"missing,omitempty"`
-	// last_upgrade says how the last upgrade ended; empty if there was none.
+	// last_upgrade describes the result of the last upgrade. It is empty if there was none.
 	LastUpgrade string `protobuf:"bytes,8,opt,name=last_upgrade,json=lastUpgrade,proto3" json:"last_upgrade,omitempty"`
-	// not_upgradable says why the node can't be upgraded in place, and what to do
-	// instead; empty if it can.
+	// not_upgradable explains why the node cannot be upgraded in place, and what to do instead. It is empty if
+	// the node can be.
 	NotUpgradable string `protobuf:"bytes,9,opt,name=not_upgradable,json=notUpgradable,proto3" json:"not_upgradable,omitempty"`
-	// root that runs, as the kernel's arguments name it: two nodes with the same run
-	// the same system.
+	// root identifies the running root file system, as the kernel command line does. Two nodes with the same
+	// root run the same system.
 	Root          string `protobuf:"bytes,10,opt,name=root,proto3" json:"root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -847,7 +857,7 @@ func (x *GetSystemResponse) GetRoot() string {
 	return ""
 }
 
-// UpgradeRequest is a part of a system.
+// UpgradeRequest carries the header or the next piece of a system.
 type UpgradeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -919,11 +929,12 @@ type isUpgradeRequest_Part interface {
 }
 
 type UpgradeRequest_Begin_ struct {
+	// begin is sent once, in the first request.
 	Begin *UpgradeRequest_Begin `protobuf:"bytes,1,opt,name=begin,proto3,oneof"`
 }
 
 type UpgradeRequest_Data struct {
-	// data, at most 1 MiB.
+	// data is the next piece of the system, at most 1 MiB.
 	Data []byte `protobuf:"bytes,2,opt,name=data,proto3,oneof"`
 }
 
@@ -931,16 +942,18 @@ func (*UpgradeRequest_Begin_) isUpgradeRequest_Part() {}
 
 func (*UpgradeRequest_Data) isUpgradeRequest_Part() {}
 
-// UpgradeResponse says how far it is.
+// UpgradeResponse reports the progress of an upgrade.
 type UpgradeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// step: writing or verifying; done_bytes of total_bytes of it.
-	Step       string `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
-	DoneBytes  uint64 `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	// step is "writing" or "verifying".
+	Step string `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	// done_bytes is the number of bytes that this step has processed.
+	DoneBytes uint64 `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	// total_bytes is the number of bytes that this step processes in total.
 	TotalBytes uint64 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// done says that the slot holds the system, and that the node restarts to try it.
+	// done is true once the slot holds the system. The node then reboots into it on trial.
 	Done bool `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
-	// slot that was written.
+	// slot is the slot that was written.
 	Slot          string `protobuf:"bytes,5,opt,name=slot,proto3" json:"slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1011,7 +1024,7 @@ func (x *UpgradeResponse) GetSlot() string {
 	return ""
 }
 
-// GetKubeconfigRequest asks for it.
+// GetKubeconfigRequest requests the admin kubeconfig of the node's k3s server.
 type GetKubeconfigRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1048,11 +1061,12 @@ func (*GetKubeconfigRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
-// GetKubeconfigResponse has it.
+// GetKubeconfigResponse holds the admin kubeconfig.
 type GetKubeconfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// kubeconfig as kubectl reads it, with its secrets.
+	// node is the node that runs the k3s server.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// kubeconfig is the file as kubectl reads it, including its credentials.
 	Kubeconfig    []byte `protobuf:"bytes,2,opt,name=kubeconfig,proto3" json:"kubeconfig,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1102,10 +1116,10 @@ func (x *GetKubeconfigResponse) GetKubeconfig() []byte {
 	return nil
 }
 
-// SetKubeconfigRequest is the new one.
+// SetKubeconfigRequest carries the provisioner's kubeconfig.
 type SetKubeconfigRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kubeconfig with all that it needs inside: it names no other file.
+	// kubeconfig must be self-contained: it may not refer to other files.
 	Kubeconfig    []byte `protobuf:"bytes,1,opt,name=kubeconfig,proto3" json:"kubeconfig,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1148,13 +1162,14 @@ func (x *SetKubeconfigRequest) GetKubeconfig() []byte {
 	return nil
 }
 
-// SetKubeconfigResponse says that it is there.
+// SetKubeconfigResponse reports where the node keeps its kubeconfig.
 type SetKubeconfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// path of the file on the node.
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// path is the path of the file on the node.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// kept says that a k3s server on the node writes it itself, and that it was left as it is.
+	// kept is true if the file was left unchanged because a k3s server on the node writes it.
 	Kept          bool `protobuf:"varint,3,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1211,7 +1226,7 @@ func (x *SetKubeconfigResponse) GetKept() bool {
 	return false
 }
 
-// InterruptChunkAccessRequest asks for it.
+// InterruptChunkAccessRequest requests that the connections to the chunkserver be closed.
 type InterruptChunkAccessRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1248,10 +1263,10 @@ func (*InterruptChunkAccessRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
-// InterruptChunkAccessResponse says that it is done.
+// InterruptChunkAccessResponse confirms that the connections are closed.
 type InterruptChunkAccessResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// connections that were ended.
+	// connections is the number of connections that were closed.
 	Connections   uint32 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1294,17 +1309,20 @@ func (x *InterruptChunkAccessResponse) GetConnections() uint32 {
 	return 0
 }
 
-// Begin says what comes.
+// Begin is the header, which describes the data that follows.
 type UpgradeRequest_Begin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// arguments of the kernel, with the hash of the root among them.
+	// arguments is the kernel command line, which includes the hash of the root file system.
 	Arguments string `protobuf:"bytes,1,opt,name=arguments,proto3" json:"arguments,omitempty"`
-	// root_size, kernel_size and initrd_size in bytes.
-	RootSize   uint64 `protobuf:"varint,2,opt,name=root_size,json=rootSize,proto3" json:"root_size,omitempty"`
+	// root_size is the size of the root file system in bytes.
+	RootSize uint64 `protobuf:"varint,2,opt,name=root_size,json=rootSize,proto3" json:"root_size,omitempty"`
+	// kernel_size is the size of the kernel in bytes.
 	KernelSize uint64 `protobuf:"varint,3,opt,name=kernel_size,json=kernelSize,proto3" json:"kernel_size,omitempty"`
+	// initrd_size is the size of the initrd in bytes.
 	InitrdSize uint64 `protobuf:"varint,4,opt,name=initrd_size,json=initrdSize,proto3" json:"initrd_size,omitempty"`
-	// kernel_sha256 and initrd_sha256 are what must be read back, 32 bytes each.
-	KernelSha256  []byte `protobuf:"bytes,5,opt,name=kernel_sha256,json=kernelSha256,proto3" json:"kernel_sha256,omitempty"`
+	// kernel_sha256 is the 32-byte checksum against which the written kernel is verified.
+	KernelSha256 []byte `protobuf:"bytes,5,opt,name=kernel_sha256,json=kernelSha256,proto3" json:"kernel_sha256,omitempty"`
+	// initrd_sha256 is the 32-byte checksum against which the written initrd is verified.
 	InitrdSha256  []byte `protobuf:"bytes,6,opt,name=initrd_sha256,json=initrdSha256,proto3" json:"initrd_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,43 +34,38 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService looks into one node: the asked one, or the one named in the
-// request metadata `antler-node`. Calls that say nothing else need the role reader.
+// NodeService inspects and manages one node: the answering node, or the node named in the request metadata
+// `antler-node`. Calls require the reader role unless stated otherwise.
 type NodeServiceClient interface {
-	// ListServices returns the MooseFS processes of the node, each a container.
+	// ListServices returns the node's MooseFS processes, each of which runs in a container.
 	ListServices(ctx context.Context, in *ListServicesRequest, opts ...grpc.CallOption) (*ListServicesResponse, error)
-	// StreamLogs returns what a service wrote.
+	// StreamLogs streams the log of a service.
 	StreamLogs(ctx context.Context, in *StreamLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StreamLogsResponse], error)
-	// GetResources returns any part of antlerd's state as it is. Secrets are left
-	// out.
+	// GetResources returns resources, which make up antlerd's internal state. Secrets are omitted.
 	GetResources(ctx context.Context, in *GetResourcesRequest, opts ...grpc.CallOption) (*GetResourcesResponse, error)
-	// GetSystem tells which system the node runs, and from which of its two slots.
+	// GetSystem returns the system that the node runs, and which of its two slots it booted from.
 	GetSystem(ctx context.Context, in *GetSystemRequest, opts ...grpc.CallOption) (*GetSystemResponse, error)
-	// Upgrade writes a system to the slot that is not in use, reads it back and
-	// checks it, and starts it once. The first request is `begin`, the others `data`:
-	// the root, the kernel, the initrd. After the last answer, which has `done`, the
-	// node restarts; the new system stays if the cluster finds the node healthy, else
-	// the old one comes back. Interrupted it leaves the node as it was. Needs the role
-	// admin.
+	// Upgrade writes a system to the inactive slot, verifies it by reading it back, and boots it once on trial.
+	// The first request holds `begin`. The others hold `data`: the root file system, the kernel and the initrd,
+	// in that order. After the last response, which has `done` set, the node reboots. It commits the new system
+	// if the cluster finds it healthy, and rolls back otherwise. An interrupted call leaves the node's current
+	// system in place. Requires the admin role.
 	Upgrade(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[UpgradeRequest, UpgradeResponse], error)
-	// Configure gives the node another configuration, which antlerd takes over by starting
-	// anew; where the system or a running service depends on what changed, the machine does.
-	// It is checked whole first: INVALID_ARGUMENT says what is wrong, and nothing was
-	// changed. FAILED_PRECONDITION while the cluster needs the node that would restart. Needs
-	// the role admin.
+	// Configure replaces the node's configuration. antlerd restarts to apply it; if the system or a running
+	// service depends on a changed setting, the machine reboots instead. The whole file is validated first:
+	// INVALID_ARGUMENT describes the error, and nothing is changed. Fails with FAILED_PRECONDITION while the
+	// cluster cannot tolerate the reboot. Requires the admin role.
 	Configure(ctx context.Context, in *ConfigureRequest, opts ...grpc.CallOption) (*ConfigureResponse, error)
-	// GetKubeconfig returns the kubeconfig that the k3s server on the node has written for
-	// administrators, with an address at which others reach it. FAILED_PRECONDITION where
-	// there is none. Needs the role admin.
+	// GetKubeconfig returns the admin kubeconfig of the node's k3s server, with a server address that other
+	// machines can reach. Fails with FAILED_PRECONDITION if there is none. Requires the admin role.
 	GetKubeconfig(ctx context.Context, in *GetKubeconfigRequest, opts ...grpc.CallOption) (*GetKubeconfigResponse, error)
-	// SetKubeconfig gives the node the kubeconfig with which it makes volumes for claims, in
-	// the place that its configuration names. INVALID_ARGUMENT where it could not be used;
-	// nothing was changed then. Needs the role admin.
+	// SetKubeconfig stores the kubeconfig that the node uses to provision volumes for claims, at the path in
+	// the node's configuration. Fails with INVALID_ARGUMENT, and changes nothing, if the kubeconfig is
+	// unusable. Requires the admin role.
 	SetKubeconfig(ctx context.Context, in *SetKubeconfigRequest, opts ...grpc.CallOption) (*SetKubeconfigResponse, error)
-	// InterruptChunkAccess ends all connections to the node's chunkserver. Who was writing
-	// asks the master anew before it goes on, and so writes to no chunk that a snapshot has
-	// come to share. Only nodes may call it: the one that serves does so while it takes a
-	// snapshot.
+	// InterruptChunkAccess closes all connections to the node's chunkserver. A writing client must then ask the
+	// master again before it continues, so it cannot write to a chunk that a snapshot now shares. Only nodes
+	// may call it: the active node does so to quiesce clients for a snapshot.
 	InterruptChunkAccess(ctx context.Context, in *InterruptChunkAccessRequest, opts ...grpc.CallOption) (*InterruptChunkAccessResponse, error)
 }
 
@@ -188,43 +183,38 @@ func (c *nodeServiceClient) InterruptChunkAccess(ctx context.Context, in *Interr
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService looks into one node: the asked one, or the one named in the
-// request metadata `antler-node`. Calls that say nothing else need the role reader.
+// NodeService inspects and manages one node: the answering node, or the node named in the request metadata
+// `antler-node`. Calls require the reader role unless stated otherwise.
 type NodeServiceServer interface {
-	// ListServices returns the MooseFS processes of the node, each a container.
+	// ListServices returns the node's MooseFS processes, each of which runs in a container.
 	ListServices(context.Context, *ListServicesRequest) (*ListServicesResponse, error)
-	// StreamLogs returns what a service wrote.
+	// StreamLogs streams the log of a service.
 	StreamLogs(*StreamLogsRequest, grpc.ServerStreamingServer[StreamLogsResponse]) error
-	// GetResources returns any part of antlerd's state as it is. Secrets are left
-	// out.
+	// GetResources returns resources, which make up antlerd's internal state. Secrets are omitted.
 	GetResources(context.Context, *GetResourcesRequest) (*GetResourcesResponse, error)
-	// GetSystem tells which system the node runs, and from which of its two slots.
+	// GetSystem returns the system that the node runs, and which of its two slots it booted from.
 	GetSystem(context.Context, *GetSystemRequest) (*GetSystemResponse, error)
-	// Upgrade writes a system to the slot that is not in use, reads it back and
-	// checks it, and starts it once. The first request is `begin`, the others `data`:
-	// the root, the kernel, the initrd. After the last answer, which has `done`, the
-	// node restarts; the new system stays if the cluster finds the node healthy, else
-	// the old one comes back. Interrupted it leaves the node as it was. Needs the role
-	// admin.
+	// Upgrade writes a system to the inactive slot, verifies it by reading it back, and boots it once on trial.
+	// The first request holds `begin`. The others hold `data`: the root file system, the kernel and the initrd,
+	// in that order. After the last response, which has `done` set, the node reboots. It commits the new system
+	// if the cluster finds it healthy, and rolls back otherwise. An interrupted call leaves the node's current
+	// system in place. Requires the admin role.
 	Upgrade(grpc.BidiStreamingServer[UpgradeRequest, UpgradeResponse]) error
-	// Configure gives the node another configuration, which antlerd takes over by starting
-	// anew; where the system or a running service depends on what changed, the machine does.
-	// It is checked whole first: INVALID_ARGUMENT says what is wrong, and nothing was
-	// changed. FAILED_PRECONDITION while the cluster needs the node that would restart. Needs
-	// the role admin.
+	// Configure replaces the node's configuration. antlerd restarts to apply it; if the system or a running
+	// service depends on a changed setting, the machine reboots instead. The whole file is validated first:
+	// INVALID_ARGUMENT describes the error, and nothing is changed. Fails with FAILED_PRECONDITION while the
+	// cluster cannot tolerate the reboot. Requires the admin role.
 	Configure(context.Context, *ConfigureRequest) (*ConfigureResponse, error)
-	// GetKubeconfig returns the kubeconfig that the k3s server on the node has written for
-	// administrators, with an address at which others reach it. FAILED_PRECONDITION where
-	// there is none. Needs the role admin.
+	// GetKubeconfig returns the admin kubeconfig of the node's k3s server, with a server address that other
+	// machines can reach. Fails with FAILED_PRECONDITION if there is none. Requires the admin role.
 	GetKubeconfig(context.Context, *GetKubeconfigRequest) (*GetKubeconfigResponse, error)
-	// SetKubeconfig gives the node the kubeconfig with which it makes volumes for claims, in
-	// the place that its configuration names. INVALID_ARGUMENT where it could not be used;
-	// nothing was changed then. Needs the role admin.
+	// SetKubeconfig stores the kubeconfig that the node uses to provision volumes for claims, at the path in
+	// the node's configuration. Fails with INVALID_ARGUMENT, and changes nothing, if the kubeconfig is
+	// unusable. Requires the admin role.
 	SetKubeconfig(context.Context, *SetKubeconfigRequest) (*SetKubeconfigResponse, error)
-	// InterruptChunkAccess ends all connections to the node's chunkserver. Who was writing
-	// asks the master anew before it goes on, and so writes to no chunk that a snapshot has
-	// come to share. Only nodes may call it: the one that serves does so while it takes a
-	// snapshot.
+	// InterruptChunkAccess closes all connections to the node's chunkserver. A writing client must then ask the
+	// master again before it continues, so it cannot write to a chunk that a snapshot now shares. Only nodes
+	// may call it: the active node does so to quiesce clients for a snapshot.
 	InterruptChunkAccess(context.Context, *InterruptChunkAccessRequest) (*InterruptChunkAccessResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

@@ -23,12 +23,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// HelloRequest introduces the caller's store.
+// HelloRequest identifies the caller's Raft store.
 type HelloRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id of the caller's configuration.
+	// cluster_id is the cluster ID in the caller's configuration.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// incarnation is the random number of the caller's store.
+	// incarnation is the random ID of the caller's store.
 	Incarnation   string `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -78,25 +78,23 @@ func (x *HelloRequest) GetIncarnation() string {
 	return ""
 }
 
-// HelloResponse introduces the asked node's store.
+// HelloResponse identifies the callee's Raft store.
 type HelloResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id of the asked node's configuration.
+	// cluster_id is the cluster ID in the callee's configuration.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// incarnation is the random number of the asked node's store; empty where
-	// the store is unusable.
+	// incarnation is the random ID of the callee's store. It is empty if the store is unusable.
 	Incarnation string `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// taken_part: the asked node has taken part in Raft, and so remembers the
-	// stores that did.
+	// taken_part is true if the callee has joined Raft, and so has recorded the stores of the other
+	// participants.
 	TakenPart bool `protobuf:"varint,3,opt,name=taken_part,json=takenPart,proto3" json:"taken_part,omitempty"`
-	// known_as is the incarnation with which the caller takes part, as the asked
-	// node remembers it. Another one than the caller's own means that the caller
-	// has lost its store.
+	// known_as is the store ID that the callee has recorded for the caller. If it differs from the caller's
+	// own, the caller has lost its store.
 	KnownAs string `protobuf:"bytes,4,opt,name=known_as,json=knownAs,proto3" json:"known_as,omitempty"`
-	// voters of the asked node's configuration, sorted.
+	// voters lists the voters in the callee's configuration, sorted.
 	Voters []string `protobuf:"bytes,5,rep,name=voters,proto3" json:"voters,omitempty"`
-	// given_up: the others know the asked node by another store, or by none. What this one
-	// remembers of them counts for nothing.
+	// given_up is true if the callee's store has been replaced or removed: the other voters know the callee by
+	// another store, or by none. The caller must then ignore what the callee has recorded about other stores.
 	GivenUp       bool `protobuf:"varint,6,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -174,21 +172,20 @@ func (x *HelloResponse) GetGivenUp() bool {
 	return false
 }
 
-// RenewRequest is a sign of life.
+// RenewRequest is a node's heartbeat and lease renewal.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// run is the number of the sender's run of antlerd; 0 for a node that never
-	// holds.
+	// run numbers the starts of the sender's antlerd. It is 0 for a node that can never hold an epoch.
 	Run uint64 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
-	// epoch that the sender believes to hold and wants to go on holding; 0 if it
-	// holds none, or has given it up.
+	// epoch is the epoch whose lease the sender wants to renew. It is 0 if the sender holds no epoch or has
+	// abandoned it.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// report of the sender.
+	// report is the sender's current state.
 	Report *NodeReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
-	// time by the sender's wall clock, when it sent this.
+	// time is when the request was sent, by the sender's wall clock.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	// term in which the sender's Raft follows the node that is asked, read after it noted
-	// when it sends this; 0 if it doesn't. It has voted in no later one until then.
+	// term is the Raft term in which the sender follows the callee, or 0 if it does not follow it. The sender
+	// reads the term after it has noted the send time, so it had not voted in a later term at that time.
 	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -259,28 +256,26 @@ func (x *RenewRequest) GetTerm() uint64 {
 	return 0
 }
 
-// RenewResponse is the leader's view.
+// RenewResponse is the leader's view of the cluster.
 type RenewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// leader is who leads, as far as the asked node knows. If that is another
-	// node, nothing else is set.
+	// leader is the Raft leader as far as the callee knows. If that is another node, no other field is set.
 	Leader string `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	// renewed: the lease of the request's epoch is extended.
+	// renewed is true if the lease for the request's epoch was extended.
 	Renewed bool `protobuf:"varint,2,opt,name=renewed,proto3" json:"renewed,omitempty"`
-	// index of the log at which record was read.
+	// index is the Raft log index at which `record` was read.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// record of the authority.
+	// record is the replicated state.
 	Record *Record `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`
-	// members are all nodes as the leader last heard from them.
+	// members lists all nodes, with the last report that the leader received from each.
 	Members []*MemberView `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
-	// reason is what the leader waits for before somebody serves, and what to do
-	// about it.
+	// reason explains what the leader is waiting for before it can make a node active, and what the operator
+	// can do.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// time by the wall clock of the node that serves; unset while nobody is heard of that
-	// does.
+	// time is the current time by the active node's wall clock. It is unset while no active node is reachable.
 	Time *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
-	// term in which leader leads when it answers: as good as a heartbeat. 0 if it may not
-	// any more.
+	// term is the term in which the leader leads when it responds, so the response counts as a Raft heartbeat.
+	// It is 0 if the leader may have lost its leadership.
 	Term          uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -372,10 +367,10 @@ func (x *RenewResponse) GetTerm() uint64 {
 	return 0
 }
 
-// RenewStreamRequest is one renewal.
+// RenewStreamRequest is one renewal on a stream.
 type RenewStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// renew is what Renew would be called with.
+	// renew is the request, as for Renew.
 	Renew         *RenewRequest `protobuf:"bytes,1,opt,name=renew,proto3" json:"renew,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -418,10 +413,10 @@ func (x *RenewStreamRequest) GetRenew() *RenewRequest {
 	return nil
 }
 
-// RenewStreamResponse answers one renewal.
+// RenewStreamResponse is the response to one renewal on a stream.
 type RenewStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// renew is what Renew would answer.
+	// renew is the response, as from Renew.
 	Renew         *RenewResponse `protobuf:"bytes,1,opt,name=renew,proto3" json:"renew,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -464,10 +459,10 @@ func (x *RenewStreamResponse) GetRenew() *RenewResponse {
 	return nil
 }
 
-// ProposeRequest carries a command.
+// ProposeRequest carries a command for the replicated state.
 type ProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// command as it stands in the log; see services/authority/command.go.
+	// command is encoded as in the Raft log. See Command under services/authority.
 	Command       []byte `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -510,20 +505,20 @@ func (x *ProposeRequest) GetCommand() []byte {
 	return nil
 }
 
-// ProposeResponse is the quorum's answer.
+// ProposeResponse is the outcome of a command.
 type ProposeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// rejection_code is empty if the command was applied.
+	// rejection_code identifies why the command was rejected. It is empty if the command was applied.
 	RejectionCode string `protobuf:"bytes,1,opt,name=rejection_code,json=rejectionCode,proto3" json:"rejection_code,omitempty"`
-	// rejection_detail says why it was rejected and what to do.
+	// rejection_detail is a human-readable explanation of the rejection, with the next step.
 	RejectionDetail string `protobuf:"bytes,2,opt,name=rejection_detail,json=rejectionDetail,proto3" json:"rejection_detail,omitempty"`
-	// not_leader: nothing was done; leader is who leads, if known.
+	// not_leader is true if the callee is not the leader and did nothing.
 	NotLeader bool `protobuf:"varint,3,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
-	// leader to ask instead.
+	// leader is the node with which to retry, if known.
 	Leader string `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	// index of the log at which the record already holds the command's effect.
+	// index is a Raft log index at which the state includes the command's effect.
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
-	// record after the command, or the one for which it was rejected.
+	// record is the state after the command, or the state against which it was rejected.
 	Record        *Record `protobuf:"bytes,6,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -601,49 +596,51 @@ func (x *ProposeResponse) GetRecord() *Record {
 	return nil
 }
 
-// Record is the record of the authority. See State in services/authority.
+// Record is the replicated state of the authority's Raft state machine. See State under services/authority.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// phase of the cluster: empty, "forming" or "formed".
+	// phase is the bootstrap phase: empty (no consent yet), "forming" (the replicas may be initialized) or
+	// "formed".
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// consent_id of the one recorded consent.
+	// consent_id is the random ID of the consent, the quorum's one-time authorization to initialize blank
+	// replicas.
 	ConsentId string `protobuf:"bytes,2,opt,name=consent_id,json=consentId,proto3" json:"consent_id,omitempty"`
-	// cluster_id for which consent was given.
+	// cluster_id is the cluster for which the consent was given.
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// replicas are the nodes that hold one.
+	// replicas lists the nodes that hold a replica.
 	Replicas []string `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// epoch is the fencing number.
+	// epoch is the fencing token. Each grant increments it.
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// holder of the epoch; empty after a release.
+	// holder is the node that holds the epoch. It is empty before the first grant and after a release.
 	Holder string `protobuf:"bytes,6,opt,name=holder,proto3" json:"holder,omitempty"`
-	// last_holder was granted the epoch.
+	// last_holder is the node to which the epoch was granted, even after a release.
 	LastHolder string `protobuf:"bytes,7,opt,name=last_holder,json=lastHolder,proto3" json:"last_holder,omitempty"`
-	// target of a switchover.
+	// target is the target of a requested switchover.
 	Target string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
-	// hold is how much longer the next grant has to wait.
+	// hold is the additional delay before the next grant.
 	Hold *durationpb.Duration `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	// hold_seq numbers the wish for it.
+	// hold_seq is the sequence number of the request that set `hold`.
 	HoldSeq uint64 `protobuf:"varint,10,opt,name=hold_seq,json=holdSeq,proto3" json:"hold_seq,omitempty"`
-	// up_to_date replicas have every acknowledged write.
+	// up_to_date lists the replicas that have every acknowledged write.
 	UpToDate []string `protobuf:"bytes,11,rep,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
-	// observed is the number of the last observation of each replica.
+	// observed maps each replica to the sequence number of the last observation in this epoch that changed or
+	// confirmed its place in `up_to_date`.
 	Observed map[string]uint64 `protobuf:"bytes,12,rep,name=observed,proto3" json:"observed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// meta_version is the highest ever served.
+	// meta_version is the highest metadata version known to have been served.
 	MetaVersion uint64 `protobuf:"varint,13,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
-	// metadata_id of what was served; 0 before the first.
+	// metadata_id is the ID of the served metadata, or 0 before the first master has started.
 	MetadataId uint64 `protobuf:"varint,14,opt,name=metadata_id,json=metadataId,proto3" json:"metadata_id,omitempty"`
-	// give_ups are each node's last release.
+	// give_ups maps each node to the record of its last step-down.
 	GiveUps map[string]*GiveUp `protobuf:"bytes,15,rep,name=give_ups,json=giveUps,proto3" json:"give_ups,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// audit are the last commands that a person signed.
+	// audit lists the most recent operator commands, oldest first.
 	Audit []*Audit `protobuf:"bytes,16,rep,name=audit,proto3" json:"audit,omitempty"`
-	// discard is the replica whose own writes a person has given up in this epoch.
+	// discard is the replica whose own writes the operator has discarded in this epoch.
 	Discard string `protobuf:"bytes,17,opt,name=discard,proto3" json:"discard,omitempty"`
-	// guards are the nodes that reset themselves when they hear nothing of the
-	// quorum.
+	// guards maps each node that self-fences on loss of the quorum to its guarantee.
 	Guards map[string]*Guard `protobuf:"bytes,18,rep,name=guards,proto3" json:"guards,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// consents of the replicas that were moved to a node, by its name.
+	// consents maps each node to which a replica was moved to the ID of the consent for that replica.
 	Consents map[string]string `protobuf:"bytes,19,rep,name=consents,proto3" json:"consents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// moves counts how often a replica was moved to another node.
+	// moves counts the replica moves.
 	Moves         uint32 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -819,15 +816,16 @@ func (x *Record) GetMoves() uint32 {
 	return 0
 }
 
-// Guard is a node's word that it resets itself when it hears nothing of the quorum.
+// Guard is a node's guarantee to self-fence: it resets itself if it loses contact with the quorum.
 type Guard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// boot of the node for which it is given.
+	// boot is the ID of the boot to which the guarantee applies.
 	Boot string `protobuf:"bytes,1,opt,name=boot,proto3" json:"boot,omitempty"`
-	// ttl is after how long without an answer the node resets itself; unset or 0
-	// is no such word.
+	// ttl is the time without an answered renewal after which the node resets itself. Unset or 0 means no
+	// guarantee.
 	Ttl *durationpb.Duration `protobuf:"bytes,2,opt,name=ttl,proto3" json:"ttl,omitempty"`
-	// dead: it was not heard of for so long that it surely has. Only in the record.
+	// dead is true if the node has been unreachable for so long that it must have reset or lost power. It is
+	// set only in the replicated state.
 	Dead          bool `protobuf:"varint,3,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -884,16 +882,16 @@ func (x *Guard) GetDead() bool {
 	return false
 }
 
-// GiveUp is why a node released an epoch.
+// GiveUp records why a holder stepped down and released its epoch.
 type GiveUp struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// epoch it released.
+	// epoch is the released epoch.
 	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// failed: it could not serve.
+	// failed is true if the node released the epoch because it could not run the master.
 	Failed bool `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
-	// reason in words.
+	// reason is a human-readable explanation.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// streak of failures in a row.
+	// streak counts the node's consecutive failures.
 	Streak        int32 `protobuf:"varint,4,opt,name=streak,proto3" json:"streak,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -957,20 +955,20 @@ func (x *GiveUp) GetStreak() int32 {
 	return 0
 }
 
-// Audit is a command that a person signed.
+// Audit records an operator's command.
 type Audit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind of the command.
+	// kind is the kind of the Raft command.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// node it is about.
+	// node is the node that the command concerns.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// epoch it names.
+	// epoch is the epoch that the command names.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// who decided.
+	// who is the operator's name.
 	Who string `protobuf:"bytes,4,opt,name=who,proto3" json:"who,omitempty"`
-	// why.
+	// why is the operator's justification.
 	Why string `protobuf:"bytes,5,opt,name=why,proto3" json:"why,omitempty"`
-	// at is when, in Unix seconds.
+	// at is the time of the command, in Unix seconds.
 	At            int64 `protobuf:"varint,6,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1051,13 +1049,13 @@ func (x *Audit) GetAt() int64 {
 // MemberView is a node as the leader sees it.
 type MemberView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the node.
+	// name is the node name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// alive: heard from within the time after which a node counts as dead.
+	// alive is true if the node has reported within the failure detection timeout.
 	Alive bool `protobuf:"varint,2,opt,name=alive,proto3" json:"alive,omitempty"`
-	// age of the last report; unset if there never was one.
+	// age is the age of the last report. It is unset if there has been none.
 	Age *durationpb.Duration `protobuf:"bytes,3,opt,name=age,proto3" json:"age,omitempty"`
-	// report is the last one.
+	// report is the last report.
 	Report        *NodeReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1121,35 +1119,35 @@ func (x *MemberView) GetReport() *NodeReport {
 	return nil
 }
 
-// NodeReport is what a node says of itself.
+// NodeReport is the state that a node reports about itself.
 type NodeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version of antlerd.
+	// version is the version of antlerd.
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// replica of the metadata; unset on a node without one.
+	// replica is the state of the metadata replica. It is unset on a node without one.
 	Replica *ReplicaReport `protobuf:"bytes,2,opt,name=replica,proto3" json:"replica,omitempty"`
-	// master is mfsmaster; unset on a node that never runs one.
+	// master is the state of mfsmaster. It is unset on a node that never runs it.
 	Master *MasterReport `protobuf:"bytes,3,opt,name=master,proto3" json:"master,omitempty"`
-	// services are the supervised processes and their states.
+	// services maps each supervised process to its state.
 	Services map[string]string `protobuf:"bytes,4,rep,name=services,proto3" json:"services,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// leaving: the node is going down.
+	// leaving is true while the node is shutting down.
 	Leaving bool `protobuf:"varint,5,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	// addresses are the floating addresses that the node holds.
+	// addresses lists the floating addresses that the node holds.
 	Addresses []string `protobuf:"bytes,6,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// guard that the node offers; it says which boot this is in any case.
+	// guard is the self-fencing guarantee that the node offers. Its `boot` is set even if the node offers none.
 	Guard *Guard `protobuf:"bytes,7,opt,name=guard,proto3" json:"guard,omitempty"`
-	// address_error is what is wrong with them there, or would be if the node held them.
+	// address_error describes a problem with the floating addresses on this node, or one that would occur if it
+	// held them.
 	AddressError string `protobuf:"bytes,8,opt,name=address_error,json=addressError,proto3" json:"address_error,omitempty"`
-	// unheard is the leader of the quorum in whose place the node stood for election, since
-	// it heard nothing of it; empty while it hears from it.
+	// unheard is the Raft leader that this node could not reach, and against which it therefore started an
+	// election. It is empty while that node is reachable.
 	Unheard string `protobuf:"bytes,9,opt,name=unheard,proto3" json:"unheard,omitempty"`
-	// clock_ahead is by how much the node's wall clock is ahead of that of the node that
-	// serves, in whole seconds; negative: behind.
+	// clock_ahead is the offset of the node's wall clock from the active node's, in whole seconds. It is
+	// negative if the clock is behind.
 	ClockAhead *durationpb.Duration `protobuf:"bytes,10,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
-	// state_error is why the node can't write any more what it may not forget; empty while it
-	// can.
+	// state_error explains why the node can no longer write its persistent state. It is empty while it can.
 	StateError string `protobuf:"bytes,11,opt,name=state_error,json=stateError,proto3" json:"state_error,omitempty"`
-	// metalogger is how far the node's own is; its fields are unset on a node without one.
+	// metalogger is the progress of the node's metalogger. Its fields are unset on a node without one.
 	Metalogger    *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1269,31 +1267,30 @@ func (x *NodeReport) GetMetalogger() *Metalogger {
 	return nil
 }
 
-// ReplicaReport is the state of a replica, in DRBD's words.
+// ReplicaReport is the state of a replica, in DRBD's terms.
 type ReplicaReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// phase of the replica's life: missing, refused, blank, down, up.
+	// phase is missing, refused, blank, down or up, as in Replica.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// role is Primary or Secondary.
+	// role is the DRBD role: Primary or Secondary.
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// disk state.
+	// disk is the DRBD disk state.
 	Disk string `protobuf:"bytes,3,opt,name=disk,proto3" json:"disk,omitempty"`
-	// connection state.
+	// connection is the DRBD connection state.
 	Connection string `protobuf:"bytes,4,opt,name=connection,proto3" json:"connection,omitempty"`
-	// peer_disk is the other's disk state.
+	// peer_disk is the DRBD disk state of the other replica.
 	PeerDisk string `protobuf:"bytes,5,opt,name=peer_disk,json=peerDisk,proto3" json:"peer_disk,omitempty"`
-	// suspended says why I/O is frozen.
+	// suspended is the reason why DRBD has suspended I/O, or empty if it has not.
 	Suspended string `protobuf:"bytes,6,opt,name=suspended,proto3" json:"suspended,omitempty"`
-	// sync_percent done.
+	// sync_percent is the progress of a resync, from 0 to 100.
 	SyncPercent float64 `protobuf:"fixed64,7,opt,name=sync_percent,json=syncPercent,proto3" json:"sync_percent,omitempty"`
-	// error says what is wrong.
+	// error describes a failure of the replica.
 	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
-	// split_brain: it was written apart from its peer, and stays apart from it.
+	// split_brain is true if the replica has diverged from its peer and stays disconnected from it.
 	SplitBrain bool `protobuf:"varint,9,opt,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
-	// comparison of both replicas, which the node that serves has made since they were
-	// connected last: outstanding, different; empty: they were the same, or none is made.
+	// comparison is the state of the DRBD online verify: "outstanding", "different" or empty, as in Replica.
 	Comparison string `protobuf:"bytes,10,opt,name=comparison,proto3" json:"comparison,omitempty"`
-	// size in bytes of a device that is not attached.
+	// size is the size in bytes of a device that is not attached.
 	Size          uint64 `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1409,32 +1406,31 @@ func (x *ReplicaReport) GetSize() uint64 {
 // MasterReport is the state of mfsmaster.
 type MasterReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// phase of taking over or giving up.
+	// phase is the master's step in taking over or stepping down, as in Serving.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// epoch it serves in.
+	// epoch is the epoch in which the master runs.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// answering its own protocol.
+	// answering is true if mfsmaster responds to MooseFS protocol requests.
 	Answering bool `protobuf:"varint,3,opt,name=answering,proto3" json:"answering,omitempty"`
-	// meta_version it last told.
+	// meta_version is the metadata version that mfsmaster last reported.
 	MetaVersion uint64 `protobuf:"varint,4,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
-	// metadata_id it last told.
+	// metadata_id is the metadata ID that mfsmaster last reported.
 	MetadataId uint64 `protobuf:"varint,5,opt,name=metadata_id,json=metadataId,proto3" json:"metadata_id,omitempty"`
-	// version of mfsmaster.
+	// version is the version of mfsmaster.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// total_space in bytes.
+	// total_space is the raw capacity of all chunkservers, in bytes.
 	TotalSpace uint64 `protobuf:"varint,7,opt,name=total_space,json=totalSpace,proto3" json:"total_space,omitempty"`
-	// free_space in bytes.
+	// free_space is the raw free space of all chunkservers, in bytes.
 	FreeSpace uint64 `protobuf:"varint,8,opt,name=free_space,json=freeSpace,proto3" json:"free_space,omitempty"`
-	// chunks known.
+	// chunks is the number of chunks.
 	Chunks uint64 `protobuf:"varint,9,opt,name=chunks,proto3" json:"chunks,omitempty"`
-	// chunkservers connected.
+	// chunkservers is the number of connected chunkservers.
 	Chunkservers int32 `protobuf:"varint,10,opt,name=chunkservers,proto3" json:"chunkservers,omitempty"`
-	// restarts in place in this epoch.
+	// restarts counts the in-place restarts in this epoch.
 	Restarts int32 `protobuf:"varint,11,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// error says what is wrong.
+	// error describes a failure of the master.
 	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
-	// replica_free is what the replica's file system has left, in bytes; 0 where it isn't
-	// mounted.
+	// replica_free is the free space of the replica's file system in bytes, or 0 if it is not mounted.
 	ReplicaFree   uint64 `protobuf:"varint,13,opt,name=replica_free,json=replicaFree,proto3" json:"replica_free,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1561,15 +1557,16 @@ func (x *MasterReport) GetReplicaFree() uint64 {
 	return 0
 }
 
-// ReplaceStoreRequest carries a person's decision.
+// ReplaceStoreRequest carries the operator's decision to replace a voter's store.
 type ReplaceStoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node whose store was lost.
+	// node is the voter that has lost its store.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// forget is the incarnation of the lost store; empty: only look.
+	// forget is the ID of the lost store. If empty, the call is a dry run.
 	Forget string `protobuf:"bytes,2,opt,name=forget,proto3" json:"forget,omitempty"`
-	// who decided it and why.
-	Who           string `protobuf:"bytes,3,opt,name=who,proto3" json:"who,omitempty"`
+	// who is the operator's name.
+	Who string `protobuf:"bytes,3,opt,name=who,proto3" json:"who,omitempty"`
+	// why is the operator's justification.
 	Why           string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1633,16 +1630,18 @@ func (x *ReplaceStoreRequest) GetWhy() string {
 	return ""
 }
 
-// ReplaceStoreResponse is what the leader found.
+// ReplaceStoreResponse is the leader's result for a store replacement.
 type ReplaceStoreResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// not_leader: nothing was done; leader is who leads, if known.
-	NotLeader bool   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
-	Leader    string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	// refused says why it can't be done, and what to do; nothing was done.
+	// not_leader is true if the callee is not the leader and did nothing.
+	NotLeader bool `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
+	// leader is the node with which to retry, if known.
+	Leader string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
+	// refused explains why the replacement is not possible, with the next step. Nothing was changed.
 	Refused string `protobuf:"bytes,3,opt,name=refused,proto3" json:"refused,omitempty"`
-	// old_store that is remembered, new_store with which the node runs.
-	OldStore      string `protobuf:"bytes,4,opt,name=old_store,json=oldStore,proto3" json:"old_store,omitempty"`
+	// old_store is the ID of the store that the voters have recorded.
+	OldStore string `protobuf:"bytes,4,opt,name=old_store,json=oldStore,proto3" json:"old_store,omitempty"`
+	// new_store is the ID of the store that the node runs with.
 	NewStore      string `protobuf:"bytes,5,opt,name=new_store,json=newStore,proto3" json:"new_store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1713,11 +1712,12 @@ func (x *ReplaceStoreResponse) GetNewStore() string {
 	return ""
 }
 
-// AcceptStoreRequest names the node's only valid store.
+// AcceptStoreRequest names the only valid store of a node.
 type AcceptStoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// incarnation of the new store; empty for a node that leaves the quorum.
+	// node is the voter whose store changes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// incarnation is the ID of the new store. It is empty for a node that leaves the Raft group.
 	Incarnation   string `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1767,7 +1767,7 @@ func (x *AcceptStoreRequest) GetIncarnation() string {
 	return ""
 }
 
-// AcceptStoreResponse says that it is written down.
+// AcceptStoreResponse confirms that the callee has persisted the change.
 type AcceptStoreResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1804,16 +1804,17 @@ func (*AcceptStoreResponse) Descriptor() ([]byte, []int) {
 	return file_antler_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
-// AlignVotersRequest carries a person's decision.
+// AlignVotersRequest carries the operator's decision to change the voters.
 type AlignVotersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// apply it; else only look.
+	// apply performs the change. If false, the call is a dry run.
 	Apply bool `protobuf:"varint,1,opt,name=apply,proto3" json:"apply,omitempty"`
-	// who decided it and why.
+	// who is the operator's name.
 	Who string `protobuf:"bytes,2,opt,name=who,proto3" json:"who,omitempty"`
+	// why is the operator's justification.
 	Why string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
-	// voters of the sender's configuration, sorted: a leader that is none of them
-	// hands over to one that is.
+	// voters lists the voters in the sender's configuration, sorted. A leader that is not among them transfers
+	// its leadership to one that is.
 	Voters        []string `protobuf:"bytes,4,rep,name=voters,proto3" json:"voters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1877,18 +1878,20 @@ func (x *AlignVotersRequest) GetVoters() []string {
 	return nil
 }
 
-// AlignVotersResponse is what the leader found.
+// AlignVotersResponse is the leader's result for a change of voters.
 type AlignVotersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// not_leader: nothing was done; leader is who leads, if known.
-	NotLeader bool   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
-	Leader    string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	// refused says why it can't be done, and what to do.
+	// not_leader is true if the callee is not the leader and did nothing.
+	NotLeader bool `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
+	// leader is the node with which to retry, if known.
+	Leader string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
+	// refused explains why the change is not possible, with the next step.
 	Refused string `protobuf:"bytes,3,opt,name=refused,proto3" json:"refused,omitempty"`
-	// join and leave are by how much the quorum differed from the configuration.
-	Join  []string `protobuf:"bytes,4,rep,name=join,proto3" json:"join,omitempty"`
+	// join lists the configured voters that were not Raft voters.
+	Join []string `protobuf:"bytes,4,rep,name=join,proto3" json:"join,omitempty"`
+	// leave lists the Raft voters that are not voters in the configuration.
 	Leave []string `protobuf:"bytes,5,rep,name=leave,proto3" json:"leave,omitempty"`
-	// voters are those of the quorum now, sorted.
+	// voters lists the current Raft voters, sorted.
 	Voters        []string `protobuf:"bytes,6,rep,name=voters,proto3" json:"voters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

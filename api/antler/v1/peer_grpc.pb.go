@@ -32,33 +32,31 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PeerService is what the nodes of a cluster say to each other. Only a node's
-// certificate (organisation antler:node) may call it; the caller's name is the
-// certificate's and never a field of a request.
+// PeerService is the internal API between the nodes of a cluster. Only a node certificate (organization
+// antler:node) may call it. The caller's name comes from its certificate, never from a request field.
 type PeerServiceClient interface {
-	// Hello is asked by a voter before it takes part in Raft for the first time:
-	// whether the asked one has, and with which store of the caller's.
+	// Hello is called by a voter before it joins Raft for the first time. It returns whether the callee has
+	// already joined, and by which store the callee knows the caller.
 	Hello(ctx context.Context, in *HelloRequest, opts ...grpc.CallOption) (*HelloResponse, error)
-	// Renew is sent by every node to the leader in each renew interval. It is a
-	// sign of life, the sender's report, and for the holder the request to extend
-	// its lease. A node that doesn't lead answers with who does.
+	// Renew is sent by every node to the Raft leader once per renewal interval. It is the sender's heartbeat
+	// and report and, for the holder, its lease renewal. A node that is not the leader responds with the
+	// leader's name.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// RenewStream is as many renewals, one after the other: the next is sent when the
-	// last was answered. It costs less than a call for each. The errors are Renew's; each
-	// ends the stream.
+	// RenewStream carries a sequence of renewals, which is cheaper than one call for each. The sender waits for
+	// each response before it sends the next request. Errors are those of Renew, and each one closes the
+	// stream.
 	RenewStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RenewStreamRequest, RenewStreamResponse], error)
-	// Propose hands a command for the record to the leader, and returns after it
-	// was applied or rejected. An error of the call itself means that nobody
-	// knows yet which.
+	// Propose submits a command for the replicated state to the leader, and returns once it has been applied or
+	// rejected. If the call itself fails, the outcome is unknown.
 	Propose(ctx context.Context, in *ProposeRequest, opts ...grpc.CallOption) (*ProposeResponse, error)
-	// ReplaceStore has the leader take a voter out of the quorum and back in with
-	// its new store, by a person's word.
+	// ReplaceStore makes the leader remove a voter from Raft and add it back with its new store, on the
+	// operator's request.
 	ReplaceStore(ctx context.Context, in *ReplaceStoreRequest, opts ...grpc.CallOption) (*ReplaceStoreResponse, error)
-	// AcceptStore is sent by the leader to every other voter while the node is out
-	// of the quorum: from then on the asked one knows it by the new store only.
+	// AcceptStore is sent by the leader to every other voter while the replaced node is out of the Raft
+	// configuration. From then on, the callee accepts that node only with the new store.
 	AcceptStore(ctx context.Context, in *AcceptStoreRequest, opts ...grpc.CallOption) (*AcceptStoreResponse, error)
-	// AlignVoters has the leader take over the voters of its configuration, by a
-	// person's word.
+	// AlignVoters makes the leader change the Raft voters to those in its configuration, on the operator's
+	// request.
 	AlignVoters(ctx context.Context, in *AlignVotersRequest, opts ...grpc.CallOption) (*AlignVotersResponse, error)
 }
 
@@ -147,33 +145,31 @@ func (c *peerServiceClient) AlignVoters(ctx context.Context, in *AlignVotersRequ
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
 //
-// PeerService is what the nodes of a cluster say to each other. Only a node's
-// certificate (organisation antler:node) may call it; the caller's name is the
-// certificate's and never a field of a request.
+// PeerService is the internal API between the nodes of a cluster. Only a node certificate (organization
+// antler:node) may call it. The caller's name comes from its certificate, never from a request field.
 type PeerServiceServer interface {
-	// Hello is asked by a voter before it takes part in Raft for the first time:
-	// whether the asked one has, and with which store of the caller's.
+	// Hello is called by a voter before it joins Raft for the first time. It returns whether the callee has
+	// already joined, and by which store the callee knows the caller.
 	Hello(context.Context, *HelloRequest) (*HelloResponse, error)
-	// Renew is sent by every node to the leader in each renew interval. It is a
-	// sign of life, the sender's report, and for the holder the request to extend
-	// its lease. A node that doesn't lead answers with who does.
+	// Renew is sent by every node to the Raft leader once per renewal interval. It is the sender's heartbeat
+	// and report and, for the holder, its lease renewal. A node that is not the leader responds with the
+	// leader's name.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// RenewStream is as many renewals, one after the other: the next is sent when the
-	// last was answered. It costs less than a call for each. The errors are Renew's; each
-	// ends the stream.
+	// RenewStream carries a sequence of renewals, which is cheaper than one call for each. The sender waits for
+	// each response before it sends the next request. Errors are those of Renew, and each one closes the
+	// stream.
 	RenewStream(grpc.BidiStreamingServer[RenewStreamRequest, RenewStreamResponse]) error
-	// Propose hands a command for the record to the leader, and returns after it
-	// was applied or rejected. An error of the call itself means that nobody
-	// knows yet which.
+	// Propose submits a command for the replicated state to the leader, and returns once it has been applied or
+	// rejected. If the call itself fails, the outcome is unknown.
 	Propose(context.Context, *ProposeRequest) (*ProposeResponse, error)
-	// ReplaceStore has the leader take a voter out of the quorum and back in with
-	// its new store, by a person's word.
+	// ReplaceStore makes the leader remove a voter from Raft and add it back with its new store, on the
+	// operator's request.
 	ReplaceStore(context.Context, *ReplaceStoreRequest) (*ReplaceStoreResponse, error)
-	// AcceptStore is sent by the leader to every other voter while the node is out
-	// of the quorum: from then on the asked one knows it by the new store only.
+	// AcceptStore is sent by the leader to every other voter while the replaced node is out of the Raft
+	// configuration. From then on, the callee accepts that node only with the new store.
 	AcceptStore(context.Context, *AcceptStoreRequest) (*AcceptStoreResponse, error)
-	// AlignVoters has the leader take over the voters of its configuration, by a
-	// person's word.
+	// AlignVoters makes the leader change the Raft voters to those in its configuration, on the operator's
+	// request.
 	AlignVoters(context.Context, *AlignVotersRequest) (*AlignVotersResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
 }

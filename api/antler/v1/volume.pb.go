@@ -23,30 +23,32 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Volume is a directory with a quota.
+// Volume is a MooseFS directory with a quota.
 type Volume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name: lower-case letters, digits, '-' and '.', at most 91 characters.
+	// name consists of lower-case letters, digits, '-' and '.', and has at most 91 characters.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// id is a UUID that a volume keeps for life, also through archive and back.
+	// id is a UUID that never changes, even across Delete and Undelete.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// size_bytes is the hard quota.
 	SizeBytes uint64 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// used_bytes counts against the quota; copies are not counted.
+	// used_bytes is the usage that counts against the quota. It excludes additional copies.
 	UsedBytes uint64 `protobuf:"varint,4,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	// copies of each chunk, in 1..9, and the MooseFS storage class that says so.
-	Copies       uint32 `protobuf:"varint,5,opt,name=copies,proto3" json:"copies,omitempty"`
+	// copies is the number of copies of each chunk (the MooseFS goal), from 1 to 9.
+	Copies uint32 `protobuf:"varint,5,opt,name=copies,proto3" json:"copies,omitempty"`
+	// storage_class is the MooseFS storage class that sets the number of copies.
 	StorageClass string `protobuf:"bytes,6,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
-	// trash_time for which MooseFS keeps deleted files.
-	TrashTime *durationpb.Duration   `protobuf:"bytes,7,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
-	Created   *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
-	// path below the root of MooseFS, for mounting: mfsmount -S PATH.
+	// trash_time is how long MooseFS keeps deleted files.
+	TrashTime *durationpb.Duration `protobuf:"bytes,7,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
+	// created is when the volume was created.
+	Created *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
+	// path is the directory's path from the MooseFS root, for mounting with `mfsmount -S PATH`.
 	Path string `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`
-	// inode_limit is how many files, directories and links it may hold; 0: any number.
+	// inode_limit is the maximum number of files, directories and links, or 0 for no limit.
 	InodeLimit uint64 `protobuf:"varint,10,opt,name=inode_limit,json=inodeLimit,proto3" json:"inode_limit,omitempty"`
-	// used_inodes counts against inode_limit.
+	// used_inodes is the usage that counts against `inode_limit`.
 	UsedInodes uint64 `protobuf:"varint,11,opt,name=used_inodes,json=usedInodes,proto3" json:"used_inodes,omitempty"`
-	// uses are the nodes on which Kubernetes's pods have it, in the order of their names.
+	// uses lists the volume's attachments to nodes for Kubernetes pods, sorted by node name.
 	Uses          []*VolumeUse `protobuf:"bytes,12,rep,name=uses,proto3" json:"uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -166,14 +168,16 @@ func (x *Volume) GetUses() []*VolumeUse {
 	return nil
 }
 
-// VolumeUse is what a node does with a volume.
+// VolumeUse is the attachment of a volume to a node.
 type VolumeUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// alone: no other node may use the volume at the same time.
+	// node is the node to which the volume is attached.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// alone is true for an exclusive attachment: no other node may use the volume at the same time.
 	Alone bool `protobuf:"varint,2,opt,name=alone,proto3" json:"alone,omitempty"`
-	// read_only: nothing is written.
-	ReadOnly      bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	// read_only is true if the node does not write to the volume.
+	ReadOnly bool `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	// since is when the attachment began.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -237,14 +241,16 @@ func (x *VolumeUse) GetSince() *timestamppb.Timestamp {
 	return nil
 }
 
-// ArchivedVolume is a deleted volume that can come back.
+// ArchivedVolume is a deleted volume that can still be restored.
 type ArchivedVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// archive_id tells apart volumes of the same name.
-	ArchiveId string                 `protobuf:"bytes,1,opt,name=archive_id,json=archiveId,proto3" json:"archive_id,omitempty"`
-	Volume    *Volume                `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Deleted   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// expires is when its space is given free.
+	// archive_id distinguishes archived volumes with the same name.
+	ArchiveId string `protobuf:"bytes,1,opt,name=archive_id,json=archiveId,proto3" json:"archive_id,omitempty"`
+	// volume describes the deleted volume.
+	Volume *Volume `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	// deleted is when the volume was deleted.
+	Deleted *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// expires is when the volume is purged and its space is freed.
 	Expires       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -308,19 +314,22 @@ func (x *ArchivedVolume) GetExpires() *timestamppb.Timestamp {
 	return nil
 }
 
-// VolumeServiceCreateRequest asks for a volume.
+// VolumeServiceCreateRequest describes the volume to create.
 type VolumeServiceCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// size_bytes of the hard quota; at least 1 MiB.
+	// name is the volume name. See Volume for the allowed characters.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// size_bytes is the hard quota, at least 1 MiB.
 	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// copies in 1..9; 0: the cluster's default. Not together with storage_class.
+	// copies is the number of copies, from 1 to 9, or 0 for the cluster default. It cannot be combined with
+	// `storage_class`.
 	Copies uint32 `protobuf:"varint,3,opt,name=copies,proto3" json:"copies,omitempty"`
-	// storage_class of MooseFS; empty: the one for `copies`.
+	// storage_class is a MooseFS storage class. If empty, the class for `copies` is used.
 	StorageClass string `protobuf:"bytes,4,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
-	// trash_time in whole seconds; unset: the cluster's default.
+	// trash_time must be whole seconds. If unset, the cluster default applies.
 	TrashTime *durationpb.Duration `protobuf:"bytes,5,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
-	// inode_limit in 1..4294967295 of files, directories and links; 0: none.
+	// inode_limit is the maximum number of files, directories and links, from 1 to 4294967295, or 0 for no
+	// limit.
 	InodeLimit    uint64 `protobuf:"varint,6,opt,name=inode_limit,json=inodeLimit,proto3" json:"inode_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -398,11 +407,12 @@ func (x *VolumeServiceCreateRequest) GetInodeLimit() uint64 {
 	return 0
 }
 
-// VolumeServiceCreateResponse is the volume, new or found.
+// VolumeServiceCreateResponse holds the new or existing volume.
 type VolumeServiceCreateResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// warnings say what the cluster can't give the volume now.
+	// warnings describe what the cluster cannot provide for the volume now, such as enough chunkservers or
+	// space.
 	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -455,19 +465,22 @@ func (x *VolumeServiceCreateResponse) GetWarnings() []string {
 // VolumeServiceAdoptRequest names a directory and the volume that it becomes.
 type VolumeServiceAdoptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// from is its path below the root of MooseFS, written in full: no "..", no link
-	// on the way, nothing in /volumes.
+	// name is the name of the new volume.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// from is the directory's full path from the MooseFS root. It must not contain ".." or symbolic links, and
+	// must not be under /volumes.
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	// size_bytes of the hard quota; 0: that of the quota that the directory has.
-	// Less than it holds is FAILED_PRECONDITION.
+	// size_bytes is the hard quota, or 0 to keep the directory's quota. A size below the current usage fails
+	// with FAILED_PRECONDITION.
 	SizeBytes uint64 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// copies, storage_class and trash_time as in VolumeServiceCreateRequest. They are
-	// for what is made in the directory from now on.
-	Copies       uint32               `protobuf:"varint,4,opt,name=copies,proto3" json:"copies,omitempty"`
-	StorageClass string               `protobuf:"bytes,5,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
-	TrashTime    *durationpb.Duration `protobuf:"bytes,6,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
-	// inode_limit; 0: that of the quota that the directory has, if it has one.
+	// copies is as in VolumeServiceCreateRequest, but applies only to files created from now on.
+	Copies uint32 `protobuf:"varint,4,opt,name=copies,proto3" json:"copies,omitempty"`
+	// storage_class is as in VolumeServiceCreateRequest, but applies only to files created from now on.
+	StorageClass string `protobuf:"bytes,5,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
+	// trash_time is as in VolumeServiceCreateRequest, but applies only to files created from now on.
+	TrashTime *durationpb.Duration `protobuf:"bytes,6,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
+	// inode_limit is the maximum number of files, directories and links, or 0 to keep the directory's limit, if
+	// it has one.
 	InodeLimit    uint64 `protobuf:"varint,7,opt,name=inode_limit,json=inodeLimit,proto3" json:"inode_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -552,11 +565,11 @@ func (x *VolumeServiceAdoptRequest) GetInodeLimit() uint64 {
 	return 0
 }
 
-// VolumeServiceAdoptResponse is the volume, new or found.
+// VolumeServiceAdoptResponse holds the new or existing volume.
 type VolumeServiceAdoptResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// warnings as in VolumeServiceCreateResponse.
+	// warnings are as in VolumeServiceCreateResponse.
 	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -651,7 +664,7 @@ func (x *VolumeServiceGetRequest) GetName() string {
 	return ""
 }
 
-// VolumeServiceGetResponse is the volume.
+// VolumeServiceGetResponse holds the volume.
 type VolumeServiceGetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -696,7 +709,7 @@ func (x *VolumeServiceGetResponse) GetVolume() *Volume {
 	return nil
 }
 
-// VolumeServiceListRequest asks for all volumes.
+// VolumeServiceListRequest requests all volumes.
 type VolumeServiceListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -733,7 +746,7 @@ func (*VolumeServiceListRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_volume_proto_rawDescGZIP(), []int{9}
 }
 
-// VolumeServiceListResponse is all volumes.
+// VolumeServiceListResponse lists all volumes.
 type VolumeServiceListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volumes       []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -778,11 +791,11 @@ func (x *VolumeServiceListResponse) GetVolumes() []*Volume {
 	return nil
 }
 
-// VolumeServiceExpandRequest asks for another size.
+// VolumeServiceExpandRequest names a volume and its new size.
 type VolumeServiceExpandRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// size_bytes is the new hard quota, not what is added.
+	// size_bytes is the new hard quota, not the increment.
 	SizeBytes     uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -832,11 +845,11 @@ func (x *VolumeServiceExpandRequest) GetSizeBytes() uint64 {
 	return 0
 }
 
-// VolumeServiceExpandResponse is the volume with its new size.
+// VolumeServiceExpandResponse holds the volume with its new size.
 type VolumeServiceExpandResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// warnings as in VolumeServiceCreateResponse.
+	// warnings are as in VolumeServiceCreateResponse.
 	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -890,7 +903,7 @@ func (x *VolumeServiceExpandResponse) GetWarnings() []string {
 type VolumeServiceDeleteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// keep_for is how long it can be brought back; unset: 7 days.
+	// keep_for is how long the volume can be restored, in whole seconds. If unset, it is 7 days.
 	KeepFor       *durationpb.Duration `protobuf:"bytes,2,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -940,10 +953,10 @@ func (x *VolumeServiceDeleteRequest) GetKeepFor() *durationpb.Duration {
 	return nil
 }
 
-// VolumeServiceDeleteResponse says what went to the archive.
+// VolumeServiceDeleteResponse describes the archived volume.
 type VolumeServiceDeleteResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// archived is what Undelete brings back.
+	// archived is the archive entry that Undelete restores.
 	Archived      *ArchivedVolume `protobuf:"bytes,1,opt,name=archived,proto3" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -986,12 +999,12 @@ func (x *VolumeServiceDeleteResponse) GetArchived() *ArchivedVolume {
 	return nil
 }
 
-// VolumeServiceUndeleteRequest names what to bring back.
+// VolumeServiceUndeleteRequest selects the archived volume to restore.
 type VolumeServiceUndeleteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the volume; the last one deleted under this name comes back.
+	// name is the volume name. By default, the most recently deleted volume of that name is restored.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// archive_id chooses another one of that name.
+	// archive_id selects a specific archived volume of that name.
 	ArchiveId     string `protobuf:"bytes,2,opt,name=archive_id,json=archiveId,proto3" json:"archive_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1041,7 +1054,7 @@ func (x *VolumeServiceUndeleteRequest) GetArchiveId() string {
 	return ""
 }
 
-// VolumeServiceUndeleteResponse is the volume that is back.
+// VolumeServiceUndeleteResponse holds the restored volume.
 type VolumeServiceUndeleteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -1086,15 +1099,16 @@ func (x *VolumeServiceUndeleteResponse) GetVolume() *Volume {
 	return nil
 }
 
-// VolumeServiceReleaseRequest names the volume and the node that is away.
+// VolumeServiceReleaseRequest names a volume and the node from which to detach it.
 type VolumeServiceReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// node of the cluster, or one that was, whose use is to be ended.
+	// name is the volume name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// node is a current or former node of the cluster.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// confirm: the node is without power or was reset.
+	// confirm asserts that the node is powered off or has been reset. If false, the call is a dry run.
 	Confirm bool `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
-	// force: release it although the node was heard of a moment ago.
+	// force releases the volume even if the node was reachable a moment ago.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1158,18 +1172,18 @@ func (x *VolumeServiceReleaseRequest) GetForce() bool {
 	return false
 }
 
-// VolumeServiceReleaseResponse says what was released, or would be.
+// VolumeServiceReleaseResponse describes a release, whether planned or completed.
 type VolumeServiceReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// use that was ended, or would be with confirm; unset: the node doesn't use the
-	// volume.
+	// use is the attachment that was removed, or that `confirm` would remove. It is unset if the node does not
+	// use the volume.
 	Use *VolumeUse `protobuf:"bytes,1,opt,name=use,proto3" json:"use,omitempty"`
-	// others are the uses of other nodes, which stay.
+	// others lists the attachments of other nodes, which remain.
 	Others []*VolumeUse `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
-	// done: the node doesn't use the volume any more.
+	// done is true if the node no longer uses the volume.
 	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	// last_heard is when the node was last heard of; unset if it is now, or if that
-	// isn't known.
+	// last_heard is the time of the last contact with the node. It is unset if the node is reachable or the
+	// time is unknown.
 	LastHeard     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1233,7 +1247,7 @@ func (x *VolumeServiceReleaseResponse) GetLastHeard() *timestamppb.Timestamp {
 	return nil
 }
 
-// VolumeServiceListArchivedRequest asks for the archive.
+// VolumeServiceListArchivedRequest requests the archived volumes.
 type VolumeServiceListArchivedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1270,7 +1284,7 @@ func (*VolumeServiceListArchivedRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_volume_proto_rawDescGZIP(), []int{19}
 }
 
-// VolumeServiceListArchivedResponse is the archive.
+// VolumeServiceListArchivedResponse lists the archived volumes.
 type VolumeServiceListArchivedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Archived      []*ArchivedVolume      `protobuf:"bytes,1,rep,name=archived,proto3" json:"archived,omitempty"`

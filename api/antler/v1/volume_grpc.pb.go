@@ -34,40 +34,34 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// VolumeService looks after volumes: directories on MooseFS with a quota, a
-// storage class and a trash time, known by name. Any node takes the calls; they
-// are carried out by the node that serves, and fail with UNAVAILABLE while
-// nobody does. Get, List and ListArchived need the role reader, the others
-// admin.
+// VolumeService manages volumes: named MooseFS directories with a quota, a storage class and a trash time.
+// Any node accepts a call and forwards it to the active node. Calls fail with UNAVAILABLE while there is no
+// active node. Get, List and ListArchived require the reader role, and the others the admin role.
 type VolumeServiceClient interface {
-	// Create makes a volume. It is idempotent by name: the same request again
-	// returns the volume that is there; another size or class for an existing
-	// name is ALREADY_EXISTS.
+	// Create creates a volume. It is idempotent by name: repeating a request returns the existing volume. A
+	// different size or class for an existing name fails with ALREADY_EXISTS.
 	Create(ctx context.Context, in *VolumeServiceCreateRequest, opts ...grpc.CallOption) (*VolumeServiceCreateResponse, error)
-	// Adopt makes a directory that is elsewhere in MooseFS a volume, with what is in
-	// it and without copying it: the directory moves. It is idempotent: the same
-	// request again goes on where it was interrupted, or returns the volume.
+	// Adopt turns a directory elsewhere in MooseFS into a volume. It moves the directory with its contents, and
+	// copies nothing. It is idempotent: repeating a request resumes an interrupted call, or returns the volume.
 	Adopt(ctx context.Context, in *VolumeServiceAdoptRequest, opts ...grpc.CallOption) (*VolumeServiceAdoptResponse, error)
-	// Get returns one volume, or NOT_FOUND.
+	// Get returns one volume, or fails with NOT_FOUND.
 	Get(ctx context.Context, in *VolumeServiceGetRequest, opts ...grpc.CallOption) (*VolumeServiceGetResponse, error)
-	// List returns all volumes in the order of their names.
+	// List returns all volumes, sorted by name.
 	List(ctx context.Context, in *VolumeServiceListRequest, opts ...grpc.CallOption) (*VolumeServiceListResponse, error)
-	// Expand changes a volume's size. Smaller is allowed down to what is in use;
-	// below that it is FAILED_PRECONDITION. Idempotent.
+	// Expand increases the size of a volume. A size below the current one fails with FAILED_PRECONDITION. It is
+	// idempotent.
 	Expand(ctx context.Context, in *VolumeServiceExpandRequest, opts ...grpc.CallOption) (*VolumeServiceExpandResponse, error)
-	// Delete puts a volume into the archive, from where Undelete brings it back
-	// until its time is over. Idempotent: deleting it again returns what is in the
-	// archive. What never was is NOT_FOUND.
+	// Delete moves a volume to the archive, from which Undelete can restore it until it expires. It is
+	// idempotent: deleting the volume again returns the archived one. An unknown name fails with NOT_FOUND.
 	Delete(ctx context.Context, in *VolumeServiceDeleteRequest, opts ...grpc.CallOption) (*VolumeServiceDeleteResponse, error)
-	// Undelete brings a volume back from the archive.
+	// Undelete restores a volume from the archive.
 	Undelete(ctx context.Context, in *VolumeServiceUndeleteRequest, opts ...grpc.CallOption) (*VolumeServiceUndeleteResponse, error)
-	// Release ends the use of a volume by a node that is away for good, so that other
-	// nodes may use it. The node must be without power, or reset: nothing keeps one that
-	// runs from writing, whether it is heard of or not. Without confirm nothing is
-	// changed. One that was heard of a moment ago is FAILED_PRECONDITION (NODE_ALIVE)
-	// unless force is set. Idempotent.
+	// Release detaches a volume from a node that is permanently down, so that other nodes can use it. The node
+	// must be powered off or reset: nothing stops a running node from writing, even if it is unreachable.
+	// Without `confirm` it is a dry run. If the node was reachable a moment ago, it fails with
+	// FAILED_PRECONDITION (reason NODE_ALIVE) unless `force` is set. It is idempotent.
 	Release(ctx context.Context, in *VolumeServiceReleaseRequest, opts ...grpc.CallOption) (*VolumeServiceReleaseResponse, error)
-	// ListArchived returns what Undelete can bring back, the latest first.
+	// ListArchived returns the volumes that Undelete can restore, the most recently deleted first.
 	ListArchived(ctx context.Context, in *VolumeServiceListArchivedRequest, opts ...grpc.CallOption) (*VolumeServiceListArchivedResponse, error)
 }
 
@@ -173,40 +167,34 @@ func (c *volumeServiceClient) ListArchived(ctx context.Context, in *VolumeServic
 // All implementations must embed UnimplementedVolumeServiceServer
 // for forward compatibility.
 //
-// VolumeService looks after volumes: directories on MooseFS with a quota, a
-// storage class and a trash time, known by name. Any node takes the calls; they
-// are carried out by the node that serves, and fail with UNAVAILABLE while
-// nobody does. Get, List and ListArchived need the role reader, the others
-// admin.
+// VolumeService manages volumes: named MooseFS directories with a quota, a storage class and a trash time.
+// Any node accepts a call and forwards it to the active node. Calls fail with UNAVAILABLE while there is no
+// active node. Get, List and ListArchived require the reader role, and the others the admin role.
 type VolumeServiceServer interface {
-	// Create makes a volume. It is idempotent by name: the same request again
-	// returns the volume that is there; another size or class for an existing
-	// name is ALREADY_EXISTS.
+	// Create creates a volume. It is idempotent by name: repeating a request returns the existing volume. A
+	// different size or class for an existing name fails with ALREADY_EXISTS.
 	Create(context.Context, *VolumeServiceCreateRequest) (*VolumeServiceCreateResponse, error)
-	// Adopt makes a directory that is elsewhere in MooseFS a volume, with what is in
-	// it and without copying it: the directory moves. It is idempotent: the same
-	// request again goes on where it was interrupted, or returns the volume.
+	// Adopt turns a directory elsewhere in MooseFS into a volume. It moves the directory with its contents, and
+	// copies nothing. It is idempotent: repeating a request resumes an interrupted call, or returns the volume.
 	Adopt(context.Context, *VolumeServiceAdoptRequest) (*VolumeServiceAdoptResponse, error)
-	// Get returns one volume, or NOT_FOUND.
+	// Get returns one volume, or fails with NOT_FOUND.
 	Get(context.Context, *VolumeServiceGetRequest) (*VolumeServiceGetResponse, error)
-	// List returns all volumes in the order of their names.
+	// List returns all volumes, sorted by name.
 	List(context.Context, *VolumeServiceListRequest) (*VolumeServiceListResponse, error)
-	// Expand changes a volume's size. Smaller is allowed down to what is in use;
-	// below that it is FAILED_PRECONDITION. Idempotent.
+	// Expand increases the size of a volume. A size below the current one fails with FAILED_PRECONDITION. It is
+	// idempotent.
 	Expand(context.Context, *VolumeServiceExpandRequest) (*VolumeServiceExpandResponse, error)
-	// Delete puts a volume into the archive, from where Undelete brings it back
-	// until its time is over. Idempotent: deleting it again returns what is in the
-	// archive. What never was is NOT_FOUND.
+	// Delete moves a volume to the archive, from which Undelete can restore it until it expires. It is
+	// idempotent: deleting the volume again returns the archived one. An unknown name fails with NOT_FOUND.
 	Delete(context.Context, *VolumeServiceDeleteRequest) (*VolumeServiceDeleteResponse, error)
-	// Undelete brings a volume back from the archive.
+	// Undelete restores a volume from the archive.
 	Undelete(context.Context, *VolumeServiceUndeleteRequest) (*VolumeServiceUndeleteResponse, error)
-	// Release ends the use of a volume by a node that is away for good, so that other
-	// nodes may use it. The node must be without power, or reset: nothing keeps one that
-	// runs from writing, whether it is heard of or not. Without confirm nothing is
-	// changed. One that was heard of a moment ago is FAILED_PRECONDITION (NODE_ALIVE)
-	// unless force is set. Idempotent.
+	// Release detaches a volume from a node that is permanently down, so that other nodes can use it. The node
+	// must be powered off or reset: nothing stops a running node from writing, even if it is unreachable.
+	// Without `confirm` it is a dry run. If the node was reachable a moment ago, it fails with
+	// FAILED_PRECONDITION (reason NODE_ALIVE) unless `force` is set. It is idempotent.
 	Release(context.Context, *VolumeServiceReleaseRequest) (*VolumeServiceReleaseResponse, error)
-	// ListArchived returns what Undelete can bring back, the latest first.
+	// ListArchived returns the volumes that Undelete can restore, the most recently deleted first.
 	ListArchived(context.Context, *VolumeServiceListArchivedRequest) (*VolumeServiceListArchivedResponse, error)
 	mustEmbedUnimplementedVolumeServiceServer()
 }
