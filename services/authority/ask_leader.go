@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"antler/services/authority/fsm"
 )
 
 // leaderWait is what the leader gets for all steps of what a person asks for;
@@ -37,7 +39,7 @@ func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx 
 		case err != nil:
 			return answer, fmt.Errorf("%w: ask again: every step can be repeated", err)
 		default:
-			return answer, reject(ErrNoLeader, "the quorum has no leader: bring back enough of the other voters first")
+			return answer, fsm.Reject(fsm.ErrNoLeader, "the quorum has no leader: bring back enough of the other voters first")
 		}
 
 		select {

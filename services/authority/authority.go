@@ -16,6 +16,9 @@ import (
 
 	"antler/api/constants"
 	"antler/api/resources"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 	"antler/services/timing"
 )
 
@@ -97,23 +100,23 @@ type Authority struct {
 	changed chan struct{}
 	// identity of the store, and what this run of antlerd numbers with.
 	identity identity
-	sequence *Sequence
+	sequence *lease.Sequence
 	// quorum is nil on a node that doesn't vote; voteError says why it should
 	// but doesn't.
-	quorum    *quorum
+	quorum    *consensus.Node
 	voteError error
 	// leading is set while this node leads and may answer renewals.
 	leading *leadership
 	// record is the latest that this node knows of, from its own log or from the
 	// leader.
-	record State
+	record fsm.State
 	index  uint64
 	// answered is when the last renewal was sent that a leader answered.
 	answered time.Time
 	leader   string
 	reason   string
-	lease    HolderLease
-	nodes    map[string]NodeView
+	lease    lease.HolderLease
+	nodes    map[string]lease.NodeView
 	alive    map[string]bool
 	report   resources.Report
 	// guardTTL is that of the guard which this node offers, 0 for none; guardedUntil
@@ -125,7 +128,7 @@ type Authority struct {
 	unheard   string
 	unheardAt time.Time
 	// unheardOf is a release that the quorum has not answered; see finishRelease.
-	unheardOf Command
+	unheardOf fsm.Command
 	// clockAhead is by how much this node's wall clock is ahead of the serving node's.
 	clockAhead time.Duration
 }
@@ -176,7 +179,7 @@ func New(c Config) (*Authority, error) {
 	a := &Authority{
 		config: c, self: c.Members[i], started: c.Now(),
 		renewNow: make(chan struct{}, 1), over: make(chan struct{}), changed: make(chan struct{}),
-		nodes: map[string]NodeView{}, alive: map[string]bool{},
+		nodes: map[string]lease.NodeView{}, alive: map[string]bool{},
 	}
 	a.inherited = a.recall()
 
@@ -185,7 +188,7 @@ func New(c Config) (*Authority, error) {
 	}
 
 	a.identity.Run = runAt(a.started)
-	a.sequence = NewSequence(a.identity.Run)
+	a.sequence = lease.NewSequence(a.identity.Run)
 	a.peers = newPeers(c)
 
 	return a, nil
@@ -245,11 +248,11 @@ func (a *Authority) applied() {
 		return // still replaying the log; the first renewal brings the record
 	}
 
-	a.learn(a.quorum.record.read())
+	a.learn(a.quorum.FSM.Read())
 }
 
 // learn takes over a record that is newer than the one known. The lock is held.
-func (a *Authority) learn(s State, index uint64) {
+func (a *Authority) learn(s fsm.State, index uint64) {
 	if index <= a.index {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 
 	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 func TestClusterFormsAndFailsOver(t *testing.T) {
@@ -42,7 +43,7 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	c.start(up, "n1")
 	s = c.await("n1", "knows epoch 2", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 2 })
 	require.False(t, s.MayServe() && !s.Starting)
-	require.ErrorIs(t, c.nodes["n1"].Outdate(c.ctx(), "n2"), authority.ErrNotHolder)
+	require.ErrorIs(t, c.nodes["n1"].Outdate(c.ctx(), "n2"), fsm.ErrNotHolder)
 }
 
 func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
@@ -188,7 +189,7 @@ func TestSwitchoverNeedsNoWait(t *testing.T) {
 	c.formed()
 
 	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
-	require.ErrorIs(t, c.nodes["n3"].SetTarget(c.ctx(), "n3"), authority.ErrNotReplica)
+	require.ErrorIs(t, c.nodes["n3"].SetTarget(c.ctx(), "n3"), fsm.ErrNotReplica)
 	require.NoError(t, c.nodes["n3"].SetTarget(c.ctx(), "n2"))
 	c.await("n1", "is asked to hand over", func(s resources.AuthorityStatusSpec) bool { return s.Target == "n2" })
 
@@ -215,7 +216,7 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 
 	// The kernel asks to fence while a look at it is on its way: the look loses.
 	overtaken := func(ctx context.Context) (bool, error) { return true, c.nodes["n1"].Outdate(ctx, "n2") }
-	require.ErrorIs(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", overtaken), authority.ErrStaleObservation)
+	require.ErrorIs(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", overtaken), fsm.ErrStaleObservation)
 
 	c.nodes["n1"].stop()
 
@@ -225,7 +226,7 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 	require.Contains(t, s.Reason, "antlerctl failover NODE --force")
 
 	// A person decides.
-	require.ErrorIs(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "", ""), authority.ErrNobodySigned)
+	require.ErrorIs(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "", ""), fsm.ErrNobodySigned)
 	require.NoError(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "ann", "n1 burnt down"))
 	require.Equal(t, "ann", c.serves("n2", 2).Audit[0].Who)
 }
@@ -288,7 +289,7 @@ func TestForceIsRefusedWhileTheHolderMayServe(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
-	require.ErrorIs(t, c.nodes["n3"].ForceGrant(c.ctx(), "n2", "ann", "impatient"), authority.ErrLeaseRunning)
+	require.ErrorIs(t, c.nodes["n3"].ForceGrant(c.ctx(), "n2", "ann", "impatient"), fsm.ErrLeaseRunning)
 	c.serves("n1", 1)
 }
 
@@ -326,8 +327,8 @@ func TestPlannedRestartKeepsTheEpoch(t *testing.T) {
 
 	c.serves("n2", 2)
 	require.Less(t, time.Since(before), testTiming().RestartHold/2)
-	require.ErrorIs(t, c.nodes["n2"].RecordVersion(c.ctx(), 6, 99), authority.ErrOldVersion)
-	require.ErrorIs(t, c.nodes["n2"].RecordVersion(c.ctx(), 8, 98), authority.ErrForeignMetadata)
+	require.ErrorIs(t, c.nodes["n2"].RecordVersion(c.ctx(), 6, 99), fsm.ErrOldVersion)
+	require.ErrorIs(t, c.nodes["n2"].RecordVersion(c.ctx(), 8, 98), fsm.ErrForeignMetadata)
 	require.NoError(t, c.nodes["n2"].AcceptVersion(c.ctx(), 6, 99, "ann", "restored from a metalogger"))
 	require.NoError(t, c.nodes["n2"].RecordVersion(c.ctx(), 6, 99))
 }

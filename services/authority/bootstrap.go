@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/authority/consensus"
 )
 
 // introduce makes sure that this node may take part in Raft: that it either has
@@ -19,15 +19,15 @@ import (
 // For the first time it needs the answer of every other voter, since the one
 // that doesn't answer may be the one that remembers. All voters write the same
 // first configuration, so it doesn't matter who is first.
-func (a *Authority) introduce(ctx context.Context, s store) error {
-	started, err := raft.HasExistingState(s.log, s.log, s.snapshots)
+func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
+	started, err := s.HasState()
 	if err != nil {
-		return fmt.Errorf("look for Raft's state in %s: %w: %s", a.config.Dir, err, replaceAdvice)
+		return fmt.Errorf("look for Raft's state in %s: %w: %s", a.config.Dir, err, consensus.ReplaceAdvice)
 	}
 
 	if a.identity.Roster != nil {
 		if !started {
-			return fmt.Errorf("join the quorum: this node has taken part before, but the log in %s is empty: %s", a.config.Dir, replaceAdvice)
+			return fmt.Errorf("join the quorum: this node has taken part before, but the log in %s is empty: %s", a.config.Dir, consensus.ReplaceAdvice)
 		}
 
 		return a.confirm(ctx)
@@ -39,7 +39,7 @@ func (a *Authority) introduce(ctx context.Context, s store) error {
 	}
 
 	// In this order: whoever remembers that it took part has a log.
-	if err := a.parts().bootstrap(s); err != nil {
+	if err := a.parts().Bootstrap(s); err != nil {
 		return err
 	}
 
@@ -166,7 +166,7 @@ func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting
 		}
 
 		if answer.GetTakenPart() && answer.GetKnownAs() != a.identity.Incarnation {
-			return nil, fmt.Errorf("%w: %s remembers %s with store %s: %s", errStoreLost, m.Name, a.config.Self, answer.GetKnownAs(), replaceAdvice), nil
+			return nil, fmt.Errorf("%w: %s remembers %s with store %s: %s", errStoreLost, m.Name, a.config.Self, answer.GetKnownAs(), consensus.ReplaceAdvice), nil
 		}
 
 		if answer.GetIncarnation() == "" {

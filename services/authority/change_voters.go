@@ -12,6 +12,8 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/constants"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
 )
 
 // agree asks all voters of the configuration whether they have the same ones in theirs, and
@@ -30,7 +32,7 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 	for _, m := range a.otherVoters() {
 		answer, err := a.hello(ctx, m, patient)
 		if err != nil {
-			return nil, reject(ErrCannotChangeVoters, "%s must be there, and doesn't answer (%v): every voter has to know the others", m.Name, err)
+			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s must be there, and doesn't answer (%v): every voter has to know the others", m.Name, err)
 		}
 
 		if err := sameVoters(m.Name, answer.GetVoters(), wanted); err != nil {
@@ -45,9 +47,9 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 
 		switch {
 		case answer.GetIncarnation() == "":
-			return nil, reject(ErrCannotChangeVoters, "%s has no usable store: see its log", m.Name)
+			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s has no usable store: see its log", m.Name)
 		case answer.GetTakenPart() && answer.GetIncarnation() != a.rosterEntry(m.Name):
-			return nil, reject(ErrCannotChangeVoters, "the store %s of %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd",
+			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "the store %s of %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd",
 				answer.GetIncarnation(), m.Name, a.config.Dir)
 		}
 	}
@@ -58,9 +60,9 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 func sameVoters(node string, voters, wanted []string) error {
 	switch {
 	case len(voters) == 0:
-		return reject(ErrCannotChangeVoters, "the antlerd of %s is too old to tell the voters of its configuration: upgrade it first", node)
+		return fsm.Reject(fsm.ErrCannotChangeVoters, "the antlerd of %s is too old to tell the voters of its configuration: upgrade it first", node)
 	case !slices.Equal(voters, wanted):
-		return reject(ErrCannotChangeVoters, "the voters are %s in the configuration of %s, and %s in that of the node that was asked: give all who are to vote the new one, and ask one of them",
+		return fsm.Reject(fsm.ErrCannotChangeVoters, "the voters are %s in the configuration of %s, and %s in that of the node that was asked: give all who are to vote the new one, and ask one of them",
 			strings.Join(voters, ", "), node, strings.Join(wanted, ", "))
 	default:
 		return nil
@@ -98,7 +100,7 @@ func (a *Authority) changeVoters(ctx context.Context, l *leadership, change Vote
 			return err
 		}
 
-		if err := committed(ctx, l.quorum.raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
+		if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
 			return fmt.Errorf("take %s out of the quorum: %w", name, err)
 		}
 	}
@@ -127,7 +129,7 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 	}
 
 	student := raft.Server{ID: raft.ServerID(name), Address: address}
-	if err := committed(ctx, l.quorum.raft.AddNonvoter(student.ID, address, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, l.quorum.Raft.AddNonvoter(student.ID, address, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("have %s follow the quorum: %w", name, err)
 	}
 
@@ -139,7 +141,7 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 
 		select {
 		case <-ctx.Done():
-			return reject(ErrCannotChangeVoters, "%s has not got the log of the quorum within %s, and doesn't vote yet (%v): see its log and whether all nodes reach its TCP port %d, and ask again",
+			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s has not got the log of the quorum within %s, and doesn't vote yet (%v): see its log and whether all nodes reach its TCP port %d, and ask again",
 				name, patience, err, constants.RaftPort)
 		case <-time.After(a.config.Timing.RenewInterval / 2):
 		}
@@ -151,12 +153,12 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 // have another record.
 func (a *Authority) signVoter(ctx context.Context, l *leadership, node, what string, request *antlerv1.AlignVotersRequest) (index uint64, err error) {
 	if request.GetWhy() == "" {
-		return 0, reject(ErrCannotChangeVoters, "say why")
+		return 0, fsm.Reject(fsm.ErrCannotChangeVoters, "say why")
 	}
 
-	out := l.apply(ctx, Command{
-		Kind: KindReplaceStore, Node: node, Who: request.GetWho(), Why: node + " " + what + ": " + request.GetWhy(), At: a.config.Now().Unix(),
+	out := l.apply(ctx, fsm.Command{
+		Kind: fsm.KindReplaceStore, Node: node, Who: request.GetWho(), Why: node + " " + what + ": " + request.GetWhy(), At: a.config.Now().Unix(),
 	})
 
-	return out.index, out.err
+	return out.Index, out.Err
 }

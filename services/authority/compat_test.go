@@ -6,57 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"antler/api/compat"
 )
-
-// The released store has a snapshot from the middle of its log. Both ways to start from it must reach the same state.
-func TestReleasedRaftStoreReplays(t *testing.T) {
-	dir := t.TempDir()
-	compat.Copy(t, "raft.db.gz", dir)
-	require.NoError(t, os.CopyFS(filepath.Join(dir, "snapshots"), os.DirFS(compat.Path("snapshots"))))
-
-	s, err := openStore(dir, hclog.NewNullLogger())
-	require.NoError(t, err)
-
-	defer func() { require.NoError(t, s.close()) }()
-
-	last, err := s.log.LastIndex()
-	require.NoError(t, err)
-
-	replay := func(fsm *replicated, first uint64) {
-		for index := first; index <= last; index++ {
-			var entry raft.Log
-			require.NoError(t, s.log.GetLog(index, &entry))
-
-			if entry.Type == raft.LogCommand {
-				require.NoError(t, fsm.apply(&entry).err, "entry %d: %s", index, entry.Data)
-			}
-		}
-
-		replayed, err := EncodeState(fsm.read())
-		require.NoError(t, err)
-		compat.Equal(t, "replayed-state.json", replayed)
-	}
-
-	replay(&replicated{}, 1)
-
-	snapshots, err := s.snapshots.List()
-	require.NoError(t, err)
-	require.Len(t, snapshots, 1)
-
-	meta, content, err := s.snapshots.Open(snapshots[0].ID)
-	require.NoError(t, err)
-	require.Len(t, meta.Configuration.Servers, 1)
-	require.EqualValues(t, "n1", meta.Configuration.Servers[0].ID)
-
-	restored := &replicated{changed: func() {}}
-	require.NoError(t, restored.Restore(content))
-	replay(restored, meta.Index+1)
-}
 
 func TestReleasedIdentityLoads(t *testing.T) {
 	want := identity{

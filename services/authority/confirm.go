@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"antler/services/authority/consensus"
 )
 
 // confirm sees to it that a quorum has voted in no later term, each of its nodes at some
@@ -20,14 +22,14 @@ func (l *leadership) confirm(ctx context.Context, from string, term uint64) erro
 		return fmt.Errorf("ask the quorum who leads: %s: %w", from, l.over(term))
 	}
 
-	voters := l.quorum.voters()
+	voters := l.quorum.Voters()
 	missing := len(voters)/2 + 1
 
 	var others []raft.Server
 
 	for _, v := range voters {
 		switch {
-		case string(v.ID) == l.quorum.self.Name, string(v.ID) == from && term == l.term:
+		case string(v.ID) == l.quorum.Self.Name, string(v.ID) == from && term == l.term:
 			missing--
 		default:
 			others = append(others, v)
@@ -38,7 +40,7 @@ func (l *leadership) confirm(ctx context.Context, from string, term uint64) erro
 		return fmt.Errorf("ask the quorum who leads: %w", err)
 	}
 
-	if !l.quorum.leads(l.term) {
+	if !l.quorum.IsLeaderInTerm(l.term) {
 		return fmt.Errorf("ask the quorum who leads: this node doesn't any more, its term %d is over", l.term)
 	}
 
@@ -48,7 +50,7 @@ func (l *leadership) confirm(ctx context.Context, from string, term uint64) erro
 // over says that a voter is in a later term. This node's Raft hears of that as soon as it
 // tells the voter something.
 func (l *leadership) over(term uint64) error {
-	l.quorum.raft.Barrier(l.timing.ApplyTimeout)
+	l.quorum.Raft.Barrier(l.timing.ApplyTimeout)
 
 	return fmt.Errorf("term %d is over, there is %d", l.term, term)
 }
@@ -94,18 +96,18 @@ func (l *leadership) ask(v raft.Server) error { return l.askFor(v, 0) }
 // all before; 0 is for none.
 func (l *leadership) askFor(v raft.Server, index uint64) error {
 	q := l.quorum
-	if !q.leads(l.term) {
-		return errOver // as with a heartbeat that was held back
+	if !q.IsLeaderInTerm(l.term) {
+		return consensus.ErrTermEnded // as with a heartbeat that was held back
 	}
 
 	var answer raft.AppendEntriesResponse
 
-	request := &raft.AppendEntriesRequest{RPCHeader: q.header(), Term: l.term, Leader: q.header().Addr}
+	request := &raft.AppendEntriesRequest{RPCHeader: q.Header(), Term: l.term, Leader: q.Header().Addr}
 	if index != 0 {
 		request.PrevLogEntry, request.PrevLogTerm = index, l.term
 	}
 
-	err := q.transport.send(v.ID, v.Address, request, &answer)
+	err := q.Transport.SendHeartbeat(v.ID, v.Address, request, &answer)
 
 	switch {
 	case err != nil:
@@ -118,40 +120,7 @@ func (l *leadership) askFor(v raft.Server, index uint64) error {
 		return fmt.Errorf("ask %s: it doesn't follow this node in term %d", v.ID, l.term)
 	}
 
-	q.transport.follows(v.ID, l.term)
+	q.Transport.AckHeartbeat(v.ID, l.term)
 
 	return nil
-}
-
-// voters of Raft's configuration.
-func (q *quorum) voters() []raft.Server {
-	var voters []raft.Server
-
-	for _, s := range q.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			voters = append(voters, s)
-		}
-	}
-
-	return voters
-}
-
-// leads reports whether this node is the leader of the term. Terms only grow: one that is
-// the current one now was so before.
-func (q *quorum) leads(term uint64) bool {
-	return q.raft.State() == raft.Leader && q.raft.CurrentTerm() == term
-}
-
-// follow has this node's Raft hear what an answer says of the leader and its term. In
-// another term, or where it doesn't follow, it needs a heartbeat of Raft's own.
-func (q *quorum) follow(leader string, term uint64) {
-	address, known := q.raft.LeaderWithID()
-	if string(known) != leader || q.raft.State() != raft.Follower || q.raft.CurrentTerm() != term {
-		return
-	}
-
-	q.transport.heard(&raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(address)},
-		Term:      term, Leader: []byte(address),
-	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"antler/api/resources"
+	"antler/services/authority/lease"
 )
 
 func kindsBetween(was, is resources.AuthorityStatusSpec) []string {
@@ -39,6 +40,6 @@ func TestAGrantIsToldOnce(t *testing.T) {
 func TestLastSeenIsToldOnlyOfWhoIsGone(t *testing.T) {
 	at := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 
-	require.Zero(t, lastSeen(NodeView{LastSeen: at}, true))
-	require.Equal(t, at, lastSeen(NodeView{LastSeen: at}, false))
+	require.Zero(t, lastSeen(lease.NodeView{LastSeen: at}, true))
+	require.Equal(t, at, lastSeen(lease.NodeView{LastSeen: at}, false))
 }

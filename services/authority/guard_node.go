@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"antler/api/resources"
+	"antler/services/authority/lease"
 )
 
 // OfferGuard has this node give its word, from when a leader has answered it for
@@ -91,7 +92,7 @@ func (a *Authority) offer() resources.Guard {
 func (a *Authority) extendGuard(sent time.Time) {
 	a.mu.Lock()
 	guarded := !a.guardedUntil.IsZero()
-	ttl := guardFor(a.guardTTL, a.record.Guards[a.config.Self], a.config.Boot)
+	ttl := lease.GuardTTL(a.guardTTL, a.record.Guards[a.config.Self], a.config.Boot)
 	a.mu.Unlock()
 
 	if !guarded {
@@ -117,20 +118,6 @@ func (a *Authority) extendGuard(sent time.Time) {
 	a.mu.Lock()
 	a.guardedUntil = until
 	a.mu.Unlock()
-}
-
-// guardFor is for how long an answer keeps this node from being reset: the
-// shorter one of what it offers and what is in the record for this boot. 0 is
-// that it isn't bound.
-func guardFor(offer time.Duration, recorded resources.Guard, boot string) time.Duration {
-	switch {
-	case recorded.Boot != boot || recorded.TTLMS == 0:
-		return offer
-	case offer == 0:
-		return recorded.TTL()
-	}
-
-	return min(offer, recorded.TTL())
 }
 
 // rememberGuard is called by the one goroutine that renews.

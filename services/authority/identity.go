@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"antler/services/authority/consensus"
 )
 
 // identity is what a voter remembers about its store outside of it. It is
@@ -67,8 +69,8 @@ func belongs(dir, node string) error {
 func runAt(now time.Time) uint64 { return uint64(max(now.Unix(), 1)) }
 
 func newIdentity(dir, clusterID string) (identity, error) {
-	if _, err := os.Lstat(filepath.Join(dir, logFile)); err == nil {
-		return identity{}, fmt.Errorf("use the store in %s: %s is missing although there is a log: %s", dir, identityFile, replaceAdvice)
+	if _, err := os.Lstat(filepath.Join(dir, consensus.LogFile)); err == nil {
+		return identity{}, fmt.Errorf("use the store in %s: %s is missing although there is a log: %s", dir, identityFile, consensus.ReplaceAdvice)
 	}
 
 	return identity{Incarnation: rand.Text(), ClusterID: clusterID}, nil
@@ -84,11 +86,11 @@ func readIdentity(dir string) (identity, error) {
 
 	var id identity
 	if err := json.Unmarshal(raw, &id); err != nil {
-		return identity{}, fmt.Errorf("read the store's identity from %s: %w: %s", path, err, replaceAdvice)
+		return identity{}, fmt.Errorf("read the store's identity from %s: %w: %s", path, err, consensus.ReplaceAdvice)
 	}
 
 	if id.Incarnation == "" || id.Run == 0 {
-		return identity{}, fmt.Errorf("read the store's identity from %s: it is incomplete: %s", path, replaceAdvice)
+		return identity{}, fmt.Errorf("read the store's identity from %s: it is incomplete: %s", path, consensus.ReplaceAdvice)
 	}
 
 	return id, nil

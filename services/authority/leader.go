@@ -6,20 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 	"antler/services/timing"
 )
 
 // leadership is one term of this node as the leader, from when it has applied
 // everything before the term.
 type leadership struct {
-	quorum *quorum
+	quorum *consensus.Node
 	term   uint64
 	since  time.Time
 	timing timing.Timing
@@ -28,8 +30,8 @@ type leadership struct {
 	event chan struct{}
 
 	mu    sync.Mutex
-	lease *LeaderLease
-	nodes map[string]NodeView
+	lease *lease.LeaderLease
+	nodes map[string]lease.NodeView
 	seen  seen
 	// reason is what the last decision waits for.
 	reason string
@@ -37,13 +39,13 @@ type leadership struct {
 
 // seen is when the leader first saw things in the record.
 type seen struct {
-	record                            State
+	record                            fsm.State
 	epoch, released, target, transfer time.Time
 	gaveUp                            map[string]time.Time
 }
 
 // lead follows the elections until ctx ends.
-func (a *Authority) lead(ctx context.Context, q *quorum) {
+func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 	endTerm := func() {}
 	defer func() { endTerm() }()
 
@@ -54,8 +56,8 @@ func (a *Authority) lead(ctx context.Context, q *quorum) {
 		return ok
 	})
 
-	q.raft.RegisterObserver(observer)
-	defer q.raft.DeregisterObserver(observer)
+	q.Raft.RegisterObserver(observer)
+	defer q.Raft.DeregisterObserver(observer)
 
 	a.kick()
 
@@ -65,9 +67,9 @@ func (a *Authority) lead(ctx context.Context, q *quorum) {
 			return
 		case <-leaders:
 			// Another leader, for everybody: the next renewal goes there, now.
-			a.peers.leads(q.leader())
+			a.peers.leads(q.Leader())
 			a.kick()
-		case leads := <-q.raft.LeaderCh():
+		case leads := <-q.Raft.LeaderCh():
 			// Each "true" is another term, even with no "false" between.
 			endTerm()
 
@@ -80,7 +82,7 @@ func (a *Authority) lead(ctx context.Context, q *quorum) {
 }
 
 // beginTerm lets this node lead until the function that it returns is called.
-func (a *Authority) beginTerm(ctx context.Context, q *quorum) (end func()) {
+func (a *Authority) beginTerm(ctx context.Context, q *consensus.Node) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 
@@ -96,7 +98,7 @@ func (a *Authority) beginTerm(ctx context.Context, q *quorum) (end func()) {
 }
 
 // serveTerm is a term of this node's leadership.
-func (a *Authority) serveTerm(ctx context.Context, q *quorum) {
+func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
 	l, err := a.takeOver(ctx, q)
 
 	for err != nil {
@@ -124,25 +126,25 @@ const takeOverAgain = 100 * time.Millisecond
 
 // takeOver applies everything before this term. The time from which the new
 // leader waits is read after that, so it is later than the election.
-func (a *Authority) takeOver(ctx context.Context, q *quorum) (*leadership, error) {
-	term := q.raft.CurrentTerm()
+func (a *Authority) takeOver(ctx context.Context, q *consensus.Node) (*leadership, error) {
+	term := q.Raft.CurrentTerm()
 
-	if err := committed(ctx, q.raft.Barrier(a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, q.Raft.Barrier(a.config.Timing.ApplyTimeout)); err != nil {
 		return nil, fmt.Errorf("apply what earlier leaders left: %w", err)
 	}
 
-	if now := q.raft.CurrentTerm(); now != term {
+	if now := q.Raft.CurrentTerm(); now != term {
 		return nil, fmt.Errorf("term %d is over, this is %d", term, now)
 	}
 
 	since := a.config.Now()
-	record, _ := q.record.read()
+	record, _ := q.FSM.Read()
 
 	return &leadership{
 		quorum: q, term: term, since: since, timing: a.config.Timing, now: a.config.Now,
 		event: make(chan struct{}, 1),
-		lease: NewLeaderLease(a.config.Timing, since, record.Epoch),
-		nodes: map[string]NodeView{},
+		lease: lease.NewLeaderLease(a.config.Timing, since, record.Epoch),
+		nodes: map[string]lease.NodeView{},
 		seen:  seen{epoch: since, released: since, target: since, record: record, gaveUp: map[string]time.Time{}},
 	}, nil
 }
@@ -173,26 +175,26 @@ func (l *leadership) run(ctx context.Context, a *Authority) {
 
 // decide looks at the situation. If the decision is a grant, the last epoch is
 // closed before the lock is let go: no renewal is answered from here on.
-func (l *leadership) decide(c Config) (Action, time.Duration) {
+func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	now := l.now()
-	record, _ := l.quorum.record.read()
+	record, _ := l.quorum.FSM.Read()
 	l.look(now, record)
 
-	s := Situation{
+	s := lease.Situation{
 		Now: now, Self: c.Self, Timing: l.timing, Members: l.members(c.Members), AwaitRestore: c.AwaitRestore, Record: record, Nodes: maps.Clone(l.nodes),
 		GrantAt: l.lease.GrantAt(record), LedSince: l.since, TransferTried: l.seen.transfer,
 		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSet: l.seen.target, GaveUp: maps.Clone(l.seen.gaveUp),
 	}
-	action := Decide(s)
+	action := lease.Decide(s)
 	l.reason = action.Reason
 
 	switch action.Kind {
-	case ActGrant:
+	case lease.ActGrant:
 		l.lease.Close(record.Epoch)
-	case ActTransfer:
+	case lease.ActTransfer:
 		l.seen.transfer = now
 	}
 
@@ -205,17 +207,17 @@ func (l *leadership) decide(c Config) (Action, time.Duration) {
 }
 
 // members of the configuration, of which those vote that do so for the quorum as well.
-func (l *leadership) members(configured []Member) []Member {
-	members := slices.Clone(configured)
-	for i := range members {
-		members[i].Voter = members[i].Voter && l.counts(members[i].Name)
+func (l *leadership) members(configured []Member) []lease.Member {
+	members := make([]lease.Member, 0, len(configured))
+	for _, m := range configured {
+		members = append(members, lease.Member{Name: m.Name, Voter: m.Voter && l.counts(m.Name), Replica: m.Replica})
 	}
 
 	return members
 }
 
 // look notes when things appeared in the record.
-func (l *leadership) look(now time.Time, record State) {
+func (l *leadership) look(now time.Time, record fsm.State) {
 	was := l.seen.record
 	l.seen.record = record
 	l.lease.Begin(now, record.Epoch)
@@ -242,31 +244,31 @@ func (l *leadership) look(now time.Time, record State) {
 }
 
 // act carries the decision out.
-func (l *leadership) act(ctx context.Context, a *Authority, action Action) error {
-	record, _ := l.quorum.record.read()
+func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action) error {
+	record, _ := l.quorum.FSM.Read()
 
 	switch action.Kind {
-	case ActConsent:
+	case lease.ActConsent:
 		a.config.Logger.Info("recording consent to form the cluster", zap.Strings("replicas", action.Replicas))
 
-		return l.apply(ctx, Command{Kind: KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas}).err
-	case ActGrant:
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas}).Err
+	case lease.ActGrant:
 		a.config.Logger.Info("granting", zap.Uint64("epoch", record.Epoch+1), zap.String("node", action.Node), zap.String("last holder", record.LastHolder))
 
-		return l.grant(ctx, Command{Kind: KindGrant, Epoch: record.Epoch + 1, Node: action.Node, Term: l.term})
-	case ActClearTarget:
+		return l.grant(ctx, fsm.Command{Kind: fsm.KindGrant, Epoch: record.Epoch + 1, Node: action.Node, Term: l.term})
+	case lease.ActClearTarget:
 		a.config.Logger.Info("dropping a switchover that was not begun in time", zap.String("target", record.Target))
 
-		return l.apply(ctx, Command{Kind: KindClearTarget, Epoch: record.Epoch}).err
-	case ActGuard:
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindClearTarget, Epoch: record.Epoch}).Err
+	case lease.ActGuard:
 		a.config.Logger.Info("recording whether a node resets itself when it hears nothing", zap.String("node", action.Node), zap.Duration("after", action.Guard.TTL()))
 
-		return l.apply(ctx, Command{Kind: KindGuard, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).err
-	case ActDead:
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindGuard, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).Err
+	case lease.ActDead:
 		a.config.Logger.Info("recording that a node is dead", zap.String("node", action.Node))
 
-		return l.apply(ctx, Command{Kind: KindDead, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).err
-	case ActTransfer:
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindDead, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).Err
+	case lease.ActTransfer:
 		a.config.Logger.Info("moving the leadership to where it is better placed", zap.String("to", action.Node))
 
 		address, err := a.parts().ServerAddr(raft.ServerID(action.Node))
@@ -274,7 +276,7 @@ func (l *leadership) act(ctx context.Context, a *Authority, action Action) error
 			return err
 		}
 
-		return committed(ctx, l.quorum.raft.LeadershipTransferToServer(raft.ServerID(action.Node), address))
+		return consensus.Await(ctx, l.quorum.Raft.LeadershipTransferToServer(raft.ServerID(action.Node), address))
 	}
 
 	return nil
@@ -282,15 +284,15 @@ func (l *leadership) act(ctx context.Context, a *Authority, action Action) error
 
 // grant proposes a grant whose predecessor epoch was closed. Only a definite
 // no opens that again.
-func (l *leadership) grant(ctx context.Context, c Command) error {
+func (l *leadership) grant(ctx context.Context, c fsm.Command) error {
 	out := l.apply(ctx, c)
-	l.reopenIfRefused(c.Epoch-1, out.err)
+	l.reopenIfRefused(c.Epoch-1, out.Err)
 
-	return out.err
+	return out.Err
 }
 
 func (l *leadership) reopenIfRefused(epoch uint64, err error) {
-	rejection := (*Rejection)(nil)
+	rejection := (*fsm.Rejection)(nil)
 	if !errors.As(err, &rejection) && !errors.Is(err, errNotLeader) {
 		return
 	}
@@ -303,10 +305,10 @@ func (l *leadership) reopenIfRefused(epoch uint64, err error) {
 
 // apply proposes a command and waits for the outcome. An error that is not a
 // Rejection, nor errNotLeader, means that the outcome is unknown.
-func (l *leadership) apply(ctx context.Context, c Command) outcome {
+func (l *leadership) apply(ctx context.Context, c fsm.Command) consensus.Result {
 	raw, err := c.Encode()
 	if err != nil {
-		return outcome{err: err}
+		return consensus.Result{Err: err}
 	}
 
 	return l.applyRaw(ctx, raw)
@@ -315,43 +317,28 @@ func (l *leadership) apply(ctx context.Context, c Command) outcome {
 // errNotLeader: nothing was proposed, because this node doesn't lead.
 var errNotLeader = errors.New("this node doesn't lead the quorum")
 
-func (l *leadership) applyRaw(ctx context.Context, raw []byte) outcome {
-	future := l.quorum.raft.Apply(raw, l.timing.ApplyTimeout)
+func (l *leadership) applyRaw(ctx context.Context, raw []byte) consensus.Result {
+	future := l.quorum.Raft.Apply(raw, l.timing.ApplyTimeout)
 
-	err := committed(ctx, future)
+	err := consensus.Await(ctx, future)
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		return outcome{err: errNotLeader}
+		return consensus.Result{Err: errNotLeader}
 	}
 
 	if err != nil {
-		return outcome{err: fmt.Errorf("commit to the quorum: %w", err)}
+		return consensus.Result{Err: fmt.Errorf("commit to the quorum: %w", err)}
 	}
 
 	// Followers learn that an entry is committed with the next one, and some wait
 	// for this one's effect.
-	l.quorum.raft.Barrier(l.timing.ApplyTimeout)
+	l.quorum.Raft.Barrier(l.timing.ApplyTimeout)
 
-	out, ok := future.Response().(outcome)
+	out, ok := future.Response().(consensus.Result)
 	if !ok {
-		return outcome{err: fmt.Errorf("commit to the quorum: unexpected answer %T", future.Response())}
+		return consensus.Result{Err: fmt.Errorf("commit to the quorum: unexpected answer %T", future.Response())}
 	}
 
 	return out
-}
-
-// committed waits for what Raft says, and no longer than ctx lasts: what was handed
-// to its state machine in the moment in which Raft is shut down is never answered.
-func committed(ctx context.Context, future raft.Future) error {
-	answered := make(chan error, 1)
-
-	go func() { answered <- future.Error() }()
-
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case err := <-answered:
-		return err
-	}
 }
 
 // wake asks for a decision soon.

@@ -1,8 +1,10 @@
 package authority
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"time"
 
@@ -13,6 +15,9 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 	"antler/services/timing"
 )
 
@@ -20,17 +25,17 @@ import (
 // that doesn't get to it holds up neither the end of a term nor that of antlerd.
 func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 	stuck := make(chan struct{})
-	r := &replicated{changed: func() { <-stuck }}
-	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: timing.Default()}
+	r := consensus.NewStateMachine(func() { <-stuck })
+	l := &leadership{quorum: &consensus.Node{Raft: aloneInRaft(t, r), FSM: r}, timing: timing.Default()}
 
 	t.Cleanup(func() { close(stuck) })
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 
-	out := l.apply(ctx, Command{Kind: KindConsent, ConsentID: "c", Replicas: []string{"n1"}})
-	require.ErrorIs(t, out.err, context.DeadlineExceeded)
-	require.NotErrorIs(t, out.err, errNotLeader, "whether it was committed is unknown")
+	out := l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1"}})
+	require.ErrorIs(t, out.Err, context.DeadlineExceeded)
+	require.NotErrorIs(t, out.Err, errNotLeader, "whether it was committed is unknown")
 
 	a := &Authority{config: Config{Timing: l.timing, Now: time.Now}}
 	_, err := a.takeOver(ctx, l.quorum)
@@ -40,30 +45,30 @@ func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 // TestForcedGrantThatNobodyWaitsForIsHeardOut: who asked for it has hung up, and the
 // record refuses it. The holder's renewals are answered as before.
 func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"}}
-	l := &leadership{quorum: &quorum{raft: aloneInRaft(t, r), record: r}, timing: timing.Default(), now: time.Now}
-	l.term = l.quorum.raft.CurrentTerm()
-	l.lease = NewLeaderLease(l.timing, time.Now().Add(-time.Hour), 1)
+	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"})
+	l := &leadership{quorum: &consensus.Node{Raft: aloneInRaft(t, r), FSM: r}, timing: timing.Default(), now: time.Now}
+	l.term = l.quorum.Raft.CurrentTerm()
+	l.lease = lease.NewLeaderLease(l.timing, time.Now().Add(-time.Hour), 1)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	unsigned, err := Command{Kind: resources.CommandForceGrant, Epoch: 2, Node: "n2"}.Encode()
+	unsigned, err := fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2"}.Encode()
 	require.NoError(t, err)
 
 	out := l.submit(ctx, "n1", unsigned)
-	require.ErrorIs(t, out.err, ErrNobodySigned)
+	require.ErrorIs(t, out.Err, fsm.ErrNobodySigned)
 	require.True(t, l.renew("n1", 1, 1), "the epoch is open again")
 }
 
 // TestRenewalWaitsForALeaderThatIsNotReady: who has heard of an election asks at once, and
 // the lease may not last until it asks again.
 func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"}}
-	q := &quorum{self: Member{Name: "n1"}, raft: aloneInRaft(t, r), record: r, transport: newCalmTransport(nil, time.Hour, nil)}
-	l := &leadership{quorum: q, timing: timing.Default(), now: time.Now, nodes: map[string]NodeView{}}
-	l.term = q.raft.CurrentTerm()
-	l.lease = NewLeaderLease(l.timing, time.Now(), 1)
+	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"})
+	q := &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: aloneInRaft(t, r), FSM: r, Transport: consensus.NewCoalescingTransport(nil, time.Hour, nil)}
+	l := &leadership{quorum: q, timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{}}
+	l.term = q.Raft.CurrentTerm()
+	l.lease = lease.NewLeaderLease(l.timing, time.Now(), 1)
 	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, quorum: q, changed: make(chan struct{})}
 	request := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(resources.Report{})}
 
@@ -104,22 +109,22 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 // its word from its reset. Two of three voters are a quorum, and one of them may be who
 // asks: by the term in which it follows.
 func TestWhoIsCutOffPromisesNothing(t *testing.T) {
-	r := &replicated{changed: func() {}, state: State{Phase: resources.AuthorityPhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"}}
+	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"})
 	asked := make(chan raft.ServerID, 100)
-	tr := newCalmTransport(nil, time.Hour, nil)
-	tr.send = func(id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
-		assert.True(t, isHeartbeat(request))
+	tr := consensus.NewCoalescingTransport(nil, time.Hour, nil)
+	tr.SendHeartbeat = func(id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
+		assert.True(t, consensus.IsHeartbeat(request))
 		asked <- id
 
 		return errors.New("it doesn't answer")
 	}
 
 	l := &leadership{
-		quorum: &quorum{self: Member{Name: "n1"}, raft: aloneInRaft(t, r), record: r, transport: tr},
-		timing: timing.Default(), now: time.Now, nodes: map[string]NodeView{},
+		quorum: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: aloneInRaft(t, r), FSM: r, Transport: tr},
+		timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{},
 	}
-	l.term = l.quorum.raft.CurrentTerm()
-	l.lease = NewLeaderLease(l.timing, time.Now(), 1)
+	l.term = l.quorum.Raft.CurrentTerm()
+	l.lease = lease.NewLeaderLease(l.timing, time.Now(), 1)
 	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, leading: l}
 
 	plain := &antlerv1.RenewRequest{Report: reportToWire(resources.Report{})}
@@ -134,8 +139,8 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 	}
 
 	// From here on a quorum takes two, and the other one answers nothing.
-	l.quorum.raft.AddVoter("n2", "nowhere", 0, 0)
-	require.Eventually(t, func() bool { return len(l.quorum.voters()) == 2 }, 30*time.Second, time.Millisecond)
+	l.quorum.Raft.AddVoter("n2", "nowhere", 0, 0)
+	require.Eventually(t, func() bool { return len(l.quorum.Voters()) == 2 }, 30*time.Second, time.Millisecond)
 
 	answer, err := a.answerRenew(t.Context(), "n2", plain)
 	require.NoError(t, err)
@@ -170,13 +175,13 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 // later term, or doesn't follow, isn't among them.
 func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 	refuse := errors.New("it doesn't answer")
-	alone := aloneInRaft(t, &replicated{changed: func() {}})
+	alone := aloneInRaft(t, consensus.NewStateMachine(func() {}))
 	term := alone.CurrentTerm()
 	follows := raft.AppendEntriesResponse{Term: term, Success: true}
 
 	leading := func(term uint64, answers map[raft.ServerID]raft.AppendEntriesResponse) *leadership {
-		tr := newCalmTransport(nil, time.Hour, nil)
-		tr.send = func(id raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+		tr := consensus.NewCoalescingTransport(nil, time.Hour, nil)
+		tr.SendHeartbeat = func(id raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 			if answers == nil {
 				<-t.Context().Done()
 			}
@@ -191,7 +196,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 			return nil
 		}
 
-		return &leadership{quorum: &quorum{self: Member{Name: "n1"}, raft: alone, transport: tr}, term: term, timing: timing.Default()}
+		return &leadership{quorum: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: alone, Transport: tr}, term: term, timing: timing.Default()}
 	}
 
 	others := []raft.Server{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}, {ID: "n5"}}
@@ -216,7 +221,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 	}
 
 	all := map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": follows, "n4": follows, "n5": follows}
-	require.ErrorIs(t, leading(term+1, all).askOthers(t.Context(), others, 2), errOver, "this node leads in no such term")
+	require.ErrorIs(t, leading(term+1, all).askOthers(t.Context(), others, 2), consensus.ErrTermEnded, "this node leads in no such term")
 
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -228,13 +233,13 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := &Authority{
 		config: Config{Self: "n1", Timing: timing.Default(), Now: func() time.Time { return now }}, changed: make(chan struct{}),
-		renewNow: make(chan struct{}, 1), alive: map[string]bool{}, nodes: map[string]NodeView{},
-		record: State{Epoch: 1, Holder: "n1"}, index: 7,
+		renewNow: make(chan struct{}, 1), alive: map[string]bool{}, nodes: map[string]lease.NodeView{},
+		record: fsm.State{Epoch: 1, Holder: "n1"}, index: 7,
 	}
 
 	answer := &antlerv1.RenewResponse{
 		Leader: "n3", Index: 7, Record: recordToWire(a.record),
-		Members: []*antlerv1.MemberView{viewToWire("n2", NodeView{LastSeen: now}, now, true)},
+		Members: []*antlerv1.MemberView{viewToWire("n2", lease.NodeView{LastSeen: now}, now, true)},
 	}
 
 	wakes := func(what string, want bool) {
@@ -280,11 +285,11 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 }
 
 // aloneInRaft is the leader of a quorum of one.
-func aloneInRaft(t *testing.T, fsm raft.FSM) *raft.Raft {
+func aloneInRaft(t *testing.T, machine raft.FSM) *raft.Raft {
 	t.Helper()
 
 	config := raft.DefaultConfig()
-	config.LocalID, config.Logger = "n1", newRaftLogger(zaptest.NewLogger(t))
+	config.LocalID, config.Logger = "n1", consensus.NewLogger(zaptest.NewLogger(t))
 	// A test that adds a voter has that long before it leads no more.
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = time.Second, time.Second, time.Second
 
@@ -293,11 +298,24 @@ func aloneInRaft(t *testing.T, fsm raft.FSM) *raft.Raft {
 	servers := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: address}}}
 	require.NoError(t, raft.BootstrapCluster(config, store, store, snapshots, transport, servers))
 
-	r, err := raft.NewRaft(config, fsm, store, store, snapshots, transport)
+	r, err := raft.NewRaft(config, machine, store, store, snapshots, transport)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, r.Shutdown().Error()) })
 
 	require.True(t, <-r.LeaderCh())
 
 	return r
+}
+
+// stateMachineAt returns a state machine that has the state.
+func stateMachineAt(t *testing.T, state fsm.State) *consensus.StateMachine {
+	t.Helper()
+
+	snapshot, err := fsm.EncodeState(state, 0)
+	require.NoError(t, err)
+
+	machine := consensus.NewStateMachine(func() {})
+	require.NoError(t, machine.Restore(io.NopCloser(bytes.NewReader(snapshot))))
+
+	return machine
 }

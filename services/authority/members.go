@@ -6,6 +6,7 @@ import (
 
 	"antler/api/config"
 	"antler/api/constants"
+	"antler/services/authority/consensus"
 )
 
 // MembersOf are the members of the configured cluster, in the order of the file.
@@ -30,4 +31,17 @@ func MembersOf(c config.Cluster) []Member {
 	}
 
 	return members
+}
+
+func (m Member) raftPeer() consensus.Peer {
+	return consensus.Peer{Name: m.Name, Address: m.RaftAddress}
+}
+
+func raftPeers(members []Member) []consensus.Peer {
+	peers := make([]consensus.Peer, 0, len(members))
+	for _, m := range members {
+		peers = append(peers, m.raftPeer())
+	}
+
+	return peers
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"antler/api/resources"
+	"antler/services/authority/fsm"
 )
 
 // number is the next of those with which this run of antlerd orders what it
@@ -21,12 +22,12 @@ func (a *Authority) number() uint64 {
 
 // holding returns the epoch that this node holds, for a command that only the
 // holder may say.
-func (a *Authority) holding(what resources.CommandKind) (uint64, error) {
+func (a *Authority) holding(what fsm.Kind) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if !a.holds() {
-		return 0, reject(ErrNotHolder, "%s: this node doesn't hold epoch %d, %q does", what, a.record.Epoch, a.record.Holder)
+		return 0, fsm.Reject(fsm.ErrNotHolder, "%s: this node doesn't hold epoch %d, %q does", what, a.record.Epoch, a.record.Holder)
 	}
 
 	return a.record.Epoch, nil
@@ -37,20 +38,20 @@ func (a *Authority) holding(what resources.CommandKind) (uint64, error) {
 // returns nil. It tries until the quorum has applied it, refused it, or ctx
 // ends.
 func (a *Authority) Outdate(ctx context.Context, peer string) error {
-	epoch, err := a.holding(KindOutdate)
+	epoch, err := a.holding(fsm.KindOutdate)
 	if err != nil {
 		return err
 	}
 
 	for {
 		seq := a.number()
-		err := a.propose(ctx, Command{Kind: KindOutdate, Epoch: epoch, Node: a.config.Self, Peer: peer, Seq: seq}, func(s State) bool {
+		err := a.propose(ctx, fsm.Command{Kind: fsm.KindOutdate, Epoch: epoch, Node: a.config.Self, Peer: peer, Seq: seq}, func(s fsm.State) bool {
 			return s.Epoch == epoch && s.Observed[peer] >= seq && !s.IsUpToDate(peer)
 		})
 
 		// A MarkUpToDate that was drawn later won. The handler still waits, so the
 		// link is still down, and this observation is later yet.
-		if !errors.Is(err, ErrStaleObservation) || ctx.Err() != nil {
+		if !errors.Is(err, fsm.ErrStaleObservation) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -62,7 +63,7 @@ func (a *Authority) Outdate(ctx context.Context, peer string) error {
 // kernel asks for afterwards always wins. Nothing is recorded if look says
 // false.
 func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error {
-	epoch, err := a.holding(KindMarkUpToDate)
+	epoch, err := a.holding(fsm.KindMarkUpToDate)
 	if err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(con
 		return err
 	}
 
-	return a.propose(ctx, Command{Kind: KindMarkUpToDate, Epoch: epoch, Node: a.config.Self, Peer: peer, Seq: seq}, func(s State) bool {
+	return a.propose(ctx, fsm.Command{Kind: fsm.KindMarkUpToDate, Epoch: epoch, Node: a.config.Self, Peer: peer, Seq: seq}, func(s fsm.State) bool {
 		return s.Epoch == epoch && s.Observed[peer] >= seq && s.IsUpToDate(peer)
 	})
 }
@@ -82,12 +83,12 @@ func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(con
 // Formatted records that file system and metadata exist. Nobody ever formats
 // again after it.
 func (a *Authority) Formatted(ctx context.Context) error {
-	epoch, err := a.holding(KindFormatted)
+	epoch, err := a.holding(fsm.KindFormatted)
 	if err != nil {
 		return err
 	}
 
-	return a.propose(ctx, Command{Kind: KindFormatted, Epoch: epoch, Node: a.config.Self}, State.Formatted)
+	return a.propose(ctx, fsm.Command{Kind: fsm.KindFormatted, Epoch: epoch, Node: a.config.Self}, fsm.State.Formatted)
 }
 
 // Release gives the epoch up. The caller has stopped the master and taken the
@@ -96,12 +97,12 @@ func (a *Authority) Formatted(ctx context.Context) error {
 // node could not serve, for the reason given. From the call on this node's lease
 // is void, whatever the quorum answers.
 func (a *Authority) Release(ctx context.Context, reason string, failed bool) error {
-	epoch, err := a.holding(KindRelease)
+	epoch, err := a.holding(fsm.KindRelease)
 	if err != nil {
 		return err
 	}
 
-	c := Command{Kind: KindRelease, Epoch: epoch, Node: a.config.Self, Reason: reason, Failed: failed}
+	c := fsm.Command{Kind: fsm.KindRelease, Epoch: epoch, Node: a.config.Self, Reason: reason, Failed: failed}
 
 	a.update(func() {
 		a.lease.Abandon(epoch)
@@ -110,7 +111,7 @@ func (a *Authority) Release(ctx context.Context, reason string, failed bool) err
 
 	err = a.propose(ctx, c, released(epoch))
 
-	var rejection *Rejection
+	var rejection *fsm.Rejection
 	if err != nil && !errors.As(err, &rejection) {
 		// Nobody asks for it again: see finishRelease.
 		a.update(func() { a.unheardOf = c })
@@ -132,15 +133,15 @@ func (a *Authority) Leave() {
 // returns nil. A hold of 0 ends it; the next run of antlerd does that as soon as
 // it has a lease.
 func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
-	epoch, err := a.holding(KindHold)
+	epoch, err := a.holding(fsm.KindHold)
 	if err != nil {
 		return err
 	}
 
 	seq := a.number()
-	c := Command{Kind: KindHold, Epoch: epoch, Node: a.config.Self, HoldMS: d.Milliseconds(), Seq: seq}
+	c := fsm.Command{Kind: fsm.KindHold, Epoch: epoch, Node: a.config.Self, HoldMS: d.Milliseconds(), Seq: seq}
 
-	if err := a.propose(ctx, c, func(s State) bool { return s.Epoch == epoch && s.HoldSeq == seq }); err != nil {
+	if err := a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.HoldSeq == seq }); err != nil {
 		return err
 	}
 
@@ -152,7 +153,7 @@ func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 	// With a lease that is valid after the hold was recorded, no leader has
 	// decided on a grant before it, and each one knows of it from now on.
 	if d > 0 && !a.LeaseValid() {
-		return reject(ErrNotHolder, "hold epoch %d: the lease ended before it was recorded", epoch)
+		return fsm.Reject(fsm.ErrNotHolder, "hold epoch %d: the lease ended before it was recorded", epoch)
 	}
 
 	return nil
@@ -163,7 +164,7 @@ func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 func (a *Authority) SetTarget(ctx context.Context, node string) error {
 	epoch := a.known().Epoch
 
-	return a.propose(ctx, Command{Kind: KindSetTarget, Epoch: epoch, Node: node}, func(s State) bool {
+	return a.propose(ctx, fsm.Command{Kind: fsm.KindSetTarget, Epoch: epoch, Node: node}, func(s fsm.State) bool {
 		return s.Target == node || s.Epoch > epoch && s.Holder == node
 	})
 }
@@ -173,41 +174,41 @@ func (a *Authority) SetTarget(ctx context.Context, node string) error {
 // the holder may serve.
 func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error {
 	epoch := a.known().Epoch + 1
-	c := Command{Kind: resources.CommandForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
+	c := fsm.Command{Kind: fsm.KindForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
 
-	return a.propose(ctx, c, func(s State) bool { return s.Epoch == epoch && s.Holder == node })
+	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Holder == node })
 }
 
 // Restore grants the next epoch to a node that has metadata of the version at
 // hand, to form the cluster anew from it. It is refused as ForceGrant is.
 func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metadataID uint64, who, why string) error {
 	epoch := a.known().Epoch + 1
-	c := Command{
-		Kind: resources.CommandRestore, Epoch: epoch, Node: node, MetaVersion: metaVersion, MetadataID: metadataID,
+	c := fsm.Command{
+		Kind: fsm.KindRestore, Epoch: epoch, Node: node, MetaVersion: metaVersion, MetadataID: metadataID,
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
-	return a.propose(ctx, c, func(s State) bool { return s.Epoch == epoch && s.Holder == node })
+	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Holder == node })
 }
 
 // Discard gives up what only the node's replica has, so that it is filled from the
 // holder's. who and why are recorded.
 func (a *Authority) Discard(ctx context.Context, node, who, why string) error {
 	epoch := a.known().Epoch
-	c := Command{Kind: KindDiscard, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
+	c := fsm.Command{Kind: fsm.KindDiscard, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
 
-	return a.propose(ctx, c, func(s State) bool { return s.Epoch == epoch && s.Discard == node })
+	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Discard == node })
 }
 
 // MoveReplica has another node hold the replica of from, which isn't the holder. who and
 // why are recorded.
 func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) error {
-	c := Command{
-		Kind: KindMoveReplica, Epoch: a.known().Epoch, Peer: from, Node: to, ConsentID: rand.Text(),
+	c := fsm.Command{
+		Kind: fsm.KindMoveReplica, Epoch: a.known().Epoch, Peer: from, Node: to, ConsentID: rand.Text(),
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
-	return a.propose(ctx, c, func(s State) bool { return s.ConsentFor(to) == c.ConsentID })
+	return a.propose(ctx, c, func(s fsm.State) bool { return s.ConsentFor(to) == c.ConsentID })
 }
 
 // OtherReplica is the node beside this one that holds a replica, by the record as this node
@@ -227,28 +228,28 @@ func (a *Authority) Replaceable() bool {
 // RecordVersion records the meta version and the metadata's id that this node
 // serves. ErrOldVersion and ErrForeignMetadata mean that it must stop serving.
 func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error {
-	epoch, err := a.holding(KindRecordVersion)
+	epoch, err := a.holding(fsm.KindRecordVersion)
 	if err != nil {
 		return err
 	}
 
-	c := Command{Kind: KindRecordVersion, Epoch: epoch, Node: a.config.Self, MetaVersion: metaVersion, MetadataID: metadataID}
+	c := fsm.Command{Kind: fsm.KindRecordVersion, Epoch: epoch, Node: a.config.Self, MetaVersion: metaVersion, MetadataID: metadataID}
 
 	// Twice the same is accepted twice, so a rejection is one.
-	return a.propose(ctx, c, func(State) bool { return false })
+	return a.propose(ctx, c, func(fsm.State) bool { return false })
 }
 
 // AcceptVersion lets older or other metadata be started. who and why are
 // recorded.
 func (a *Authority) AcceptVersion(ctx context.Context, metaVersion, metadataID uint64, who, why string) error {
-	c := Command{
-		Kind: KindAcceptVersion, Epoch: a.known().Epoch, MetaVersion: metaVersion, MetadataID: metadataID,
+	c := fsm.Command{
+		Kind: fsm.KindAcceptVersion, Epoch: a.known().Epoch, MetaVersion: metaVersion, MetadataID: metadataID,
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
-	return a.propose(ctx, c, func(s State) bool {
+	return a.propose(ctx, c, func(s fsm.State) bool {
 		return s.MetaVersion == metaVersion && s.MetadataID == metadataID &&
-			slices.ContainsFunc(s.Audit, func(audit resources.Audit) bool { return audit.Kind == c.Kind && audit.At == c.At && audit.Who == who })
+			slices.ContainsFunc(s.Audit, func(audit fsm.Audit) bool { return audit.Kind == c.Kind && audit.At == c.At && audit.Who == who })
 	})
 }
 
@@ -280,7 +281,7 @@ func (a *Authority) MayServeUntil() time.Time {
 	return until
 }
 
-func (a *Authority) known() State {
+func (a *Authority) known() fsm.State {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 

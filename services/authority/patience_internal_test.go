@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -103,34 +102,6 @@ func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
 			require.NoError(t, next.conn.Close())
 		})
 	}
-}
-
-func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
-	n2 := newBusy(t)
-	own, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-
-	s := newStream(quorumParts{
-		listener: own, dial: n2.dial, client: &tls.Config{MinVersion: tls.VersionTLS13},
-		self:   Member{Name: "n1", RaftAddress: own.Addr().String()},
-		timing: timing.Default(),
-		voters: []Member{{Name: "n2", RaftAddress: n2.address}},
-	})
-
-	for range 3 {
-		_, err = s.Dial(raft.ServerAddress(n2.address), briefly)
-		require.ErrorContains(t, err, "no connection within")
-	}
-
-	<-n2.called
-	require.EqualValues(t, 1, n2.dialed.Load())
-
-	// Nor does the end wait for a voter that doesn't answer.
-	s.dialNoMore()
-
-	_, err = s.Dial(raft.ServerAddress(n2.address), time.Hour)
-	require.ErrorIs(t, err, net.ErrClosed)
-	require.NoError(t, s.Close())
 }
 
 // An antlerd that starts on a node whose master serves hasn't the time for it later.

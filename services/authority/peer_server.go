@@ -9,7 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/api/resources"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
 )
 
 // Caller tells who makes a call: the name in a node's certificate. It returns a
@@ -189,35 +190,35 @@ func (a *Authority) answerPropose(ctx context.Context, from string, r *antlerv1.
 	}
 
 	out := l.submit(ctx, from, r.GetCommand())
-	answer := &antlerv1.ProposeResponse{Index: out.index, Record: recordToWire(out.state)}
+	answer := &antlerv1.ProposeResponse{Index: out.Index, Record: recordToWire(out.State)}
 
-	if rejection := (*Rejection)(nil); errors.As(out.err, &rejection) {
+	if rejection := (*fsm.Rejection)(nil); errors.As(out.Err, &rejection) {
 		answer.RejectionCode, answer.RejectionDetail = string(rejection.Code), rejection.Detail
 
 		return answer, nil
 	}
 
-	if errors.Is(out.err, errNotLeader) {
+	if errors.Is(out.Err, errNotLeader) {
 		return &antlerv1.ProposeResponse{NotLeader: true}, nil
 	}
 
-	return answer, out.err
+	return answer, out.Err
 }
 
 // submit checks what only the leader can: who says it, and the lease.
-func (l *leadership) submit(ctx context.Context, from string, raw []byte) outcome {
-	c, err := DecodeCommand(raw)
+func (l *leadership) submit(ctx context.Context, from string, raw []byte) consensus.Result {
+	c, err := fsm.DecodeCommand(raw)
 	if err == nil {
 		err = l.admit(from, c)
 	}
 
 	if err != nil {
-		record, index := l.quorum.record.read()
+		record, index := l.quorum.FSM.Read()
 
-		return outcome{state: record, index: index, err: err}
+		return consensus.Result{State: record, Index: index, Err: err}
 	}
 
-	if c.Kind == resources.CommandForceGrant || c.Kind == resources.CommandRestore {
+	if c.Kind == fsm.KindForceGrant || c.Kind == fsm.KindRestore {
 		c.Term = l.term
 
 		return l.forced(ctx, c)
@@ -228,41 +229,41 @@ func (l *leadership) submit(ctx context.Context, from string, raw []byte) outcom
 
 // admit lets a node speak only for itself, nobody but this leader's own loop
 // consent or grant, and nobody force a grant while a lease may be valid.
-func (l *leadership) admit(from string, c Command) error {
+func (l *leadership) admit(from string, c fsm.Command) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, _ := l.quorum.record.read()
+	record, _ := l.quorum.FSM.Read()
 
 	switch c.Kind {
-	case KindConsent, KindGrant, KindClearTarget, KindReplaceStore:
-		return reject(ErrNotHolder, "%s is decided by the leader of the quorum, not proposed by %s", c.Kind, from)
-	case resources.CommandForceGrant, resources.CommandRestore:
+	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore:
+		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the leader of the quorum, not proposed by %s", c.Kind, from)
+	case fsm.KindForceGrant, fsm.KindRestore:
 		if !l.lease.MayGrant(l.now(), record) {
-			return reject(ErrLeaseRunning, "%s epoch %d on %s: %s may still serve: stop it first, or try again in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
+			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still serve: stop it first, or try again in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
 		}
 
 		// With another epoch the record will reject it.
 		l.lease.Close(c.Epoch - 1)
 
 		return nil
-	case KindSetTarget, KindAcceptVersion, KindDiscard, KindMoveReplica:
+	case fsm.KindSetTarget, fsm.KindAcceptVersion, fsm.KindDiscard, fsm.KindMoveReplica:
 		return nil
 	}
 
 	if c.Node != from {
-		return reject(ErrNotHolder, "%s for %s can't be proposed by %s", c.Kind, c.Node, from)
+		return fsm.Reject(fsm.ErrNotHolder, "%s for %s can't be proposed by %s", c.Kind, c.Node, from)
 	}
 
-	if c.Kind == KindRelease && !l.lease.Release(c.Epoch, c.Run) {
-		return reject(ErrStaleRun, "release epoch %d: antlerd on %s was started again since it said so", c.Epoch, from)
+	if c.Kind == fsm.KindRelease && !l.lease.Release(c.Epoch, c.Run) {
+		return fsm.Reject(fsm.ErrStaleRun, "release epoch %d: antlerd on %s was started again since it said so", c.Epoch, from)
 	}
 
 	return nil
 }
 
 // forced is a grant by a person's word; see grant.
-func (l *leadership) forced(ctx context.Context, c Command) outcome {
+func (l *leadership) forced(ctx context.Context, c fsm.Command) consensus.Result {
 	// The caller may hang up. The outcome must be heard all the same: while it is
 	// unknown the epoch stays closed, and its holder gets no renewal for the rest of
 	// the term. Only a state machine that is stuck takes longer than this.
@@ -270,7 +271,7 @@ func (l *leadership) forced(ctx context.Context, c Command) outcome {
 	defer cancel()
 
 	out := l.apply(ctx, c)
-	l.reopenIfRefused(c.Epoch-1, out.err)
+	l.reopenIfRefused(c.Epoch-1, out.Err)
 
 	return out
 }

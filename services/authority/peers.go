@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/authority/consensus"
 	"antler/services/timing"
 )
 
@@ -28,7 +29,7 @@ const window = 64 << 10
 // peers are the connections to the other nodes' PeerService.
 type peers struct {
 	tls     *tls.Config
-	dial    dial
+	dial    consensus.DialFunc
 	timing  timing.Timing
 	members map[string]string // address by name
 
@@ -116,7 +117,7 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(credentials.NewTLS(config)),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return p.dial.within(ctx, p.timing.ConnectTimeout, address)
+			return p.dial.WithTimeout(ctx, p.timing.ConnectTimeout, address)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			// A node that comes back is called again within a second.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/authority/fsm"
 )
 
 // proposeAgain is the pause before a proposal that reached no leader, or whose
@@ -18,7 +19,7 @@ const proposeAgain = 100 * time.Millisecond
 // when that ends first. Then it is unknown whether the command was, or will be,
 // applied. A command is proposed again while its outcome is unknown, so it must
 // be one that does no harm twice.
-func (a *Authority) propose(ctx context.Context, c Command, done func(State) bool) error {
+func (a *Authority) propose(ctx context.Context, c fsm.Command, done func(fsm.State) bool) error {
 	raw, err := c.Encode()
 	if err != nil {
 		return err
@@ -91,7 +92,7 @@ func (a *Authority) callPropose(ctx context.Context, to string, raw []byte) (*an
 }
 
 // proposed takes over the record after the command, and says how it went.
-func (a *Authority) proposed(answer *antlerv1.ProposeResponse, done func(State) bool) error {
+func (a *Authority) proposed(answer *antlerv1.ProposeResponse, done func(fsm.State) bool) error {
 	record := recordFromWire(answer.GetRecord())
 
 	a.mu.Lock()
@@ -102,5 +103,5 @@ func (a *Authority) proposed(answer *antlerv1.ProposeResponse, done func(State) 
 		return nil
 	}
 
-	return &Rejection{Code: Code(answer.GetRejectionCode()), Detail: answer.GetRejectionDetail()}
+	return &fsm.Rejection{Code: fsm.Code(answer.GetRejectionCode()), Detail: answer.GetRejectionDetail()}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"go.uber.org/zap"
+
+	"antler/services/authority/fsm"
 )
 
 // finishRelease has recorded what Release could not, as soon as the quorum answers. This node stopped serving
@@ -20,7 +22,7 @@ func (a *Authority) finishRelease(ctx context.Context) error {
 				a.config.Logger.Warn("release", zap.Error(err))
 			}
 
-			a.update(func() { a.unheardOf = Command{} })
+			a.update(func() { a.unheardOf = fsm.Command{} })
 
 			continue
 		}
@@ -34,14 +36,14 @@ func (a *Authority) finishRelease(ctx context.Context) error {
 }
 
 // releaseOwed returns the release that the quorum has not answered, if there is one that still matters.
-func (a *Authority) releaseOwed() (Command, bool) {
+func (a *Authority) releaseOwed() (fsm.Command, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.unheardOf, a.unheardOf.Kind == KindRelease && a.record.Epoch == a.unheardOf.Epoch && a.record.Holder != ""
+	return a.unheardOf, a.unheardOf.Kind == fsm.KindRelease && a.record.Epoch == a.unheardOf.Epoch && a.record.Holder != ""
 }
 
 // released tells whether nobody holds the epoch any more.
-func released(epoch uint64) func(State) bool {
-	return func(s State) bool { return s.Epoch > epoch || s.Holder == "" }
+func released(epoch uint64) func(fsm.State) bool {
+	return func(s fsm.State) bool { return s.Epoch > epoch || s.Holder == "" }
 }

@@ -11,6 +11,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
+	"antler/services/authority/lease"
 )
 
 // renewForever sends this node's renewals to the leader until ctx ends.
@@ -91,7 +92,7 @@ func (a *Authority) follow(leader string, answer *antlerv1.RenewResponse) {
 	a.mu.Unlock()
 
 	if q != nil && answer.GetTerm() != 0 && answer.GetLeader() == leader {
-		q.follow(leader, answer.GetTerm())
+		q.ObserveLeader(leader, answer.GetTerm())
 	}
 }
 
@@ -110,8 +111,8 @@ func (a *Authority) request(to string) *antlerv1.RenewRequest {
 		request.Epoch = a.record.Epoch
 	}
 
-	if a.quorum != nil && a.quorum.leader() == to {
-		request.Term = a.quorum.raft.CurrentTerm()
+	if a.quorum != nil && a.quorum.Leader() == to {
+		request.Term = a.quorum.Raft.CurrentTerm()
 	}
 
 	return request
@@ -129,7 +130,7 @@ func (a *Authority) knownLeader() string {
 	defer a.mu.Unlock()
 
 	if a.quorum != nil {
-		if leader := a.quorum.leader(); leader != "" {
+		if leader := a.quorum.Leader(); leader != "" {
 			return leader
 		}
 	}
@@ -194,7 +195,7 @@ func (a *Authority) see(m *antlerv1.MemberView, now time.Time) (news bool) {
 		return news
 	}
 
-	view := NodeView{LastSeen: now.Add(-m.GetAge().AsDuration()), Report: reportFromWire(m.GetReport())}
+	view := lease.NodeView{LastSeen: now.Add(-m.GetAge().AsDuration()), Report: reportFromWire(m.GetReport())}
 	was, known := a.nodes[name]
 	a.nodes[name] = view
 
@@ -260,12 +261,12 @@ func (a *Authority) answerRenew(ctx context.Context, from string, request *antle
 	}
 
 	l.note(from, report, wallFromWire(request.GetTime()))
-	l.quorum.transport.follows(raft.ServerID(from), request.GetTerm())
+	l.quorum.Transport.AckHeartbeat(raft.ServerID(from), request.GetTerm())
 
 	answer := l.view(a.config)
 	answer.Leader, answer.Renewed = a.config.Self, renewed
 
-	if l.quorum.leads(l.term) {
+	if l.quorum.IsLeaderInTerm(l.term) {
 		answer.Term = l.term
 	}
 
@@ -300,7 +301,7 @@ func (a *Authority) elected() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.quorum != nil && a.quorum.raft.State() == raft.Leader
+	return a.quorum != nil && a.quorum.Raft.State() == raft.Leader
 }
 
 // leadership returns this node's term as the leader, or nil and who leads as far
@@ -324,7 +325,7 @@ func (l *leadership) renew(node string, epoch, run uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, _ := l.quorum.record.read()
+	record, _ := l.quorum.FSM.Read()
 
 	return record.Epoch == epoch && record.Holder == node && l.lease.Renew(l.now(), epoch, run)
 }
@@ -336,9 +337,9 @@ func (l *leadership) note(node string, r resources.Report, clock time.Time) {
 
 	before := l.nodes[node]
 	now := l.now()
-	l.nodes[node] = NodeView{LastSeen: now, Report: r, Clock: clock}
+	l.nodes[node] = lease.NodeView{LastSeen: now, Report: r, Clock: clock}
 
-	if !before.alive(now, l.timing) || before.Report.Replica != r.Replica || before.Report.Leaving != r.Leaving || before.Report.Guard != r.Guard {
+	if !before.Alive(now, l.timing) || before.Report.Replica != r.Replica || before.Report.Leaving != r.Leaving || before.Report.Guard != r.Guard {
 		l.wake()
 	}
 }
@@ -348,17 +349,17 @@ func (l *leadership) view(c Config) *antlerv1.RenewResponse {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, index := l.quorum.record.read()
+	record, index := l.quorum.FSM.Read()
 	answer := &antlerv1.RenewResponse{Index: index, Record: recordToWire(record), Reason: l.reason}
 	now := l.now()
 
-	if holder := l.nodes[record.Holder]; holder.alive(now, l.timing) && !holder.Clock.IsZero() {
+	if holder := l.nodes[record.Holder]; holder.Alive(now, l.timing) && !holder.Clock.IsZero() {
 		answer.Time = timestamppb.New(holder.Clock.Add(now.Sub(holder.LastSeen)))
 	}
 
 	for _, m := range c.Members {
 		n := l.nodes[m.Name]
-		answer.Members = append(answer.Members, viewToWire(m.Name, n, now, n.alive(now, l.timing)))
+		answer.Members = append(answer.Members, viewToWire(m.Name, n, now, n.Alive(now, l.timing)))
 	}
 
 	return answer

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
 )
 
 // A voter that has lost its store may have promised what it no longer knows: a
@@ -45,7 +47,7 @@ func (a *Authority) Replacement(ctx context.Context, node string) (Replacement, 
 // old one, which is given up for good; who and why are recorded.
 func (a *Authority) ReplaceStore(ctx context.Context, node, forget, who, why string) error {
 	if forget == "" {
-		return reject(ErrCannotReplace, "replace %s: name the store to forget", node)
+		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: name the store to forget", node)
 	}
 
 	_, err := a.askReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node, Forget: forget, Who: who, Why: why})
@@ -80,7 +82,7 @@ func replacementFrom(node string, answer *antlerv1.ReplaceStoreResponse) (Replac
 		return found, nil
 	}
 
-	return found, &Rejection{Code: ErrCannotReplace, Detail: answer.GetRefused()}
+	return found, &fsm.Rejection{Code: fsm.ErrCannotReplace, Detail: answer.GetRefused()}
 }
 
 // answerReplace looks, and goes through the steps if the request names the store
@@ -98,7 +100,7 @@ func (a *Authority) answerReplace(ctx context.Context, request *antlerv1.Replace
 
 	answer := &antlerv1.ReplaceStoreResponse{OldStore: found.Old, NewStore: found.New}
 
-	if rejection := (*Rejection)(nil); errors.As(err, &rejection) {
+	if rejection := (*fsm.Rejection)(nil); errors.As(err, &rejection) {
 		answer.Refused = rejection.Detail
 
 		return answer, nil
@@ -120,31 +122,31 @@ func (a *Authority) replaceable(ctx context.Context, l *leadership, node string)
 
 	i := slices.IndexFunc(voters, func(m Member) bool { return m.Name == node })
 	if i < 0 {
-		return found, reject(ErrCannotReplace, "replace %s: it is no voter, so it has no memory of the quorum: just start it", node)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is no voter, so it has no memory of the quorum: just start it", node)
 	}
 
 	if found.Old == "" {
-		return found, reject(ErrCannotReplace, "replace %s: it has not voted yet, so it has lost nothing: see \"antlerctl voters\"", node)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it has not voted yet, so it has lost nothing: see \"antlerctl voters\"", node)
 	}
 
 	if node == a.config.Self {
-		return found, reject(ErrCannotReplace, "replace %s: it leads the quorum, so it has lost nothing: %s", node, replaceFirst)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it leads the quorum, so it has lost nothing: %s", node, replaceFirst)
 	}
 
 	answer, err := a.hello(ctx, voters[i], patient)
 	if err != nil {
-		return found, reject(ErrCannotReplace, "replace %s: it does not answer (%v): start it with the configuration of the node that it replaces", node, err)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it does not answer (%v): start it with the configuration of the node that it replaces", node, err)
 	}
 
 	found.New = answer.GetIncarnation()
 
 	switch {
 	case found.New == "":
-		return found, reject(ErrCannotReplace, "replace %s: its store cannot be used, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store cannot be used, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
 	case found.New == found.Old && l.counts(node):
-		return found, reject(ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceFirst)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceFirst)
 	case answer.GetTakenPart() && found.New != found.Old:
-		return found, reject(ErrCannotReplace, "replace %s: its store %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd", node, found.New, a.config.Dir)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd", node, found.New, a.config.Dir)
 	}
 
 	return found, a.othersReady(ctx, l, node)
@@ -152,7 +154,7 @@ func (a *Authority) replaceable(ctx context.Context, l *leadership, node string)
 
 // counts reports whether the node votes in Raft's configuration.
 func (l *leadership) counts(node string) bool {
-	return slices.ContainsFunc(l.quorum.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
+	return slices.ContainsFunc(l.quorum.Raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
 		return string(s.ID) == node && s.Suffrage == raft.Voter
 	})
 }
@@ -175,7 +177,7 @@ func (a *Authority) othersReady(ctx context.Context, l *leadership, node string)
 		}
 
 		if err != nil {
-			return reject(ErrCannotReplace, "replace %s: %s must be there, and isn't (%v): every other voter has to forget the old store", node, m.Name, err)
+			return fsm.Reject(fsm.ErrCannotReplace, "replace %s: %s must be there, and isn't (%v): every other voter has to forget the old store", node, m.Name, err)
 		}
 	}
 
@@ -186,18 +188,18 @@ func (a *Authority) othersReady(ctx context.Context, l *leadership, node string)
 func (a *Authority) replace(ctx context.Context, l *leadership, found Replacement, request *antlerv1.ReplaceStoreRequest) error {
 	// Once it is forgotten here, nobody can name another one.
 	if request.GetForget() != found.Old && found.Old != found.New {
-		return reject(ErrCannotReplace, "replace %s: its old store is %s, not %s: look again before you decide", found.Node, found.Old, request.GetForget())
+		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: its old store is %s, not %s: look again before you decide", found.Node, found.Old, request.GetForget())
 	}
 
-	signed := l.apply(ctx, Command{
-		Kind: KindReplaceStore, Node: found.Node, Who: request.GetWho(), Why: request.GetWhy(), At: a.config.Now().Unix(),
+	signed := l.apply(ctx, fsm.Command{
+		Kind: fsm.KindReplaceStore, Node: found.Node, Who: request.GetWho(), Why: request.GetWhy(), At: a.config.Now().Unix(),
 	})
-	if signed.err != nil {
-		return signed.err
+	if signed.Err != nil {
+		return signed.Err
 	}
 
 	id := raft.ServerID(found.Node)
-	if err := committed(ctx, l.quorum.raft.RemoveServer(id, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(id, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("take %s out of the quorum: %w", found.Node, err)
 	}
 
@@ -221,7 +223,7 @@ func (a *Authority) admitVoter(ctx context.Context, l *leadership, name string) 
 		return err
 	}
 
-	if err := committed(ctx, l.quorum.raft.AddVoter(raft.ServerID(name), address, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, l.quorum.Raft.AddVoter(raft.ServerID(name), address, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("take %s into the quorum: %w", name, err)
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 // TestReplaceALostStore: a voter that came back without its memory gets its vote
@@ -32,7 +33,7 @@ func TestReplaceALostStore(t *testing.T) {
 	require.False(t, s.Voting)
 
 	_, err := c.nodes["n1"].Replacement(c.ctx(), "n2")
-	require.ErrorIs(t, err, authority.ErrCannotReplace)
+	require.ErrorIs(t, err, fsm.ErrCannotReplace)
 	require.ErrorContains(t, err, "so it has lost nothing: to put another machine in its place, power this one off for good")
 
 	// Who leads may have found it gone, and tries again in a moment.
@@ -46,8 +47,8 @@ func TestReplaceALostStore(t *testing.T) {
 	require.NotEqual(t, found.Old, found.New)
 
 	err = c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.New, "ann", "new disk")
-	require.ErrorIs(t, err, authority.ErrCannotReplace, "it must be the old store that is named")
-	require.ErrorIs(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "", ""), authority.ErrCannotReplace, "nobody signed")
+	require.ErrorIs(t, err, fsm.ErrCannotReplace, "it must be the old store that is named")
+	require.ErrorIs(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "", ""), fsm.ErrCannotReplace, "nobody signed")
 
 	require.NoError(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "ann", "new disk"))
 	s = c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool {
@@ -101,6 +102,6 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	})
 
 	_, err := c.nodes["n1"].Replacement(c.ctx(), "n3")
-	require.ErrorIs(t, err, authority.ErrCannotReplace)
+	require.ErrorIs(t, err, fsm.ErrCannotReplace)
 	require.ErrorContains(t, err, "n5 must be there")
 }

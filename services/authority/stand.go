@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+
+	"antler/services/authority/consensus"
 )
 
 // When the leader dies, Raft needs one to three heartbeat timeouts to replace it: each
@@ -25,7 +27,7 @@ type silence struct {
 }
 
 // standForever looks after the leader until ctx ends.
-func (a *Authority) standForever(ctx context.Context, q *quorum) {
+func (a *Authority) standForever(ctx context.Context, q *consensus.Node) {
 	timing := a.config.Timing
 	// The others are asked early, so that their answers are there in time.
 	AskAfter := timing.AskAfter()
@@ -55,35 +57,35 @@ func (a *Authority) standForever(ctx context.Context, q *quorum) {
 }
 
 // silence since the last sign of a leader: of Raft's, or an answer to a renewal.
-func (a *Authority) silence(q *quorum) silence {
+func (a *Authority) silence(q *consensus.Node) silence {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	heard := a.answered
-	if contact := q.raft.LastContact(); contact.After(heard) {
+	if contact := q.Raft.LastContact(); contact.After(heard) {
 		heard = contact
 	}
 
-	return silence{heard, q.raft.CurrentTerm()}
+	return silence{heard, q.Raft.CurrentTerm()}
 }
 
 // wouldStop reports whether this node serves, and follows a leader without which it can't.
-func (a *Authority) wouldStop(q *quorum) bool {
+func (a *Authority) wouldStop(q *consensus.Node) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch) && q.raft.State() == raft.Follower
+	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch) && q.Raft.State() == raft.Follower
 }
 
 // othersAnswer reports whether this node and those that answer it are a quorum, without
 // the leader: a node that is cut off from all has nothing to gain, and would come back
 // with a term that deposes the leader which the others have. They are asked what Raft
 // asks before an election; it changes nothing at who answers.
-func (a *Authority) othersAnswer(ctx context.Context, q *quorum) bool {
+func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.config.Timing.RaftHeartbeat)
 	defer cancel()
 
-	voters, leader := q.voters(), q.leader()
+	voters, leader := q.Voters(), q.Leader()
 	answers := make(chan error, len(voters))
 	asked := 0
 
@@ -91,7 +93,7 @@ func (a *Authority) othersAnswer(ctx context.Context, q *quorum) bool {
 		if name := string(v.ID); name != a.config.Self && name != leader {
 			asked++
 
-			go func() { answers <- q.askForVote(v) }()
+			go func() { answers <- q.PreVote(v) }()
 		}
 	}
 
@@ -115,27 +117,9 @@ func (a *Authority) othersAnswer(ctx context.Context, q *quorum) bool {
 	return true
 }
 
-// askForVote asks whether the voter would vote for this node. It says no as long as it
-// hears the leader: what counts is that it answers, and is in no later term, in which it
-// may have voted. That its log isn't longer than this node's isn't known: if it is, the
-// leader is deposed, and this node not elected.
-func (q *quorum) askForVote(v raft.Server) error {
-	index, term := q.raft.LastIndex(), q.raft.CurrentTerm()
-
-	var answer raft.RequestPreVoteResponse
-
-	err := q.transport.RequestPreVote(v.ID, v.Address,
-		&raft.RequestPreVoteRequest{RPCHeader: q.header(), Term: term, LastLogIndex: index}, &answer)
-	if err == nil && answer.Term > term {
-		err = fmt.Errorf("%s is in term %d, this node in %d", v.ID, answer.Term, term)
-	}
-
-	return err
-}
-
 // staysSilent waits until LeaderSilence is over, and reports whether nothing was heard and
 // this node still follows. If it doesn't, its Raft has begun an election of its own.
-func (a *Authority) staysSilent(ctx context.Context, q *quorum, is silence) bool {
+func (a *Authority) staysSilent(ctx context.Context, q *consensus.Node, is silence) bool {
 	timer := time.NewTimer(a.config.Timing.LeaderSilence - a.config.Now().Sub(is.heard))
 	defer timer.Stop()
 
@@ -149,12 +133,12 @@ func (a *Authority) staysSilent(ctx context.Context, q *quorum, is silence) bool
 }
 
 // stand for election, without asking first whether anybody would vote for this node.
-func (a *Authority) stand(q *quorum) bool {
-	leader := q.leader()
+func (a *Authority) stand(q *consensus.Node) bool {
+	leader := q.Leader()
 	a.config.Logger.Info("standing for election: the leader of the quorum is silent, and the lease would end", zap.String("leader", leader))
 
-	err := q.transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
-		&raft.TimeoutNowRequest{RPCHeader: q.header()}, &raft.TimeoutNowResponse{})
+	err := q.Transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
+		&raft.TimeoutNowRequest{RPCHeader: q.Header()}, &raft.TimeoutNowResponse{})
 	if err != nil {
 		a.config.Logger.Warn("stand for election", zap.Error(fmt.Errorf("tell this node's own Raft to stand: %w", err)))
 
@@ -171,7 +155,7 @@ func (a *Authority) stand(q *quorum) bool {
 
 // hearAgain asks the leader in whose place this node stood whether it answers, each
 // UnheardFor. Until it does, it shall not lead again: it would be deposed again.
-func (a *Authority) hearAgain(q *quorum) {
+func (a *Authority) hearAgain(q *consensus.Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -182,9 +166,9 @@ func (a *Authority) hearAgain(q *quorum) {
 
 	a.unheardAt = a.config.Now()
 
-	for _, v := range q.voters() {
+	for _, v := range q.Voters() {
 		if string(v.ID) == unheard {
-			go func() { a.heardAgain(unheard, q.askForVote(v)) }()
+			go func() { a.heardAgain(unheard, q.PreVote(v)) }()
 		}
 	}
 }
@@ -196,8 +180,4 @@ func (a *Authority) heardAgain(name string, err error) {
 	if err == nil && a.unheard == name {
 		a.unheard = ""
 	}
-}
-
-func (q *quorum) header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(q.self.Name), Addr: []byte(q.self.RaftAddress)}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"antler/api/resources"
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 )
 
 // Status is what this node knows now. until is when it will be another one
@@ -18,10 +20,12 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 	t := a.config.Timing
 	r := a.record.Clone()
 	s = resources.AuthorityStatusSpec{
-		Phase: r.Phase, ConsentID: r.ConsentID, ClusterID: r.ClusterID,
+		Phase: resources.AuthorityPhase(r.Phase), ConsentID: r.ConsentID, ClusterID: r.ClusterID,
 		Epoch: r.Epoch, Holder: r.Holder, LastHolder: r.LastHolder, Target: r.Target, Discard: r.Discard, Hold: r.HoldFor(),
 		Replicas: r.Replicas, Moves: r.Moves, UpToDate: r.UpToDate, Formatted: r.Formatted(),
-		MetaVersion: r.MetaVersion, MetadataID: r.MetadataID, GiveUps: r.GiveUps, Audit: r.Audit, Guards: r.Guards,
+		MetaVersion: r.MetaVersion, MetadataID: r.MetadataID, Audit: auditStatus(r.Audit),
+		GiveUps: convertMap(r.GiveUps, func(g fsm.GiveUp) resources.GiveUp { return resources.GiveUp(g) }),
+		Guards:  convertMap(r.Guards, func(g fsm.Guard) resources.Guard { return resources.Guard(g) }),
 
 		Self:       a.config.Self,
 		IsHolder:   a.holds(),
@@ -58,6 +62,16 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 	return s, next(now, ends)
 }
 
+// auditStatus converts the audit trail to the resource's type.
+func auditStatus(trail []fsm.Audit) []resources.Audit {
+	var out []resources.Audit
+	for _, a := range trail {
+		out = append(out, resources.Audit{Kind: resources.CommandKind(a.Kind), Node: a.Node, Epoch: a.Epoch, Who: a.Who, Why: a.Why, At: a.At})
+	}
+
+	return out
+}
+
 // mayInherit reports whether a lease that the last run got may be the one that
 // counts: nothing is known yet, or this node is the holder and has not asked for a
 // lease of its own before. The lock is held.
@@ -91,7 +105,7 @@ func (a *Authority) member(m Member, haveQuorum bool) resources.MemberStatus {
 
 // lastSeen is told only of a node that isn't alive: of the others it would be old as
 // soon as it is written, and everybody who watches would wake up for it.
-func lastSeen(n NodeView, alive bool) time.Time {
+func lastSeen(n lease.NodeView, alive bool) time.Time {
 	if alive {
 		return time.Time{}
 	}

@@ -11,6 +11,9 @@ import (
 	"sync"
 
 	"go.uber.org/zap"
+
+	"antler/services/authority/consensus"
+	"antler/services/authority/lease"
 )
 
 // countRun of a voter, in what it remembers of its store.
@@ -31,7 +34,7 @@ func (a *Authority) countRun() (identity, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.identity.Run, a.sequence = id.Run, NewSequence(id.Run)
+	a.identity.Run, a.sequence = id.Run, lease.NewSequence(id.Run)
 
 	return id, nil
 }
@@ -63,18 +66,18 @@ func (a *Authority) setAside() error {
 }
 
 // openStore opens a voter's store, which from then on is known by its identity.
-func (a *Authority) openStore(id identity) (store, error) {
+func (a *Authority) openStore(id identity) (consensus.Store, error) {
 	// Before it has taken part there is nothing to remember. What a power cut
 	// left of the first attempt is made again.
 	if id.Roster == nil {
-		if err := os.RemoveAll(filepath.Join(a.config.Dir, logFile)); err != nil {
-			return store{}, fmt.Errorf("start with a new Raft log: %w", err)
+		if err := os.RemoveAll(filepath.Join(a.config.Dir, consensus.LogFile)); err != nil {
+			return consensus.Store{}, fmt.Errorf("start with a new Raft log: %w", err)
 		}
 	}
 
-	s, err := openStore(a.config.Dir, newRaftLogger(a.config.Logger))
+	s, err := consensus.OpenStore(a.config.Dir, consensus.NewLogger(a.config.Logger))
 	if err != nil {
-		return store{}, err
+		return consensus.Store{}, err
 	}
 
 	a.mu.Lock()
@@ -109,41 +112,42 @@ func (a *Authority) vote(ctx context.Context, id identity) error {
 		if ctx.Err() == nil {
 			a.doNotVote(err)
 
-			return s.close()
+			return s.Close()
 		}
 
-		return errors.Join(a.config.Listener.Close(), s.close())
+		return errors.Join(a.config.Listener.Close(), s.Close())
 	}
 
-	q, err := a.parts().join(s)
+	q, err := a.parts().Start(s)
 	if err != nil {
 		a.doNotVote(err)
 
-		return s.close()
+		return s.Close()
 	}
 
 	a.update(func() {
 		a.quorum = q
-		a.learn(q.record.read())
+		a.learn(q.FSM.Read())
 	})
 
 	var wg sync.WaitGroup
 
 	wg.Go(func() { a.standForever(ctx, q) })
 	a.lead(ctx, q)
-	q.stream.dialNoMore() // who stands would wait for a connection
+	q.StopDialing() // who stands would wait for a connection
 	wg.Wait()
 
 	a.update(func() { a.quorum = nil })
 
-	return q.leave()
+	return q.Shutdown()
 }
 
-func (a *Authority) parts() quorumParts {
-	return quorumParts{
-		self: a.self, members: a.config.Members, voters: a.voters(), dir: a.config.Dir, timing: a.config.Timing,
-		listener: a.config.Listener, server: a.config.ServerTLS, client: a.config.ClientTLS, dial: a.config.Dial,
-		logger: a.config.Logger, changed: a.applied,
+func (a *Authority) parts() consensus.Config {
+	return consensus.Config{
+		Self: a.self.raftPeer(), Members: raftPeers(a.config.Members), Voters: raftPeers(a.voters()),
+		Dir: a.config.Dir, Timing: a.config.Timing,
+		Listener: a.config.Listener, ServerTLS: a.config.ServerTLS, ClientTLS: a.config.ClientTLS, Dial: a.config.Dial,
+		Logger: a.config.Logger, OnChange: a.applied,
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/authority/consensus"
+	"antler/services/authority/fsm"
 )
 
 // Who votes is Raft's own configuration. It begins with what the configuration of all
@@ -69,7 +71,7 @@ func (a *Authority) askVoters(ctx context.Context, request *antlerv1.AlignVoters
 
 	change := VoterChange{answer.GetVoters(), answer.GetJoin(), answer.GetLeave()}
 	if answer.GetRefused() != "" {
-		return change, &Rejection{Code: ErrCannotChangeVoters, Detail: answer.GetRefused()}
+		return change, &fsm.Rejection{Code: fsm.ErrCannotChangeVoters, Detail: answer.GetRefused()}
 	}
 
 	return change, nil
@@ -98,7 +100,7 @@ func (a *Authority) answerVoters(ctx context.Context, request *antlerv1.AlignVot
 
 	answer := &antlerv1.AlignVotersResponse{Join: change.Join, Leave: change.Leave, Voters: l.voterNames()}
 
-	if rejection := (*Rejection)(nil); errors.As(err, &rejection) {
+	if rejection := (*fsm.Rejection)(nil); errors.As(err, &rejection) {
 		answer.Refused = rejection.Detail
 
 		return answer, nil
@@ -125,12 +127,12 @@ func (a *Authority) alignVoters(ctx context.Context, l *leadership, change Voter
 func (a *Authority) handOver(ctx context.Context, l *leadership, to []string) error {
 	failed := fmt.Errorf("%s leads the quorum and is to leave it, and none of %s can lead", a.config.Self, strings.Join(to, ", "))
 
-	for _, v := range l.quorum.voters() {
+	for _, v := range l.quorum.Voters() {
 		if !slices.Contains(to, string(v.ID)) {
 			continue
 		}
 
-		err := committed(ctx, l.quorum.raft.LeadershipTransferToServer(v.ID, v.Address))
+		err := consensus.Await(ctx, l.quorum.Raft.LeadershipTransferToServer(v.ID, v.Address))
 		if err == nil {
 			return nil
 		}
@@ -163,7 +165,7 @@ func (l *leadership) difference(wanted []string) VoterChange {
 // voterNames are those of the quorum, sorted.
 func (l *leadership) voterNames() []string {
 	var names []string
-	for _, v := range l.quorum.voters() {
+	for _, v := range l.quorum.Voters() {
 		names = append(names, string(v.ID))
 	}
 

@@ -10,6 +10,7 @@ import (
 
 	"antler/api/resources"
 	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 // configure gives a node another configuration, and starts it again.
@@ -47,7 +48,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.await("n3", "votes again", votes)
 
 	_, err := c.nodes["n3"].VoterChange(c.ctx())
-	require.ErrorIs(t, err, authority.ErrCannotChangeVoters, "n1 and n2 don't know the new ones yet")
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "n1 and n2 don't know the new ones yet")
 
 	c.configure("n2", five)
 	c.await("n2", "votes again", votes)
@@ -60,13 +61,13 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	require.Equal(t, authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n5", "n6"}}, change)
 
 	_, err = c.nodes["n2"].ChangeVoters(c.ctx(), "", "")
-	require.ErrorIs(t, err, authority.ErrCannotChangeVoters, "nobody signed")
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "nobody signed")
 
 	// A vote that nobody could ask for would count against the rest.
 	c.network.close(five[3].RaftAddress, true)
 
 	change, err = c.nodes["n2"].ChangeVoters(c.ctx(), "ann", "more plugs to pull")
-	require.ErrorIs(t, err, authority.ErrCannotChangeVoters)
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters)
 	require.ErrorContains(t, err, "n5 has not got the log of the quorum")
 	require.Equal(t, []string{"n1", "n2", "n3"}, change.Voters)
 
@@ -156,7 +157,7 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	c.await("n1", "votes again", votes)
 
 	_, err = c.nodes["n1"].ChangeVoters(c.ctx(), "ann", "more")
-	require.ErrorIs(t, err, authority.ErrCannotChangeVoters)
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters)
 	require.ErrorContains(t, err, "of n6 has taken part before and was given up")
 
 	c.configure("n6", three)

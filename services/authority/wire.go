@@ -8,11 +8,13 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 )
 
 // recordToWire and recordFromWire translate between the record and the API.
 
-func recordToWire(s State) *antlerv1.Record {
+func recordToWire(s fsm.State) *antlerv1.Record {
 	out := &antlerv1.Record{
 		Phase: string(s.Phase), ConsentId: s.ConsentID, ClusterId: s.ClusterID, Replicas: s.Replicas,
 		Epoch: s.Epoch, Holder: s.Holder, LastHolder: s.LastHolder, Target: s.Target,
@@ -37,36 +39,33 @@ func recordToWire(s State) *antlerv1.Record {
 	return out
 }
 
-func recordFromWire(r *antlerv1.Record) State {
-	s := State{
-		Phase: resources.AuthorityPhase(r.GetPhase()), ConsentID: r.GetConsentId(), ClusterID: r.GetClusterId(), Replicas: r.GetReplicas(),
+func recordFromWire(r *antlerv1.Record) fsm.State {
+	s := fsm.State{
+		Phase: fsm.Phase(r.GetPhase()), ConsentID: r.GetConsentId(), ClusterID: r.GetClusterId(), Replicas: r.GetReplicas(),
 		Epoch: r.GetEpoch(), Holder: r.GetHolder(), LastHolder: r.GetLastHolder(), Target: r.GetTarget(),
 		HoldMS: r.GetHold().AsDuration().Milliseconds(), HoldSeq: r.GetHoldSeq(),
 		UpToDate: r.GetUpToDate(), Observed: r.GetObserved(), MetaVersion: r.GetMetaVersion(), MetadataID: r.GetMetadataId(),
 		Discard: r.GetDiscard(), Consents: r.GetConsents(), Moves: int(r.GetMoves()),
-	}
-
-	for n, g := range r.GetGiveUps() {
-		s.GiveUps = with(s.GiveUps, n, resources.GiveUp{Epoch: g.GetEpoch(), Failed: g.GetFailed(), Reason: g.GetReason(), Streak: int(g.GetStreak())})
-	}
-
-	for n, g := range r.GetGuards() {
-		s.Guards = with(s.Guards, n, guardFromWire(g))
+		GiveUps: convertMap(r.GetGiveUps(), giveUpFromWire), Guards: convertMap(r.GetGuards(), guardFromWire),
 	}
 
 	for _, a := range r.GetAudit() {
-		s.Audit = append(s.Audit, resources.Audit{Kind: resources.CommandKind(a.GetKind()), Node: a.GetNode(), Epoch: a.GetEpoch(), Who: a.GetWho(), Why: a.GetWhy(), At: a.GetAt()})
+		s.Audit = append(s.Audit, fsm.Audit{Kind: fsm.Kind(a.GetKind()), Node: a.GetNode(), Epoch: a.GetEpoch(), Who: a.GetWho(), Why: a.GetWhy(), At: a.GetAt()})
 	}
 
 	return s
 }
 
-func guardToWire(g resources.Guard) *antlerv1.Guard {
+func giveUpFromWire(g *antlerv1.GiveUp) fsm.GiveUp {
+	return fsm.GiveUp{Epoch: g.GetEpoch(), Failed: g.GetFailed(), Reason: g.GetReason(), Streak: int(g.GetStreak())}
+}
+
+func guardToWire(g fsm.Guard) *antlerv1.Guard {
 	return &antlerv1.Guard{Boot: g.Boot, Ttl: durationpb.New(g.TTL()), Dead: g.Dead}
 }
 
-func guardFromWire(g *antlerv1.Guard) resources.Guard {
-	return resources.Guard{Boot: g.GetBoot(), TTLMS: g.GetTtl().AsDuration().Milliseconds(), Dead: g.GetDead()}
+func guardFromWire(g *antlerv1.Guard) fsm.Guard {
+	return fsm.Guard{Boot: g.GetBoot(), TTLMS: g.GetTtl().AsDuration().Milliseconds(), Dead: g.GetDead()}
 }
 
 func reportToWire(r resources.Report) *antlerv1.NodeReport {
@@ -75,7 +74,7 @@ func reportToWire(r resources.Report) *antlerv1.NodeReport {
 		Services:  r.Services,
 		Leaving:   r.Leaving,
 		Addresses: r.Addresses, AddressError: r.AddressError, StateError: r.StateError,
-		Guard: guardToWire(r.Guard), Unheard: r.Unheard, ClockAhead: durationpb.New(r.ClockAhead),
+		Guard: guardToWire(fsm.Guard(r.Guard)), Unheard: r.Unheard, ClockAhead: durationpb.New(r.ClockAhead),
 		Replica: &antlerv1.ReplicaReport{
 			Phase: r.Replica.Phase, Role: r.Replica.Role, Disk: r.Replica.Disk, Connection: r.Replica.Connection,
 			PeerDisk: r.Replica.PeerDisk, Suspended: r.Replica.Suspended, SyncPercent: r.Replica.SyncPercent, Error: r.Replica.Error,
@@ -99,7 +98,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 		Services:  r.GetServices(),
 		Leaving:   r.GetLeaving(),
 		Addresses: r.GetAddresses(), AddressError: r.GetAddressError(), StateError: r.GetStateError(),
-		Guard: guardFromWire(r.GetGuard()), Unheard: r.GetUnheard(), ClockAhead: r.GetClockAhead().AsDuration(),
+		Guard: resources.Guard(guardFromWire(r.GetGuard())), Unheard: r.GetUnheard(), ClockAhead: r.GetClockAhead().AsDuration(),
 		Replica: resources.ReplicaReport{
 			Phase: replica.GetPhase(), Role: replica.GetRole(), Disk: replica.GetDisk(), Connection: replica.GetConnection(),
 			PeerDisk: replica.GetPeerDisk(), Suspended: replica.GetSuspended(), SyncPercent: replica.GetSyncPercent(), Error: replica.GetError(),
@@ -118,7 +117,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 }
 
 // viewToWire says how long ago, because clocks of nodes don't agree.
-func viewToWire(name string, n NodeView, now time.Time, alive bool) *antlerv1.MemberView {
+func viewToWire(name string, n lease.NodeView, now time.Time, alive bool) *antlerv1.MemberView {
 	out := &antlerv1.MemberView{Name: name, Alive: alive}
 
 	if !n.LastSeen.IsZero() {
@@ -144,4 +143,18 @@ func wallFromWire(t *timestamppb.Timestamp) time.Time {
 	}
 
 	return t.AsTime()
+}
+
+// convertMap converts each value of m. It returns nil for an empty map.
+func convertMap[From, To any](m map[string]From, convert func(From) To) map[string]To {
+	if len(m) == 0 {
+		return nil
+	}
+
+	out := make(map[string]To, len(m))
+	for key, value := range m {
+		out[key] = convert(value)
+	}
+
+	return out
 }

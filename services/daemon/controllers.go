@@ -20,8 +20,6 @@ import (
 	"antler/api/resources"
 	"antler/services/address"
 	"antler/services/authority"
-	"antler/services/authority/duty"
-	"antler/services/authority/report"
 	"antler/services/containers"
 	"antler/services/host/blockdev"
 	"antler/services/host/command"
@@ -65,7 +63,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 func (d *antlerd) everywhere() []controller.Controller {
 	return []controller.Controller{
 		&authority.StatusController{Authority: d.authority, Events: d.events},
-		&report.Controller{Authority: d.authority, Version: constants.Version},
+		&authority.ReportController{Authority: d.authority, Version: constants.Version},
 		&node.ModuleController{
 			Loader: d.platform.loader, SysModule: sysModule, Helper: d.platform.helper,
 			Helpless: func() bool { return d.drbd.Version() == resources.DRBD9 },
@@ -141,7 +139,7 @@ func (d *antlerd) serving() []controller.Controller {
 	}
 
 	return []controller.Controller{
-		&duty.Controller{
+		&authority.HolderController{
 			Quorum: d.authority, Look: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
 			Changed: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
 			Lossy:   d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,

@@ -26,7 +26,6 @@ import (
 	"antler/api/config"
 	"antler/api/events"
 	"antler/api/resources"
-	"antler/services/authority"
 	"antler/services/mfs/protocol"
 )
 
@@ -160,7 +159,7 @@ func TestMetalogger(t *testing.T) {
 	})
 
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
-		r.TypedSpec().Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Epoch: 7}, {Kind: authority.KindDiscard, Epoch: 8}}
+		r.TypedSpec().Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Epoch: 7}, {Kind: "discard", Epoch: 8}}
 
 		return nil
 	})

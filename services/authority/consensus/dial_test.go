@@ -1,0 +1,71 @@
+package consensus
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"antler/services/timing"
+)
+
+func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
+	n2 := newBusy(t)
+	own, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+
+	s := newStream(Config{
+		Listener: own, Dial: n2.dial, ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13},
+		Self:   Peer{Name: "n1", Address: own.Addr().String()},
+		Timing: timing.Default(),
+		Voters: []Peer{{Name: "n2", Address: n2.address}},
+	})
+
+	for range 3 {
+		_, err = s.Dial(raft.ServerAddress(n2.address), briefly)
+		require.ErrorContains(t, err, "no connection within")
+	}
+
+	<-n2.called
+	require.EqualValues(t, 1, n2.dialed.Load())
+
+	// Nor does the end wait for a voter that doesn't answer.
+	s.dialNoMore()
+
+	_, err = s.Dial(raft.ServerAddress(n2.address), time.Hour)
+	require.ErrorIs(t, err, net.ErrClosed)
+	require.NoError(t, s.Close())
+}
+
+// busy is a machine that takes connections and has no time for a handshake.
+type busy struct {
+	address string
+	dialed  atomic.Int32
+	// called has an entry once somebody has.
+	called chan struct{}
+}
+
+func newBusy(t *testing.T) *busy {
+	t.Helper()
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+
+	return &busy{address: listener.Addr().String(), called: make(chan struct{}, 10)}
+}
+
+func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	b.dialed.Add(1)
+	b.called <- struct{}{}
+
+	return (&net.Dialer{}).DialContext(ctx, network, address)
+}
+
+// briefly is less than a handshake with a busy machine takes.
+const briefly = 20 * time.Millisecond

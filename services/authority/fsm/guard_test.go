@@ -1,0 +1,53 @@
+package fsm_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"antler/services/authority/fsm"
+)
+
+func TestGuardsOnRecord(t *testing.T) {
+	word, again := fsm.Guard{Boot: "b1", TTLMS: 40_000}, fsm.Guard{Boot: "b2", TTLMS: 40_000}
+	apply := func(s fsm.State, c fsm.Command) (fsm.State, error) {
+		c.Node = "n4"
+
+		return s.Apply(c)
+	}
+	give := func(g fsm.Guard) fsm.Command {
+		return fsm.Command{Kind: fsm.KindGuard, Boot: g.Boot, TTLMS: g.TTLMS}
+	}
+	die := func(g fsm.Guard) fsm.Command {
+		return fsm.Command{Kind: fsm.KindDead, Boot: g.Boot, TTLMS: g.TTLMS}
+	}
+
+	s, err := apply(formed(t), give(word))
+	require.NoError(t, err)
+
+	_, err = apply(s, die(again))
+	require.ErrorIs(t, err, fsm.ErrStaleObservation, "concluded from another boot")
+	_, err = apply(s, die(fsm.Guard{Boot: "b1", TTLMS: 1}))
+	require.ErrorIs(t, err, fsm.ErrStaleObservation, "concluded from a shorter guard")
+
+	for _, malformed := range []fsm.Guard{{TTLMS: 1}, {Boot: "b1", TTLMS: -1}, {Boot: "b1", TTLMS: fsm.MaxGuard.Milliseconds() + 1}} {
+		_, err = apply(s, give(malformed))
+		require.ErrorIs(t, err, fsm.ErrMalformed)
+	}
+
+	dead, err := apply(s, die(word))
+	require.NoError(t, err)
+	require.True(t, dead.IsDead("n4"))
+	require.False(t, s.IsDead("n4"), "the record before is another one")
+
+	for _, g := range []fsm.Guard{word, {Boot: "b1"}} {
+		_, err = apply(dead, give(g))
+		require.ErrorIs(t, err, fsm.ErrDead, "in the boot that is over")
+	}
+
+	for _, g := range []fsm.Guard{again, {Boot: "b2"}} {
+		back, err := apply(dead, give(g))
+		require.NoError(t, err)
+		require.False(t, back.IsDead("n4"))
+	}
+}

@@ -1,0 +1,176 @@
+package authority
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cosi-project/runtime/pkg/controller"
+	"github.com/cosi-project/runtime/pkg/safe"
+	"go.uber.org/zap"
+
+	"antler/api/resources"
+	"antler/services/authority/fsm"
+	"antler/services/timing"
+)
+
+// HolderCommands takes what the holder says.
+type HolderCommands interface {
+	Formatted(ctx context.Context) error
+	MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error
+	RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error
+	Release(ctx context.Context, reason string, failed bool) error
+}
+
+// HolderController does the holder's duties, one at a time.
+type HolderController struct {
+	Quorum HolderCommands
+	// Look asks the kernel whether the peer is up to date now.
+	Look func(context.Context) (bool, error)
+	// Changed reports whether anybody has changed the metadata from that version on.
+	// mfsmaster counts on by itself where nobody has, and to record that each time would wear
+	// out the voters' cards.
+	Changed func(since uint64) (bool, error)
+	// Lossy: see config.DurabilityLoseSecondsOnPowerCut.
+	Lossy  bool
+	Timing timing.Timing
+	Now    func() time.Time
+}
+
+// Name implements controller.Controller.
+func (*HolderController) Name() string { return "authority.DutyController" }
+
+// Inputs implements controller.Controller.
+func (*HolderController) Inputs() []controller.Input {
+	return []controller.Input{
+		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
+		safe.Input[*resources.ReplicaStatus](controller.InputWeak),
+		safe.Input[*resources.MasterStatus](controller.InputWeak),
+		safe.Input[*resources.AddressStatus](controller.InputWeak),
+	}
+}
+
+// Outputs implements controller.Controller.
+func (*HolderController) Outputs() []controller.Output { return nil }
+
+// holderRetryInterval is the pause after the quorum could not be asked.
+const holderRetryInterval = 300 * time.Millisecond
+
+// Run implements controller.Controller.
+func (c *HolderController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
+	var (
+		recorded   uint64
+		recordedAt time.Time
+	)
+
+	timer := time.NewTimer(c.Timing.VersionInterval)
+	defer timer.Stop()
+
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.EventCh():
+		case <-timer.C:
+		}
+
+		timer.Reset(c.Timing.VersionInterval)
+
+		s, known, err := c.situation(ctx, r)
+		if err != nil {
+			return err
+		}
+
+		if !known {
+			continue
+		}
+
+		s.recorded, s.recordedAt = max(recorded, s.record.MetaVersion), recordedAt
+		chosen := nextHolderAction(s)
+
+		err = c.do(ctx, chosen, s)
+
+		switch {
+		case err != nil:
+			logger.Warn("duty", zap.Error(err))
+			timer.Reset(holderRetryInterval)
+		case chosen == holderRecordVersion:
+			recorded, recordedAt = s.master.MetaVersion, s.now
+		case chosen != holderIdle:
+			// There may be more to do.
+			timer.Reset(time.Millisecond)
+		}
+
+		r.ResetRestartBackoff()
+	}
+}
+
+func (c *HolderController) do(ctx context.Context, chosen holderAction, s holderInputs) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*c.Timing.ApplyTimeout)
+	defer cancel()
+
+	switch chosen {
+	case holderRecordFormatted:
+		return c.Quorum.Formatted(ctx)
+	case holderMarkUpToDate:
+		return c.Quorum.MarkUpToDate(ctx, s.peer(), c.Look)
+	case holderReleaseForSwitchover:
+		return c.Quorum.Release(ctx, s.occasion(), false)
+	case holderReleaseAfterFailure:
+		return c.Quorum.Release(ctx, s.failed(), true)
+	case holderRecordVersion:
+		return c.record(ctx, s)
+	case holderIdle:
+	}
+
+	return nil
+}
+
+// record the version served. A quorum that knows of newer or other metadata has
+// the last word: this node stops.
+func (c *HolderController) record(ctx context.Context, s holderInputs) error {
+	// What is on a frozen replica can't be read.
+	if s.replica.Suspended == "" && s.recorded > 0 {
+		changed, err := c.Changed(s.recorded)
+		if err == nil && !changed {
+			return nil
+		}
+	}
+
+	err := c.Quorum.RecordVersion(ctx, s.master.MetaVersion, s.master.MetadataID)
+	if !errors.Is(err, fsm.ErrOldVersion) && !errors.Is(err, fsm.ErrForeignMetadata) {
+		return err
+	}
+
+	return errors.Join(err, c.Quorum.Release(ctx, err.Error(), true))
+}
+
+// situation reads the inputs; it isn't known before all that matters is there.
+func (c *HolderController) situation(ctx context.Context, r controller.Reader) (holderInputs, bool, error) {
+	s := holderInputs{lossy: c.Lossy, interval: c.Timing.VersionInterval, now: c.Now()}
+
+	record, err := resources.Read[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
+	if err != nil || record == nil {
+		return s, false, err
+	}
+
+	replica, err := resources.Read[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
+	if err != nil || replica == nil {
+		return s, false, err
+	}
+
+	master, err := resources.Read[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
+	if err != nil || master == nil {
+		return s, false, err
+	}
+
+	floating, err := resources.Read[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
+	if err != nil {
+		return s, false, err
+	}
+
+	s.record, s.replica, s.master = *record.TypedSpec(), *replica.TypedSpec(), *master.TypedSpec()
+	s.address = floating != nil && len(floating.TypedSpec().Held) > 0
+
+	return s, true, nil
+}

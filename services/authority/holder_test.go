@@ -1,0 +1,138 @@
+package authority
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"antler/api/resources"
+)
+
+// activeHolder is the holder of epoch 3 with everything as it should be, its peer
+// outdated and far away.
+func activeHolder() holderInputs {
+	return holderInputs{
+		record: resources.AuthorityStatusSpec{
+			Self: "n1", IsHolder: true, LeaseValid: true, Epoch: 3, Formatted: true, Replicas: []string{"n1", "n2"}, UpToDate: []string{"n1"},
+		},
+		replica: resources.ReplicaStatusSpec{
+			Phase: resources.ReplicaPhaseUp, Role: resources.RolePrimary, Epoch: 3, Disk: "UpToDate", Peer: "n2",
+		},
+		master: resources.MasterStatusSpec{
+			Phase: resources.MasterPhaseServing, Epoch: 3, Mounted: true, Answering: true, MetaVersion: 100, MetadataID: 7,
+		},
+		address: true, recorded: 100, recordedAt: time.Unix(1000, 0),
+		interval: 15 * time.Second, now: time.Unix(1001, 0),
+	}
+}
+
+func TestDuties(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*holderInputs)
+		want   holderAction
+	}{
+		"nothing to do": {func(*holderInputs) {}, holderIdle},
+		"the peer is back": {func(s *holderInputs) {
+			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
+		}, holderMarkUpToDate},
+		"the replica has moved, and DRBD is still connected with the one before": {func(s *holderInputs) {
+			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
+			s.record.Replicas = []string{"n1", "n3"}
+		}, holderIdle},
+		"the peer still resynchronises": {func(s *holderInputs) {
+			s.replica.Connection, s.replica.PeerDisk = "Connected", "Inconsistent"
+		}, holderIdle},
+		"the peer is known to be back": {func(s *holderInputs) {
+			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
+			s.record.UpToDate = []string{"n1", "n2"}
+		}, holderIdle},
+		"the first file system is made": {func(s *holderInputs) {
+			s.record.Formatted, s.master.Formatted, s.master.Phase = false, true, resources.MasterPhaseFormatting
+		}, holderRecordFormatted},
+		"the first file system of an older epoch": {func(s *holderInputs) {
+			s.record.Formatted, s.master.Formatted, s.master.Epoch = false, true, 2
+		}, holderIdle},
+		"a version is due": {func(s *holderInputs) {
+			s.master.MetaVersion, s.now = 101, time.Unix(1015, 0)
+		}, holderRecordVersion},
+		"a version is not due yet": {func(s *holderInputs) { s.master.MetaVersion = 101 }, holderIdle},
+		"no versions where a power cut may take some back": {func(s *holderInputs) {
+			s.master.MetaVersion, s.now, s.lossy = 101, time.Unix(1015, 0), true
+		}, holderIdle},
+		"a switchover while the master still stops": {func(s *holderInputs) {
+			s.record.Target, s.address = "n2", false
+		}, holderIdle},
+		"a switchover with the master dead, and clients still coming here": {func(s *holderInputs) {
+			s.record.Target, s.master.Phase = "n2", resources.MasterPhaseUnmounting
+		}, holderIdle},
+		"a switchover with the file system still mounted": {func(s *holderInputs) {
+			s.record.Target, s.address, s.master.Phase = "n2", false, resources.MasterPhaseUnmounting
+		}, holderReleaseForSwitchover},
+		"a switchover, and antlerd has just started": {func(s *holderInputs) {
+			s.record.Target, s.address, s.master = "n2", false, resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}
+		}, holderIdle},
+		"a failed disk, and antlerd started after it, and has left the primary role": {func(s *holderInputs) {
+			s.record.UpToDate, s.replica.IOErrors, s.replica.Error, s.address = []string{"n1", "n2"}, 1, "replace it", false
+			s.master, s.replica.Role = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, resources.RoleSecondary
+		}, holderReleaseAfterFailure},
+		"no resource any more, and antlerd has just started": {func(s *holderInputs) {
+			s.replica = resources.ReplicaStatusSpec{Phase: resources.ReplicaPhaseMissing, FailedEpoch: 3, Error: "connect the disk"}
+			s.master, s.address = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, false
+		}, holderReleaseAfterFailure},
+		"the kernel has not told yet": {func(s *holderInputs) {
+			s.replica = resources.ReplicaStatusSpec{FailedEpoch: 3}
+			s.master, s.address = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, false
+		}, holderIdle},
+		"a replica that doesn't become primary, and doesn't say why": {func(s *holderInputs) {
+			s.replica.FailedEpoch, s.master.Phase = 3, resources.MasterPhaseStopped
+		}, holderReleaseAfterFailure},
+		"a failed disk, and antlerd has just started": {func(s *holderInputs) {
+			s.record.UpToDate, s.replica.IOErrors, s.address = []string{"n1", "n2"}, 1, false
+			s.master = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}
+		}, holderIdle},
+		"a switchover after everything is given up": {func(s *holderInputs) {
+			s.record.Target, s.address, s.master.Mounted, s.master.Phase = "n2", false, false, resources.MasterPhaseStopped
+			s.replica.Role = resources.RoleSecondary
+		}, holderReleaseForSwitchover},
+		"this node goes down, and its replica is still primary": {func(s *holderInputs) {
+			s.record.Leaving, s.address, s.master.Phase = true, false, resources.MasterPhaseUnmounting
+		}, holderIdle},
+		"this node goes down, and has given up everything": {func(s *holderInputs) {
+			s.record.Leaving, s.address, s.master.Mounted = true, false, false
+			s.replica.Role = resources.RoleSecondary
+		}, holderReleaseForSwitchover},
+		"this node goes down, and the master still stops": {func(s *holderInputs) {
+			s.record.Leaving, s.address = true, false
+		}, holderIdle},
+		"a switchover to this node": {func(s *holderInputs) { s.record.Target = "n1" }, holderIdle},
+		"the master can't serve": {func(s *holderInputs) {
+			s.master.Phase, s.master.Answering, s.master.Error = resources.MasterPhaseFailed, false, "no room"
+		}, holderReleaseAfterFailure},
+		"the master could not serve in an older epoch": {func(s *holderInputs) {
+			s.master.Phase, s.master.Epoch, s.master.Error = resources.MasterPhaseFailed, 2, "no room"
+		}, holderIdle},
+		"the disk failed and the master still runs": {func(s *holderInputs) {
+			s.replica.IOErrors, s.record.UpToDate = 1, []string{"n1", "n2"}
+		}, holderIdle},
+		"the disk failed and the master is stopped": {func(s *holderInputs) {
+			s.replica.IOErrors, s.record.UpToDate = 1, []string{"n1", "n2"}
+			s.master.Phase = resources.MasterPhaseStopped
+		}, holderReleaseAfterFailure},
+		"the only good disk failed: a person can decide": {func(s *holderInputs) {
+			s.replica.IOErrors, s.master.Phase = 1, resources.MasterPhaseStopped
+		}, holderReleaseAfterFailure},
+		"another holds the epoch": {func(s *holderInputs) {
+			s.record.IsHolder, s.master.Phase = false, resources.MasterPhaseFailed
+		}, holderIdle},
+		"antlerd has just started": {func(s *holderInputs) {
+			s.record.Starting, s.master.Phase = true, resources.MasterPhaseFailed
+		}, holderIdle},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := activeHolder()
+			test.change(&s)
+			require.Equal(t, test.want, nextHolderAction(s))
+		})
+	}
+}

@@ -1,0 +1,111 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
+	"antler/services/timing"
+)
+
+var start = time.Unix(1000, 0)
+
+// held returns a record in which n1 holds epoch 1.
+func held(t *testing.T) fsm.State { return formed(t) }
+
+func TestLeaderWaitsFromItsElection(t *testing.T) {
+	timing := timing.Default()
+	l := lease.NewLeaderLease(timing, start, 1)
+
+	require.False(t, l.MayGrant(start.Add(timing.GrantWait-1), held(t)))
+	require.True(t, l.MayGrant(start.Add(timing.GrantWait), held(t)))
+}
+
+func TestLeaderWaitsFromTheLastRenewal(t *testing.T) {
+	timing := timing.Default()
+	l := lease.NewLeaderLease(timing, start, 1)
+	renewed := start.Add(time.Hour)
+
+	require.True(t, l.Renew(renewed, 1, 1))
+	require.False(t, l.MayGrant(renewed.Add(timing.GrantWait-1), held(t)))
+	require.True(t, l.MayGrant(renewed.Add(timing.GrantWait), held(t)))
+}
+
+func TestLeaderWaitsForAHold(t *testing.T) {
+	timing := timing.Default()
+	l := lease.NewLeaderLease(timing, start, 1)
+	s := apply(t, held(t), fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 15_000, Seq: 1})
+
+	require.Equal(t, start.Add(timing.GrantWait+15*time.Second), l.GrantAt(s))
+}
+
+func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
+	l := lease.NewLeaderLease(timing.Default(), start, 1)
+	l.Close(1)
+	require.False(t, l.Renew(start, 1, 1))
+
+	l.Close(1) // a second grant, by a person
+	l.Reopen(1)
+	require.False(t, l.Renew(start, 1, 1), "one of two grants may yet apply")
+
+	l.Reopen(1)
+	require.True(t, l.Renew(start, 1, 1))
+}
+
+func TestReleaseByTheRunThatRenewedNeedsNoWait(t *testing.T) {
+	released := apply(t, held(t), fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"})
+	l := lease.NewLeaderLease(timing.Default(), start, 1)
+
+	require.True(t, l.Renew(start, 1, 7))
+	require.True(t, l.Release(1, 7))
+	require.False(t, l.Renew(start, 1, 7), "renewed after its release")
+	require.False(t, l.MayGrant(start, held(t)), "before the release is committed")
+	require.True(t, l.MayGrant(start, released))
+}
+
+func TestReleaseByAnotherRun(t *testing.T) {
+	released := apply(t, held(t), fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"})
+	l := lease.NewLeaderLease(timing.Default(), start, 1)
+
+	require.True(t, l.Renew(start, 1, 7))
+	require.False(t, l.Renew(start, 1, 6), "delayed renewal of an earlier run")
+	require.False(t, l.Release(1, 6), "delayed release of an earlier run")
+	require.True(t, l.Release(1, 8), "a run that never renewed")
+	require.False(t, l.MayGrant(start, released), "but the leases of run 7 may still be valid")
+}
+
+func TestHolderCountsFromWhenItSent(t *testing.T) {
+	timing := timing.Default()
+
+	var l lease.HolderLease
+
+	require.False(t, l.Valid(start, 0))
+	require.False(t, l.Valid(start, 1))
+
+	l.Answered(timing, 1, start)
+	l.Answered(timing, 1, start.Add(-time.Second)) // a late answer to an earlier one
+
+	require.True(t, l.Valid(start.Add(timing.LeaseTTL-1), 1))
+	require.False(t, l.Valid(start.Add(timing.LeaseTTL), 1))
+	require.False(t, l.Valid(start, 2))
+
+	l.Learn(2)
+	require.False(t, l.Valid(start, 1))
+}
+
+func TestAbandonedEpochNeverComesBack(t *testing.T) {
+	timing := timing.Default()
+
+	var l lease.HolderLease
+
+	l.Answered(timing, 1, start)
+	l.Abandon(1)
+	l.Answered(timing, 1, start)
+	require.False(t, l.Valid(start, 1))
+
+	l.Answered(timing, 2, start)
+	require.True(t, l.Valid(start, 2))
+}
