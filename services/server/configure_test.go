@@ -13,7 +13,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 // fakeConfiguration takes what next is for any file but "bad".
@@ -143,7 +143,7 @@ func TestConfigureIsRefused(t *testing.T) {
 
 // Others have taken its vote, and it still has the voters of before.
 func TestOnlyWhoVotesMustNotForgetIt(t *testing.T) {
-	quorum := &fakeAuthority{refuse: &authority.Rejection{Code: authority.ErrCannotChangeVoters, Detail: "the voters are n1, n2 elsewhere"}}
+	quorum := &fakeAuthority{refuse: &fsm.Rejection{Code: fsm.ErrCannotChangeVoters, Detail: "the voters are n1, n2 elsewhere"}}
 
 	for name, votes := range map[string]bool{"n2": true, "n3": false} {
 		running := &config.Config{Node: config.Node{Name: name}}

@@ -12,7 +12,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 	"antler/services/eventlog"
 )
 
@@ -156,7 +156,7 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		{"to nobody", "n9", func(*testCluster) {}, codes.InvalidArgument, ""},
 		{"from nobody", "n2", func(c *testCluster) { c.serve("", 5) }, codes.FailedPrecondition, "NOBODY_SERVES"},
 		{"by the quorum", "n2", func(c *testCluster) {
-			c.node("n1").authority.refuse = &authority.Rejection{Code: authority.ErrNotUpToDate, Detail: "n2 lacks writes"}
+			c.node("n1").authority.refuse = &fsm.Rejection{Code: fsm.ErrNotUpToDate, Detail: "n2 lacks writes"}
 		}, codes.FailedPrecondition, "NOT_UP_TO_DATE"},
 		{"when the target fails", "n2", func(c *testCluster) {
 			c.node("n1").server.options.Authority = failing{c}
@@ -231,7 +231,7 @@ func TestNothingIsToldBeforeTheMoveIsAccepted(t *testing.T) {
 		events, asked := make(chan eventlog.Event, 1), make(chan error, 1)
 		events <- eventlog.Event{Kind: "authority.leader", Message: "no leader"}
 
-		asked <- &authority.Rejection{Code: authority.ErrNotUpToDate, Detail: "n2 lacks writes"}
+		asked <- &fsm.Rejection{Code: fsm.ErrNotUpToDate, Detail: "n2 lacks writes"}
 
 		m := &move{server: c.node("n1").server, target: "n2", send: func(told *antlerv1.Progress) error {
 			require.Fail(t, "told", "%v", told)

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/protoadapt"
 
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 	"antler/services/mfs/files"
 	"antler/services/volume"
 )
@@ -72,7 +72,7 @@ func explained(err error, doing string) error {
 }
 
 func kindOf(err error) (codes.Code, string) {
-	var rejection *authority.Rejection
+	var rejection *fsm.Rejection
 
 	switch {
 	case errors.As(err, &rejection):

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 // Whatever went wrong, a program gets a reason, and a person what to do next where that isn't plain.
@@ -26,7 +26,7 @@ func TestEveryErrorIsExplained(t *testing.T) {
 	}{
 		"a member of the quorum that stops": {from(codes.Unavailable), codes.Unavailable, "UNAVAILABLE", true},
 		"one that doesn't answer":           {from(codes.DeadlineExceeded), codes.DeadlineExceeded, "TIMEOUT", true},
-		"the quorum's refusal":              {&authority.Rejection{Code: authority.ErrStaleEpoch, Detail: "it is epoch 6"}, codes.FailedPrecondition, "STALE_EPOCH", true},
+		"the quorum's refusal":              {&fsm.Rejection{Code: fsm.ErrStaleEpoch, Detail: "it is epoch 6"}, codes.FailedPrecondition, "STALE_EPOCH", true},
 		"explained by another node":         {fmt.Errorf("n2: %w", problem(codes.NotFound, "VOLUME_NOT_FOUND", "no volume", "look")), codes.NotFound, "VOLUME_NOT_FOUND", true},
 		"anything else":                     {errors.New("no space left on device"), codes.Unknown, "FAILED", false},
 	} {

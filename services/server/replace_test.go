@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 func TestReplaceNode(t *testing.T) {
@@ -56,7 +56,7 @@ func TestReplaceNodeSaysWhatOnlyItsOldDiskHas(t *testing.T) {
 func TestReplaceNodeIsRefused(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.node("n1").authority.refuse = &authority.Rejection{Code: authority.ErrCannotReplace, Detail: "replace n2: n3 must be there"}
+	c.node("n1").authority.refuse = &fsm.Rejection{Code: fsm.ErrCannotReplace, Detail: "replace n2: n3 must be there"}
 
 	_, err := antlerv1.NewClusterServiceClient(c.dial("n1", c.files.Admin)).ReplaceNode(t.Context(), &antlerv1.ReplaceNodeRequest{Node: "n2"})
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))

@@ -11,7 +11,7 @@ import (
 	"antler/api/constants"
 	"antler/api/events"
 	"antler/api/resources"
-	"antler/services/authority/report"
+	"antler/services/authority"
 )
 
 // snapshot is what this node knows at one moment.
@@ -165,7 +165,7 @@ func (s *Server) ownParts(ctx context.Context, out *snapshot) error {
 }
 
 func (s *Server) ownReport(ctx context.Context) (resources.NodeReportSpec, error) {
-	own, err := report.Build(ctx, s.options.State, constants.Version)
+	own, err := authority.BuildReport(ctx, s.options.State, constants.Version)
 	if err != nil {
 		return resources.NodeReportSpec{}, fmt.Errorf("read the node's state: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/events"
 	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 // ChangeVoters implements antlerv1.ClusterServiceServer.
@@ -26,7 +27,7 @@ func (c *clusterService) ChangeVoters(ctx context.Context, request *antlerv1.Cha
 		change, err := s.options.Voters.VoterChange(ctx)
 		reply := changedVoters(change)
 
-		if rejection := (*authority.Rejection)(nil); errors.As(err, &rejection) && rejection.Code == authority.ErrCannotChangeVoters {
+		if rejection := (*fsm.Rejection)(nil); errors.As(err, &rejection) && rejection.Code == fsm.ErrCannotChangeVoters {
 			reply.Refused = rejection.Detail
 
 			return reply, nil

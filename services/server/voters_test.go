@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
-	"antler/services/authority"
+	"antler/services/authority/fsm"
 )
 
 func TestChangeVoters(t *testing.T) {
@@ -34,7 +34,7 @@ func TestChangeVoters(t *testing.T) {
 	require.Equal(t, []string{"n1", "n2", "n3"}, done.Voters)
 	require.Equal(t, "change who votes by admin because more plugs", asked.asked[1])
 
-	asked.refuse = &authority.Rejection{Code: authority.ErrCannotChangeVoters, Detail: "n3 must be there"}
+	asked.refuse = &fsm.Rejection{Code: fsm.ErrCannotChangeVoters, Detail: "n3 must be there"}
 
 	plan, err = client.ChangeVoters(t.Context(), &antlerv1.ChangeVotersRequest{})
 	require.NoError(t, err, "who looks is told who votes all the same")
