@@ -244,7 +244,7 @@ func (d *antlerd) newStore() *volume.Store {
 				TrashTime: time.Duration(d.config.Cluster.Storage.TrashTime) * time.Second,
 			},
 			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
-			MayChange: d.mayChange, Still: d.still,
+			MayChange: d.mayChange, Quiesce: d.still,
 			Emit: func(kind, message string) { d.events.Emit(events.Kind(kind), 0, message) },
 		})
 	}

@@ -67,7 +67,7 @@ type antlerd struct {
 	// drbd is the kernel's.
 	drbd *replication.Module
 	// orphans is nil where no pod can have volumes.
-	orphans *kubernetes.Orphans
+	orphans *kubernetes.OrphanCollector
 	// mounts of single volumes; nil as well.
 	mounts *moosefs.VolumeMounts
 	// journal is nil where the system has a log of its own.

@@ -33,9 +33,9 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 
 	cluster := d.config.Cluster
 
-	csi.RegisterIdentityServer(registrar, &kubernetes.Identity{Version: constants.Version})
+	csi.RegisterIdentityServer(registrar, &kubernetes.IdentityServer{Version: constants.Version})
 	csi.RegisterControllerServer(registrar, d.csiController())
-	csi.RegisterGroupControllerServer(registrar, &kubernetes.GroupController{Controller: d.csiController()})
+	csi.RegisterGroupControllerServer(registrar, &kubernetes.GroupControllerServer{Server: d.csiController()})
 
 	if !d.servesKubelet() {
 		return
@@ -50,23 +50,23 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 		return
 	}
 
-	remote := kubernetes.Remote{Controller: csi.NewControllerClient(conn)}
-	node := &kubernetes.Node{
-		Name: d.config.Node.Name, Cluster: cluster.ID, Password: cluster.Password, Kubelet: cluster.Kubernetes.Kubelet(), MaxVolumes: cluster.Kubernetes.MaxVolumes,
-		Data: d.nodeStore(), Mounter: kubernetes.NewHostMounts(cluster.Kubernetes.Kubelet(), constants.MountPath, constants.VolumeMountDir),
-		Own: d.mounts, Uses: remote,
+	remote := kubernetes.RemoteClient{Client: csi.NewControllerClient(conn)}
+	node := &kubernetes.NodeServer{
+		Name: d.config.Node.Name, Cluster: cluster.ID, Password: cluster.Password, KubeletDir: cluster.Kubernetes.Kubelet(), MaxVolumes: cluster.Kubernetes.MaxVolumes,
+		Reader: d.nodeStore(), Mounter: kubernetes.NewHostMounter(cluster.Kubernetes.Kubelet(), constants.MountPath, constants.VolumeMountDir),
+		VolumeMounts: d.mounts, Attacher: remote,
 	}
-	d.orphans = &kubernetes.Orphans{Node: node, Volumes: remote, Logger: d.logger}
+	d.orphans = &kubernetes.OrphanCollector{Node: node, Volumes: remote, Logger: d.logger}
 
 	csi.RegisterNodeServer(registrar, node)
 }
 
-func (d *antlerd) csiController() *kubernetes.Controller {
+func (d *antlerd) csiController() *kubernetes.ControllerServer {
 	cluster := d.config.Cluster
 
-	return &kubernetes.Controller{
-		Volumes: d.newStore(), Cluster: cluster.ID, Nodes: clientNodes(cluster), Serving: d.mayChange,
-		Copies: cluster.Storage.Copies, MaxVolumes: cluster.Kubernetes.MaxVolumes, Dead: d.authority.IsDead,
+	return &kubernetes.ControllerServer{
+		Volumes: d.newStore(), Cluster: cluster.ID, Nodes: clientNodes(cluster), CheckLease: d.mayChange,
+		DefaultCopies: cluster.Storage.Copies, MaxVolumes: cluster.Kubernetes.MaxVolumes, IsDead: d.authority.IsDead,
 	}
 }
 
@@ -78,7 +78,7 @@ func (d *antlerd) releasing() []controller.Controller {
 
 	return []controller.Controller{&kubernetes.ReleaseController{
 		Volumes: d.newStore(), EndSessions: d.endSessions,
-		Nodes: clientNodes(d.config.Cluster), Dead: d.authority.IsDead, Events: d.events,
+		Nodes: clientNodes(d.config.Cluster), IsDead: d.authority.IsDead, Events: d.events,
 	}}
 }
 
@@ -101,11 +101,11 @@ func (d *antlerd) kubeconfigs() provisioner.Kubeconfigs {
 	files := provisioner.Kubeconfigs{Address: d.config.Self().Address}
 
 	if d.config.Node.K3s.Role == config.K3sServer {
-		files.Servers = constants.K3sKubeconfig
+		files.K3sPath = constants.K3sKubeconfig
 	}
 
 	if d.config.Cluster.Kubernetes.Enabled && d.config.Self().Has(config.RoleMetadata) {
-		files.Ours = d.config.Kubeconfig()
+		files.ProvisionerPath = d.config.Kubeconfig()
 	}
 
 	return files
@@ -124,13 +124,13 @@ func (d *antlerd) provisioning() []controller.Controller {
 
 	return []controller.Controller{&provisioner.Controller{
 		Kubeconfig: kubeconfig, Counts: counts, Now: time.Now,
-		Start: func(ctx context.Context, epoch uint64) provisioner.Running {
-			return provisioner.Start(ctx, &provisioner.Work{
-				Driver: d.csiController(), Serving: d.mayChange, Cluster: d.config.Cluster.ID,
+		Start: func(ctx context.Context, epoch uint64) provisioner.Instance {
+			return provisioner.Start(ctx, &provisioner.Runner{
+				Driver: d.csiController(), CheckLease: d.mayChange, Cluster: d.config.Cluster.ID,
 				Node: d.config.Node.Name, Version: constants.Version, Epoch: epoch,
 				Kubeconfig: kubeconfig, Counts: counts, Backoff: provisioner.DefaultBackoff(),
-				Interval: provisioner.Interval, Now: time.Now, Logger: logger,
-				Dead: d.tainting(), Tell: func(kind, message string) { d.events.Emit(events.Kind(kind), epoch, message) },
+				Interval: provisioner.DefaultInterval, Now: time.Now, Logger: logger,
+				DeadNodes: d.tainting(), Emit: func(kind, message string) { d.events.Emit(events.Kind(kind), epoch, message) },
 			})
 		},
 	}}
@@ -141,9 +141,9 @@ func (d *antlerd) servesKubelet() bool {
 	return d.config.Cluster.Kubernetes.Enabled && d.config.Self().Has(config.RoleClient)
 }
 
-func (d *antlerd) kubeletSockets() *kubernetes.Sockets {
-	return &kubernetes.Sockets{
-		Registration: &kubernetes.Registration{Kubelet: d.config.Cluster.Kubernetes.Kubelet(), Logger: d.logger},
+func (d *antlerd) kubeletSockets() *kubernetes.KubeletSockets {
+	return &kubernetes.KubeletSockets{
+		Registration: &kubernetes.RegistrationServer{KubeletDir: d.config.Cluster.Kubernetes.Kubelet(), Logger: d.logger},
 		Serve:        d.server.Serve,
 	}
 }

@@ -39,7 +39,7 @@ func TestReleasedVolumeIdentityIsUnchanged(t *testing.T) {
 	require.Equal(t, Handle{Name: "photos", ID: id}, handle)
 	require.Equal(t, "photos:"+id, handle.String())
 
-	require.Equal(t, "csi-e290fa69dd478b417e17c1ec2a974381e7b84d6a", nameFor("Not A Volume Name"))
+	require.Equal(t, "csi-e290fa69dd478b417e17c1ec2a974381e7b84d6a", safeName("Not A Volume Name"))
 
 	labels := map[string]string{"csi/name": "pvc-1", "csi/archive-time": "48h0m0s"}
 	require.Equal(t, labels, Parameters{ArchiveTime: 48 * time.Hour}.labels("pvc-1"))
@@ -47,11 +47,11 @@ func TestReleasedVolumeIdentityIsUnchanged(t *testing.T) {
 }
 
 func TestReleasedVolumeAttributesParse(t *testing.T) {
-	got, err := attributesOf(map[string]string{"mountMode": "volume"})
+	got, err := parseVolumeAttributes(map[string]string{"mountMode": "volume"})
 	require.NoError(t, err)
-	require.Equal(t, attributes{mode: MountVolume}, got)
+	require.Equal(t, volumeAttributes{mode: MountVolume}, got)
 
-	got, err = attributesOf(map[string]string{"path": "/media"})
+	got, err = parseVolumeAttributes(map[string]string{"path": "/media"})
 	require.NoError(t, err)
-	require.Equal(t, attributes{mode: MountShared, path: "/media"}, got)
+	require.Equal(t, volumeAttributes{mode: MountShared, path: "/media"}, got)
 }

@@ -19,9 +19,9 @@ type VolumeStore interface {
 	List(ctx context.Context) ([]volume.Volume, error)
 	Expand(ctx context.Context, name string, size uint64) (volume.Volume, error)
 	Modify(ctx context.Context, name, id string, m volume.Modification) (volume.Volume, error)
-	DeleteUnused(ctx context.Context, name, id string, keep time.Duration) (volume.Archived, error)
-	Use(ctx context.Context, name, id, node string, use volume.Use) (volume.Volume, error)
-	EndUse(ctx context.Context, name, id, node string) (volume.Volume, error)
+	DeleteDetached(ctx context.Context, name, id string, keep time.Duration) (volume.Archived, error)
+	Attach(ctx context.Context, name, id, node string, use volume.Attachment) (volume.Volume, error)
+	Detach(ctx context.Context, name, id, node string) (volume.Volume, error)
 	Capacity(ctx context.Context) (uint64, error)
 
 	CreateSnapshot(ctx context.Context, name, volumeName, id string, labels map[string]string) (volume.Snapshot, error)
@@ -32,7 +32,7 @@ type VolumeStore interface {
 }
 
 // ControllerServer implements the CSI controller service. It executes calls only on the active node.
-type Controller struct {
+type ControllerServer struct {
 	csi.UnimplementedControllerServer
 
 	Volumes VolumeStore
@@ -41,12 +41,12 @@ type Controller struct {
 	// Nodes are the names of the cluster members that may attach volumes.
 	Nodes []string
 	// CheckLease returns an error while this node is not allowed to make changes.
-	Serving func() error
+	CheckLease func() error
 	// IsDead reports whether the quorum has recorded a node as dead. A dead node loses its attachments and cannot
 	// attach volumes until it contacts the quorum again. If IsDead is nil, no node is ever dead.
-	Dead func(node string) bool
+	IsDead func(node string) bool
 	// DefaultCopies is the cluster's default number of copies.
-	Copies int
+	DefaultCopies int
 	// MaxVolumes is the maximum number of volumes attached to one node. 0 means unlimited.
 	MaxVolumes int
 }
@@ -55,7 +55,7 @@ type Controller struct {
 const defaultSize = 1 << 30
 
 // ControllerGetCapabilities implements csi.ControllerServer.
-func (c *Controller) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapabilitiesRequest) (*csi.ControllerGetCapabilitiesResponse, error) {
+func (c *ControllerServer) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapabilitiesRequest) (*csi.ControllerGetCapabilitiesResponse, error) {
 	out := &csi.ControllerGetCapabilitiesResponse{}
 
 	for _, rpc := range []csi.ControllerServiceCapability_RPC_Type{
@@ -85,8 +85,8 @@ func (c *Controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 }
 
 // requireActive returns Unavailable unless this is the active node.
-func (c *Controller) requireActive() error {
-	if err := c.Serving(); err != nil {
+func (c *ControllerServer) requireActive() error {
+	if err := c.CheckLease(); err != nil {
 		return status.Errorf(codes.Unavailable, "this node is not the active node, retry later: %v", err)
 	}
 
@@ -94,7 +94,7 @@ func (c *Controller) requireActive() error {
 }
 
 // CreateVolume implements csi.ControllerServer. It is idempotent by name.
-func (c *Controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
+func (c *ControllerServer) CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
 	spec, parameters, err := c.parseCreateRequest(r)
 	if err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func (c *Controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeReques
 }
 
 // parseCreateRequest validates a CreateVolume request. A size of 0 in the result means the size of the source.
-func (c *Controller) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec, Parameters, error) {
+func (c *ControllerServer) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec, Parameters, error) {
 	var spec volume.Spec
 
 	if r.GetName() == "" {
@@ -144,7 +144,7 @@ func (c *Controller) parseCreateRequest(r *csi.CreateVolumeRequest) (volume.Spec
 	}
 
 	spec = volume.Spec{
-		Name: nameFor(r.GetName()), Copies: parameters.Copies, StorageClass: parameters.StorageClass,
+		Name: safeName(r.GetName()), Copies: parameters.Copies, StorageClass: parameters.StorageClass,
 		TrashTime: parameters.TrashTime, InodeLimit: parameters.InodeLimit, Labels: parameters.labels(r.GetName()),
 	}
 
@@ -242,7 +242,7 @@ func chooseSize(r *csi.CapacityRange, isCopy bool) (uint64, error) {
 }
 
 // sourceSize returns the size of the source volume or snapshot. It fails if that size exceeds the limit of r.
-func (c *Controller) sourceSize(ctx context.Context, source volume.Source, r *csi.CapacityRange) (uint64, error) {
+func (c *ControllerServer) sourceSize(ctx context.Context, source volume.Source, r *csi.CapacityRange) (uint64, error) {
 	var size uint64
 
 	if source.Volume != "" {
@@ -271,14 +271,14 @@ func (c *Controller) sourceSize(ctx context.Context, source volume.Source, r *cs
 // TopologyKey is the node label whose value is the ID of the node's Antler cluster.
 const TopologyKey = DriverName + "/cluster"
 
-func (c *Controller) topology() *csi.Topology { return clusterTopology(c.Cluster) }
+func (c *ControllerServer) topology() *csi.Topology { return clusterTopology(c.Cluster) }
 
 func clusterTopology(cluster string) *csi.Topology {
 	return &csi.Topology{Segments: map[string]string{TopologyKey: cluster}}
 }
 
 // checkTopology rejects a topology requirement that no node of this cluster meets.
-func (c *Controller) checkTopology(r *csi.TopologyRequirement) error {
+func (c *ControllerServer) checkTopology(r *csi.TopologyRequirement) error {
 	if len(r.GetRequisite()) == 0 {
 		return nil
 	}
@@ -293,7 +293,7 @@ func (c *Controller) checkTopology(r *csi.TopologyRequirement) error {
 }
 
 // toCSIVolume converts a volume to its CSI representation.
-func (c *Controller) toCSIVolume(v volume.Volume) *csi.Volume {
+func (c *ControllerServer) toCSIVolume(v volume.Volume) *csi.Volume {
 	out := &csi.Volume{
 		VolumeId: Handle{v.Name, v.ID}.String(), CapacityBytes: int64(v.Size),
 		AccessibleTopology: []*csi.Topology{c.topology()},
@@ -314,7 +314,7 @@ func (c *Controller) toCSIVolume(v volume.Volume) *csi.Volume {
 }
 
 // findVolume returns the volume that h identifies.
-func (c *Controller) findVolume(ctx context.Context, h Handle) (volume.Volume, error) {
+func (c *ControllerServer) findVolume(ctx context.Context, h Handle) (volume.Volume, error) {
 	v, err := c.Volumes.Get(ctx, h.Name)
 	if err != nil {
 		return v, toStatus(err)
@@ -328,7 +328,7 @@ func (c *Controller) findVolume(ctx context.Context, h Handle) (volume.Volume, e
 }
 
 // DeleteVolume implements csi.ControllerServer. It moves the volume to the archive.
-func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
+func (c *ControllerServer) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.DeleteVolumeResponse{}, nil
@@ -344,14 +344,14 @@ func (c *Controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeReques
 
 	v, err := c.Volumes.Get(ctx, h.Name)
 	if err == nil {
-		_, err = c.Volumes.DeleteUnused(ctx, h.Name, h.ID, archiveTime(v.Labels))
+		_, err = c.Volumes.DeleteDetached(ctx, h.Name, h.ID, archiveTime(v.Labels))
 	}
 
 	return &csi.DeleteVolumeResponse{}, ignoreNotFound(toStatus(err))
 }
 
 // FindVolumeHandle returns the handle of the volume that CreateVolume created for name, or "" if there is none.
-func (c *Controller) FindVolumeHandle(ctx context.Context, name string) (string, error) {
+func (c *ControllerServer) FindVolumeHandle(ctx context.Context, name string) (string, error) {
 	all, err := c.Volumes.List(ctx)
 	if err != nil {
 		return "", toStatus(err)

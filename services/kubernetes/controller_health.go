@@ -12,7 +12,7 @@ import (
 // ControllerGetVolumeHealth implements csi.ControllerServer. A successful lookup shows that mfsmaster responds and
 // that the volume's marker is readable. Chunk availability is part of cluster health, which `antlerctl status`
 // reports.
-func (c *Controller) ControllerGetVolumeHealth(ctx context.Context, r *csi.ControllerGetVolumeHealthRequest) (*csi.ControllerGetVolumeHealthResponse, error) {
+func (c *ControllerServer) ControllerGetVolumeHealth(ctx context.Context, r *csi.ControllerGetVolumeHealthRequest) (*csi.ControllerGetVolumeHealthResponse, error) {
 	v, err := c.findVolumeByID(ctx, r.GetVolumeId())
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (c *Controller) ControllerGetVolumeHealth(ctx context.Context, r *csi.Contr
 // nearlyFullPercent is the quota usage at which a volume is reported as degraded, because the next write may fail.
 const nearlyFullPercent = 95
 
-func (c *Controller) volumeHealth(v volume.Volume) *csi.VolumeHealth {
+func (c *ControllerServer) volumeHealth(v volume.Volume) *csi.VolumeHealth {
 	out := &csi.VolumeHealth{VolumeId: Handle{v.Name, v.ID}.String()}
 
 	if v.Used >= v.Size/100*nearlyFullPercent {
@@ -38,7 +38,7 @@ func (c *Controller) volumeHealth(v volume.Volume) *csi.VolumeHealth {
 }
 
 // ControllerListVolumeHealth implements csi.ControllerServer. It lists only unhealthy volumes.
-func (c *Controller) ControllerListVolumeHealth(ctx context.Context, r *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
+func (c *ControllerServer) ControllerListVolumeHealth(ctx context.Context, r *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
 	if err := c.requireActive(); err != nil {
 		return nil, err
 	}

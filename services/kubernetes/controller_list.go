@@ -44,7 +44,7 @@ func paginate[T any](all []T, key func(T) string, token string, limit int32) ([]
 }
 
 // ListVolumes implements csi.ControllerServer.
-func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
+func (c *ControllerServer) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
 	if err := c.requireActive(); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest)
 	out := &csi.ListVolumesResponse{NextToken: next}
 	for _, v := range page {
 		out.Entries = append(out.Entries, &csi.ListVolumesResponse_Entry{
-			Volume: c.toCSIVolume(v), Status: &csi.ListVolumesResponse_VolumeStatus{PublishedNodeIds: v.Users()},
+			Volume: c.toCSIVolume(v), Status: &csi.ListVolumesResponse_VolumeStatus{PublishedNodeIds: v.AttachedNodes()},
 		})
 	}
 
@@ -71,7 +71,7 @@ func (c *Controller) ListVolumes(ctx context.Context, r *csi.ListVolumesRequest)
 
 // GetCapacity implements csi.ControllerServer. It returns the free space of the chunkservers divided by the number of
 // copies. Volume sizes are quotas, so their sum may exceed this capacity.
-func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
+func (c *ControllerServer) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
 	parameters, err := ParseParameters("parameters", r.GetParameters())
 	if err != nil {
 		return nil, invalid("%v", err)
@@ -98,7 +98,7 @@ func (c *Controller) GetCapacity(ctx context.Context, r *csi.GetCapacityRequest)
 
 	copies := max(parameters.Copies, 1)
 	if parameters.Copies == 0 && parameters.StorageClass == "" {
-		copies = max(c.Copies, 1)
+		copies = max(c.DefaultCopies, 1)
 	}
 
 	return &csi.GetCapacityResponse{AvailableCapacity: int64(free / uint64(copies))}, nil

@@ -12,7 +12,7 @@ import (
 
 // ControllerExpandVolume implements csi.ControllerServer. It succeeds if the volume is already large enough, and
 // rejects a request to shrink it.
-func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
+func (c *ControllerServer) ControllerExpandVolume(ctx context.Context, r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (c *Controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 }
 
 // ControllerModifyVolume implements csi.ControllerServer.
-func (c *Controller) ControllerModifyVolume(ctx context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error) {
+func (c *ControllerServer) ControllerModifyVolume(ctx context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 
 // ControllerPublishVolume implements csi.ControllerServer. It records an attachment of the volume to a node, and fails
 // if that conflicts with another node's attachment. Nodes call it when they stage a volume.
-func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
+func (c *ControllerServer) ControllerPublishVolume(ctx context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
 	if r.GetVolumeId() == "" {
 		return nil, invalid("volume_id is required")
 	}
@@ -22,7 +22,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, invalid("node_id is required")
 	}
 
-	attributes, err := attributesOf(r.GetVolumeContext())
+	attributes, err := parseVolumeAttributes(r.GetVolumeContext())
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, err
 	}
 
-	if c.Dead != nil && c.Dead(r.GetNodeId()) {
+	if c.IsDead != nil && c.IsDead(r.GetNodeId()) {
 		return nil, status.Errorf(codes.Unavailable, "node_id: the quorum has recorded %s as dead: retry when the node has contacted the quorum again", r.GetNodeId())
 	}
 
@@ -53,13 +53,13 @@ func (c *Controller) ControllerPublishVolume(ctx context.Context, r *csi.Control
 		return nil, err
 	}
 
-	_, err = c.Volumes.Use(ctx, h.Name, h.ID, r.GetNodeId(), volume.Use{Alone: want.exclusive, ReadOnly: want.readOnly || r.GetReadonly()})
+	_, err = c.Volumes.Attach(ctx, h.Name, h.ID, r.GetNodeId(), volume.Attachment{Exclusive: want.exclusive, ReadOnly: want.readOnly || r.GetReadonly()})
 
 	return &csi.ControllerPublishVolumeResponse{}, toStatus(err)
 }
 
 // checkVolumeLimit returns ResourceExhausted if the node already has MaxVolumes other volumes attached.
-func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string) error {
+func (c *ControllerServer) checkVolumeLimit(ctx context.Context, h Handle, node string) error {
 	if c.MaxVolumes == 0 {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string
 	used := 0
 
 	for _, v := range all {
-		if _, uses := v.Uses[node]; uses && v.Name != h.Name {
+		if _, uses := v.Attachments[node]; uses && v.Name != h.Name {
 			used++
 		}
 	}
@@ -85,7 +85,7 @@ func (c *Controller) checkVolumeLimit(ctx context.Context, h Handle, node string
 }
 
 // ControllerUnpublishVolume implements csi.ControllerServer.
-func (c *Controller) ControllerUnpublishVolume(ctx context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
+func (c *ControllerServer) ControllerUnpublishVolume(ctx context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.ControllerUnpublishVolumeResponse{}, nil
@@ -99,13 +99,13 @@ func (c *Controller) ControllerUnpublishVolume(ctx context.Context, r *csi.Contr
 		return nil, err
 	}
 
-	_, err = c.Volumes.EndUse(ctx, h.Name, h.ID, r.GetNodeId())
+	_, err = c.Volumes.Detach(ctx, h.Name, h.ID, r.GetNodeId())
 
 	return &csi.ControllerUnpublishVolumeResponse{}, ignoreNotFound(toStatus(err))
 }
 
 // ValidateVolumeCapabilities implements csi.ControllerServer.
-func (c *Controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.ValidateVolumeCapabilitiesRequest) (*csi.ValidateVolumeCapabilitiesResponse, error) {
+func (c *ControllerServer) ValidateVolumeCapabilities(ctx context.Context, r *csi.ValidateVolumeCapabilitiesRequest) (*csi.ValidateVolumeCapabilitiesResponse, error) {
 	if r.GetVolumeId() == "" {
 		return nil, invalid("volume_id is required")
 	}
@@ -134,7 +134,7 @@ func validateRequest(r *csi.ValidateVolumeCapabilitiesRequest) error {
 		return invalid("%v", err)
 	}
 
-	attributes, err := attributesOf(r.GetVolumeContext())
+	attributes, err := parseVolumeAttributes(r.GetVolumeContext())
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func validateRequest(r *csi.ValidateVolumeCapabilitiesRequest) error {
 }
 
 // findVolumeByID parses a volume ID and returns its volume.
-func (c *Controller) findVolumeByID(ctx context.Context, text string) (volume.Volume, error) {
+func (c *ControllerServer) findVolumeByID(ctx context.Context, text string) (volume.Volume, error) {
 	h, err := parseHandleField("volume_id", text)
 	if err != nil {
 		return volume.Volume{}, err
@@ -157,13 +157,13 @@ func (c *Controller) findVolumeByID(ctx context.Context, text string) (volume.Vo
 }
 
 // ControllerGetVolume implements csi.ControllerServer.
-func (c *Controller) ControllerGetVolume(ctx context.Context, r *csi.ControllerGetVolumeRequest) (*csi.ControllerGetVolumeResponse, error) {
+func (c *ControllerServer) ControllerGetVolume(ctx context.Context, r *csi.ControllerGetVolumeRequest) (*csi.ControllerGetVolumeResponse, error) {
 	v, err := c.findVolumeByID(ctx, r.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
 
 	return &csi.ControllerGetVolumeResponse{
-		Volume: c.toCSIVolume(v), Status: &csi.ControllerGetVolumeResponse_VolumeStatus{PublishedNodeIds: v.Users()},
+		Volume: c.toCSIVolume(v), Status: &csi.ControllerGetVolumeResponse_VolumeStatus{PublishedNodeIds: v.AttachedNodes()},
 	}, nil
 }

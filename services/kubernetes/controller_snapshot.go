@@ -12,7 +12,7 @@ import (
 )
 
 // CreateSnapshot implements csi.ControllerServer. It is idempotent by name.
-func (c *Controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
+func (c *ControllerServer) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRequest) (*csi.CreateSnapshotResponse, error) {
 	if r.GetName() == "" {
 		return nil, invalid("name is required")
 	}
@@ -34,7 +34,7 @@ func (c *Controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRe
 		return nil, err
 	}
 
-	s, err := c.Volumes.CreateSnapshot(ctx, nameFor(r.GetName()), h.Name, h.ID, map[string]string{labelName: r.GetName()})
+	s, err := c.Volumes.CreateSnapshot(ctx, safeName(r.GetName()), h.Name, h.ID, map[string]string{labelName: r.GetName()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -53,7 +53,7 @@ func toCSISnapshot(s volume.Snapshot) *csi.Snapshot {
 }
 
 // DeleteSnapshot implements csi.ControllerServer.
-func (c *Controller) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
+func (c *ControllerServer) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
 	h, err := parseHandleField("snapshot_id", r.GetSnapshotId())
 	if status.Code(err) == codes.NotFound {
 		return &csi.DeleteSnapshotResponse{}, nil
@@ -71,7 +71,7 @@ func (c *Controller) DeleteSnapshot(ctx context.Context, r *csi.DeleteSnapshotRe
 }
 
 // FindSnapshotHandle returns the handle of the snapshot that CreateSnapshot created for name, or "" if there is none.
-func (c *Controller) FindSnapshotHandle(ctx context.Context, name string) (string, error) {
+func (c *ControllerServer) FindSnapshotHandle(ctx context.Context, name string) (string, error) {
 	if err := c.requireActive(); err != nil {
 		return "", err
 	}
@@ -91,7 +91,7 @@ func (c *Controller) FindSnapshotHandle(ctx context.Context, name string) (strin
 }
 
 // findSnapshot returns the snapshot that h identifies.
-func (c *Controller) findSnapshot(ctx context.Context, h Handle) (volume.Snapshot, error) {
+func (c *ControllerServer) findSnapshot(ctx context.Context, h Handle) (volume.Snapshot, error) {
 	all, err := c.Volumes.ListSnapshots(ctx)
 	if err != nil {
 		return volume.Snapshot{}, toStatus(err)
@@ -107,7 +107,7 @@ func (c *Controller) findSnapshot(ctx context.Context, h Handle) (volume.Snapsho
 }
 
 // GetSnapshot implements csi.ControllerServer.
-func (c *Controller) GetSnapshot(ctx context.Context, r *csi.GetSnapshotRequest) (*csi.GetSnapshotResponse, error) {
+func (c *ControllerServer) GetSnapshot(ctx context.Context, r *csi.GetSnapshotRequest) (*csi.GetSnapshotResponse, error) {
 	h, err := parseHandleField("snapshot_id", r.GetSnapshotId())
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (c *Controller) GetSnapshot(ctx context.Context, r *csi.GetSnapshotRequest)
 }
 
 // ListSnapshots implements csi.ControllerServer. It returns an empty list for an unknown snapshot or volume ID.
-func (c *Controller) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
+func (c *ControllerServer) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	if err := c.requireActive(); err != nil {
 		return nil, err
 	}

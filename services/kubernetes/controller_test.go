@@ -204,7 +204,7 @@ func TestControllerServerRequiresLease(t *testing.T) {
 	all, err := fx.store.List(t.Context())
 	require.NoError(t, err)
 	require.Len(t, all, 1)
-	require.Empty(t, all[0].Uses)
+	require.Empty(t, all[0].Attachments)
 }
 
 // callEachControllerRPC calls every controller RPC that takes a handle.

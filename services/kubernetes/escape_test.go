@@ -69,7 +69,7 @@ func TestUnsafeHandlesAreRejected(t *testing.T) {
 				}
 			}
 
-			for call, err := range callEachNodeRPC(t, fx.n1, input, filepath.Join(fx.n1.Kubelet, "staging"), filepath.Join(fx.n1.Kubelet, "pod")) {
+			for call, err := range callEachNodeRPC(t, fx.n1, input, filepath.Join(fx.n1.KubeletDir, "staging"), filepath.Join(fx.n1.KubeletDir, "pod")) {
 				if !strings.HasPrefix(call, "un") {
 					requireCode(t, codes.NotFound, err, call, input)
 				}
@@ -85,7 +85,7 @@ func TestUnsafeHandlesAreRejected(t *testing.T) {
 	require.Empty(t, fx.mounter.mounts)
 }
 
-func callEachNodeRPC(t *testing.T, n *Node, handle, staging, target string) map[string]error {
+func callEachNodeRPC(t *testing.T, n *NodeServer, handle, staging, target string) map[string]error {
 	t.Helper()
 
 	ctx, out := t.Context(), map[string]error{}
@@ -173,7 +173,7 @@ func TestUnsafeTemplatesAreRejected(t *testing.T) {
 func TestUnsafeTargetPathsAreRejected(t *testing.T) {
 	fx := newFixture(t)
 	handle := fx.create(t, "pvc-1", nil)
-	kubelet := fx.n1.Kubelet
+	kubelet := fx.n1.KubeletDir
 	good := filepath.Join(kubelet, "staging")
 	require.NoError(t, stage(t, fx.n1, handle, rwx))
 
@@ -262,12 +262,12 @@ func FuzzName(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, text string) {
-		name := nameFor(text)
-		if volume.CheckName(name) != nil || name != nameFor(text) {
+		name := safeName(text)
+		if volume.CheckName(name) != nil || name != safeName(text) {
 			t.Fatalf("safeName(%q) = %q, which is invalid or not deterministic", text, name)
 		}
 
-		if name != text && nameFor(name) == name {
+		if name != text && safeName(name) == name {
 			t.Fatalf("%q and %q map to the same name", text, name)
 		}
 	})

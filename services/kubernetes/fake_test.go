@@ -220,9 +220,9 @@ func (f *fakeVolumeMounts) Remove(_ context.Context, id string) error {
 // fixture runs the driver on a plain directory in place of MooseFS, with an active node and a second member.
 type fixture struct {
 	store      *volume.Store
-	controller *Controller
+	controller *ControllerServer
 	// n1 and n2 are the node services of two nodes.
-	n1, n2  *Node
+	n1, n2  *NodeServer
 	mounter *fakeMounter
 	root    string
 	// verifyErr is the result of the mount check, and leaseErr the result of the lease check.
@@ -245,9 +245,9 @@ func newFixture(t *testing.T) *fixture {
 	})
 	require.NoError(t, fx.store.Prepare(t.Context()))
 
-	fx.controller = &Controller{
-		Volumes: fx.store, Cluster: "cluster-1", Nodes: []string{"n1", "n2"}, Copies: 2,
-		Serving: func() error { fx.mu.Lock(); defer fx.mu.Unlock(); return fx.leaseErr },
+	fx.controller = &ControllerServer{
+		Volumes: fx.store, Cluster: "cluster-1", Nodes: []string{"n1", "n2"}, DefaultCopies: 2,
+		CheckLease: func() error { fx.mu.Lock(); defer fx.mu.Unlock(); return fx.leaseErr },
 	}
 	fx.n1, fx.mounter = fx.node(t, "n1")
 	fx.n2, _ = fx.node(t, "n2")
@@ -255,12 +255,12 @@ func newFixture(t *testing.T) *fixture {
 	return fx
 }
 
-func (fx *fixture) node(t *testing.T, name string) (*Node, *fakeMounter) {
+func (fx *fixture) node(t *testing.T, name string) (*NodeServer, *fakeMounter) {
 	mounter := &fakeMounter{root: fx.root, attributes: map[string]uint64{}}
 
-	return &Node{
-		Name: name, Cluster: "cluster-1", Kubelet: t.TempDir(), Data: fx.store, Mounter: mounter, Uses: fx.controller,
-		Own: &fakeVolumeMounts{root: fx.root, options: map[string][]string{}},
+	return &NodeServer{
+		Name: name, Cluster: "cluster-1", KubeletDir: t.TempDir(), Reader: fx.store, Mounter: mounter, Attacher: fx.controller,
+		VolumeMounts: &fakeVolumeMounts{root: fx.root, options: map[string][]string{}},
 	}, mounter
 }
 
@@ -277,9 +277,9 @@ func (fx *fixture) serve(t *testing.T) string {
 	require.NoError(t, err)
 
 	server := grpc.NewServer()
-	csi.RegisterIdentityServer(server, &Identity{Version: "test"})
+	csi.RegisterIdentityServer(server, &IdentityServer{Version: "test"})
 	csi.RegisterControllerServer(server, fx.controller)
-	csi.RegisterGroupControllerServer(server, &GroupController{Controller: fx.controller})
+	csi.RegisterGroupControllerServer(server, &GroupControllerServer{Server: fx.controller})
 	csi.RegisterNodeServer(server, fx.n1)
 
 	go func() { _ = server.Serve(listener) }()

@@ -14,14 +14,14 @@ import (
 
 // GroupControllerServer implements the CSI group controller service, which snapshots several volumes at the same point
 // in time.
-type GroupController struct {
+type GroupControllerServer struct {
 	csi.UnimplementedGroupControllerServer
 
-	Controller *Controller
+	Server *ControllerServer
 }
 
 // GroupControllerGetCapabilities implements csi.GroupControllerServer.
-func (*GroupController) GroupControllerGetCapabilities(
+func (*GroupControllerServer) GroupControllerGetCapabilities(
 	context.Context, *csi.GroupControllerGetCapabilitiesRequest,
 ) (*csi.GroupControllerGetCapabilitiesResponse, error) {
 	return &csi.GroupControllerGetCapabilitiesResponse{Capabilities: []*csi.GroupControllerServiceCapability{{
@@ -32,7 +32,7 @@ func (*GroupController) GroupControllerGetCapabilities(
 }
 
 // CreateVolumeGroupSnapshot implements csi.GroupControllerServer. It is idempotent by name.
-func (g *GroupController) CreateVolumeGroupSnapshot(
+func (g *GroupControllerServer) CreateVolumeGroupSnapshot(
 	ctx context.Context, r *csi.CreateVolumeGroupSnapshotRequest,
 ) (*csi.CreateVolumeGroupSnapshotResponse, error) {
 	if r.GetName() == "" {
@@ -54,11 +54,11 @@ func (g *GroupController) CreateVolumeGroupSnapshot(
 		volumes = append(volumes, volume.Source{Volume: h.Name, ID: h.ID})
 	}
 
-	if err := g.Controller.requireActive(); err != nil {
+	if err := g.Server.requireActive(); err != nil {
 		return nil, err
 	}
 
-	snapshots, err := g.Controller.Volumes.CreateSnapshotGroup(ctx, safeGroupName(r.GetName()), volumes)
+	snapshots, err := g.Server.Volumes.CreateSnapshotGroup(ctx, safeGroupName(r.GetName()), volumes)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -72,7 +72,7 @@ func safeGroupName(name string) string {
 		return hashedName(name)
 	}
 
-	return nameFor(name)
+	return safeName(name)
 }
 
 // toCSIGroupSnapshot converts the snapshots of a group to their CSI representation. snapshots must not be empty.
@@ -98,20 +98,20 @@ func groupHandle(s volume.Snapshot) string {
 }
 
 // DeleteVolumeGroupSnapshot implements csi.GroupControllerServer.
-func (g *GroupController) DeleteVolumeGroupSnapshot(
+func (g *GroupControllerServer) DeleteVolumeGroupSnapshot(
 	ctx context.Context, r *csi.DeleteVolumeGroupSnapshotRequest,
 ) (*csi.DeleteVolumeGroupSnapshotResponse, error) {
 	found, err := g.findGroup(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
 	if err == nil {
 		group := found[0].Group
-		err = toStatus(g.Controller.Volumes.DeleteSnapshotGroup(ctx, group.Name, group.ID))
+		err = toStatus(g.Server.Volumes.DeleteSnapshotGroup(ctx, group.Name, group.ID))
 	}
 
 	return &csi.DeleteVolumeGroupSnapshotResponse{}, ignoreNotFound(err)
 }
 
 // GetVolumeGroupSnapshot implements csi.GroupControllerServer.
-func (g *GroupController) GetVolumeGroupSnapshot(
+func (g *GroupControllerServer) GetVolumeGroupSnapshot(
 	ctx context.Context, r *csi.GetVolumeGroupSnapshotRequest,
 ) (*csi.GetVolumeGroupSnapshotResponse, error) {
 	found, err := g.findGroup(ctx, r.GetGroupSnapshotId(), r.GetSnapshotIds())
@@ -123,16 +123,16 @@ func (g *GroupController) GetVolumeGroupSnapshot(
 }
 
 // findGroup returns the snapshots of a group. If members is not empty, it must list exactly those snapshots.
-func (g *GroupController) findGroup(ctx context.Context, id string, members []string) ([]volume.Snapshot, error) {
+func (g *GroupControllerServer) findGroup(ctx context.Context, id string, members []string) ([]volume.Snapshot, error) {
 	if _, err := parseHandleField("group_snapshot_id", id); err != nil {
 		return nil, err
 	}
 
-	if err := g.Controller.requireActive(); err != nil {
+	if err := g.Server.requireActive(); err != nil {
 		return nil, err
 	}
 
-	all, err := g.Controller.Volumes.ListSnapshots(ctx)
+	all, err := g.Server.Volumes.ListSnapshots(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestGroupSnapshotLifecycle(t *testing.T) {
 	fx := newFixture(t)
-	groups := &GroupController{Controller: fx.controller}
+	groups := &GroupControllerServer{Server: fx.controller}
 	volumes := []string{fx.create(t, "pvc-1", nil), fx.create(t, "pvc-2", nil)}
 
 	request := &csi.CreateVolumeGroupSnapshotRequest{Name: "groupsnapshot-" + strings.Repeat("x", 100), SourceVolumeIds: volumes}
@@ -69,7 +69,7 @@ func TestGroupSnapshotLifecycle(t *testing.T) {
 // An ID that matches no group is NotFound, even if it looks like a path.
 func TestGroupSnapshotNotFound(t *testing.T) {
 	fx := newFixture(t)
-	groups := &GroupController{Controller: fx.controller}
+	groups := &GroupControllerServer{Server: fx.controller}
 
 	for _, input := range unsafeNames(fx.root) {
 		for _, id := range []string{input, input + ":d5b2f6f2-5d1c-4f5e-8f0e-3a5d1f0e8c11"} {

@@ -51,7 +51,7 @@ const hashLength = 40
 
 // safeName returns the volume or snapshot name for a CSI name. CSI allows any 128 bytes, so a name that is invalid or
 // starts with hashPrefix is hashed. Other names are returned unchanged.
-func nameFor(name string) string {
+func safeName(name string) string {
 	if volume.CheckName(name) == nil && !strings.HasPrefix(name, hashPrefix) {
 		return name
 	}

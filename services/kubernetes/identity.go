@@ -8,7 +8,7 @@ import (
 )
 
 // IdentityServer implements the CSI identity service.
-type Identity struct {
+type IdentityServer struct {
 	csi.UnimplementedIdentityServer
 
 	// Version is the antlerd version.
@@ -16,12 +16,12 @@ type Identity struct {
 }
 
 // GetPluginInfo implements csi.IdentityServer.
-func (i *Identity) GetPluginInfo(context.Context, *csi.GetPluginInfoRequest) (*csi.GetPluginInfoResponse, error) {
+func (i *IdentityServer) GetPluginInfo(context.Context, *csi.GetPluginInfoRequest) (*csi.GetPluginInfoResponse, error) {
 	return &csi.GetPluginInfoResponse{Name: DriverName, VendorVersion: i.Version}, nil
 }
 
 // GetPluginCapabilities implements csi.IdentityServer.
-func (i *Identity) GetPluginCapabilities(context.Context, *csi.GetPluginCapabilitiesRequest) (*csi.GetPluginCapabilitiesResponse, error) {
+func (i *IdentityServer) GetPluginCapabilities(context.Context, *csi.GetPluginCapabilitiesRequest) (*csi.GetPluginCapabilitiesResponse, error) {
 	out := &csi.GetPluginCapabilitiesResponse{Capabilities: []*csi.PluginCapability{{
 		Type: &csi.PluginCapability_VolumeExpansion_{VolumeExpansion: &csi.PluginCapability_VolumeExpansion{
 			Type: csi.PluginCapability_VolumeExpansion_ONLINE,
@@ -44,6 +44,6 @@ func (i *Identity) GetPluginCapabilities(context.Context, *csi.GetPluginCapabili
 
 // Probe implements csi.IdentityServer. It does not check for an active master: mounts survive a failover, so the node
 // is ready without one.
-func (i *Identity) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
+func (i *IdentityServer) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
 	return &csi.ProbeResponse{Ready: wrapperspb.Bool(true)}, nil
 }

@@ -38,7 +38,7 @@ func (p Parameters) volumeContext() map[string]string {
 }
 
 // volumeAttributes are the mount settings in a persistent volume's spec.csi.volumeAttributes.
-type attributes struct {
+type volumeAttributes struct {
 	mode MountMode
 	// path is the directory to mount. See paramPath.
 	path string
@@ -46,8 +46,8 @@ type attributes struct {
 
 // parseVolumeAttributes parses a volume context. The mode defaults to MountShared. Unknown keys are rejected, except
 // those that Kubernetes adds, which contain a "/".
-func attributesOf(context map[string]string) (attributes, error) {
-	out := attributes{mode: MountShared}
+func parseVolumeAttributes(context map[string]string) (volumeAttributes, error) {
+	out := volumeAttributes{mode: MountShared}
 
 	for _, key := range slices.Sorted(maps.Keys(context)) {
 		var err error
@@ -63,12 +63,12 @@ func attributesOf(context map[string]string) (attributes, error) {
 		}
 
 		if err != nil {
-			return attributes{}, invalid("volume_context.%.50s: %v", key, err)
+			return volumeAttributes{}, invalid("volume_context.%.50s: %v", key, err)
 		}
 	}
 
 	if out.path != "" && out.mode == MountVolume {
-		return attributes{}, invalid("volume_context.%s: a directory cannot have a per-volume mount: remove %s", paramPath, paramMountMode)
+		return volumeAttributes{}, invalid("volume_context.%s: a directory cannot have a per-volume mount: remove %s", paramPath, paramMountMode)
 	}
 
 	return out, nil

@@ -13,7 +13,7 @@ type mountSource struct {
 }
 
 // parseMountSource determines the source from a volume ID and the volume attributes.
-func parseMountSource(id string, a attributes) (mountSource, error) {
+func parseMountSource(id string, a volumeAttributes) (mountSource, error) {
 	h, err := parseHandleField("volume_id", id)
 	if a.path == "" {
 		return mountSource{volume: h}, err

@@ -12,10 +12,10 @@ import (
 )
 
 // mountDirectory stages a persistent volume with the given attributes and publishes it at a pod's path.
-func mountDirectory(t *testing.T, n *Node, handle, pod string, m mode, attributes map[string]string) error {
+func mountDirectory(t *testing.T, n *NodeServer, handle, pod string, m mode, attributes map[string]string) error {
 	t.Helper()
 
-	staging := filepath.Join(n.Kubelet, "staging-"+handle)
+	staging := filepath.Join(n.KubeletDir, "staging-"+handle)
 
 	_, err := n.NodeStageVolume(t.Context(), &csi.NodeStageVolumeRequest{
 		VolumeId: handle, StagingTargetPath: staging, VolumeCapability: capability(m), VolumeContext: attributes,
@@ -25,7 +25,7 @@ func mountDirectory(t *testing.T, n *Node, handle, pod string, m mode, attribute
 	}
 
 	_, err = n.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
-		VolumeId: handle, StagingTargetPath: staging, TargetPath: filepath.Join(n.Kubelet, pod), VolumeCapability: capability(m), VolumeContext: attributes,
+		VolumeId: handle, StagingTargetPath: staging, TargetPath: filepath.Join(n.KubeletDir, pod), VolumeCapability: capability(m), VolumeContext: attributes,
 	})
 
 	return err
@@ -50,7 +50,7 @@ func TestDirectoryIsMountedInPlace(t *testing.T) {
 		require.Equal(t, "/exports/data", m.Root)
 	}
 
-	stats, err := fx.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: "shop-data", VolumePath: filepath.Join(fx.n1.Kubelet, "a")})
+	stats, err := fx.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: "shop-data", VolumePath: filepath.Join(fx.n1.KubeletDir, "a")})
 	require.NoError(t, err)
 	require.Len(t, stats.GetUsage(), 1, "the directory has no quota")
 	require.EqualValues(t, 8, stats.GetUsage()[0].GetUsed())
@@ -61,7 +61,7 @@ func TestDirectoryIsMountedInPlace(t *testing.T) {
 	for handle, pod := range map[string]string{"shop-data": "a", "blog-data": "b", "alone": "c"} {
 		require.NoError(t, unpublish(t, fx.n1, handle, pod))
 
-		_, err := fx.n1.NodeUnstageVolume(t.Context(), &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: filepath.Join(fx.n1.Kubelet, "staging-"+handle)})
+		_, err := fx.n1.NodeUnstageVolume(t.Context(), &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: filepath.Join(fx.n1.KubeletDir, "staging-"+handle)})
 		require.NoError(t, err)
 	}
 

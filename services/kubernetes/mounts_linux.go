@@ -16,7 +16,7 @@ import (
 )
 
 // HostMounter implements Mounter with the host's mount system calls.
-type HostMounts struct {
+type HostMounter struct {
 	// KubeletDir is kubelet's directory, SharedMount is the mount point of the node-wide MooseFS mount, and
 	// VolumeMountDir contains the per-volume mounts.
 	KubeletDir, SharedMount, VolumeMountDir string
@@ -31,12 +31,12 @@ const (
 )
 
 // NewHostMounter returns a Mounter for the mounts below kubelet's directory.
-func NewHostMounts(kubelet, source, volumes string) *HostMounts {
-	return &HostMounts{KubeletDir: kubelet, SharedMount: source, VolumeMountDir: volumes, calls: volume.NewCalls(maxBlockedMountCalls, mountTimeout)}
+func NewHostMounter(kubelet, source, volumes string) *HostMounter {
+	return &HostMounter{KubeletDir: kubelet, SharedMount: source, VolumeMountDir: volumes, calls: volume.NewCalls(maxBlockedMountCalls, mountTimeout)}
 }
 
 // openBeneath opens path, which must be below kubelet's directory, without following symlinks.
-func (h *HostMounts) openBeneath(path string, flags uint64) (*os.File, error) {
+func (h *HostMounter) openBeneath(path string, flags uint64) (*os.File, error) {
 	relative, err := filepath.Rel(h.KubeletDir, path)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (h *HostMounts) openBeneath(path string, flags uint64) (*os.File, error) {
 
 // Bind implements Mounter. It mounts the open source directory on the open target directory, so a concurrent change of
 // either path has no effect.
-func (h *HostMounts) Bind(ctx context.Context, source *os.File, target string, attributes uint64) error {
+func (h *HostMounter) Bind(ctx context.Context, source *os.File, target string, attributes uint64) error {
 	_, err := volume.Run(ctx, h.calls, "bind", func(context.Context) (struct{}, error) {
 		return struct{}{}, h.bind(source, target, attributes)
 	})
@@ -78,7 +78,7 @@ func (h *HostMounts) Bind(ctx context.Context, source *os.File, target string, a
 	return err
 }
 
-func (h *HostMounts) bind(source *os.File, target string, attributes uint64) error {
+func (h *HostMounter) bind(source *os.File, target string, attributes uint64) error {
 	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (h *HostMounts) bind(source *os.File, target string, attributes uint64) err
 const maxStackedMounts = 16
 
 // Unmount implements Mounter.
-func (h *HostMounts) Unmount(ctx context.Context, target string) error {
+func (h *HostMounter) Unmount(ctx context.Context, target string) error {
 	_, err := volume.Run(ctx, h.calls, "unmount", func(context.Context) (struct{}, error) {
 		return struct{}{}, h.unmount(target)
 	})
@@ -132,7 +132,7 @@ func (h *HostMounts) Unmount(ctx context.Context, target string) error {
 	return err
 }
 
-func (h *HostMounts) unmount(target string) error {
+func (h *HostMounter) unmount(target string) error {
 	// Opening the parent verifies that the path contains no symlink.
 	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if errors.Is(err, os.ErrNotExist) {
@@ -177,7 +177,7 @@ func containsMount(mounts []Mount, path string) bool {
 
 // Remove implements Mounter. It keeps a non-empty directory and returns an error, because nothing should ever have
 // been written there.
-func (h *HostMounts) Remove(ctx context.Context, target string) error {
+func (h *HostMounter) Remove(ctx context.Context, target string) error {
 	_, err := volume.Run(ctx, h.calls, "remove", func(context.Context) (struct{}, error) {
 		return struct{}{}, h.remove(target)
 	})
@@ -185,7 +185,7 @@ func (h *HostMounts) Remove(ctx context.Context, target string) error {
 	return err
 }
 
-func (h *HostMounts) remove(target string) error {
+func (h *HostMounter) remove(target string) error {
 	parent, err := h.openBeneath(filepath.Dir(target), unix.O_PATH)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -205,7 +205,7 @@ func (h *HostMounts) remove(target string) error {
 }
 
 // List implements Mounter. It reads /proc/self/mountinfo, which never blocks on a file system.
-func (h *HostMounts) List() ([]Mount, error) {
+func (h *HostMounter) List() ([]Mount, error) {
 	kubelet, err := filepath.EvalSymlinks(h.KubeletDir)
 	if err != nil {
 		return nil, err
@@ -248,7 +248,7 @@ func (h *HostMounts) List() ([]Mount, error) {
 }
 
 // isMooseFSMount reports whether i is the node-wide mount or a per-volume mount.
-func (h *HostMounts) isMooseFSMount(i *mountinfo.Info) bool {
+func (h *HostMounter) isMooseFSMount(i *mountinfo.Info) bool {
 	return isFuse(i) && (i.Mountpoint == h.SharedMount || filepath.Dir(i.Mountpoint) == h.VolumeMountDir)
 }
 

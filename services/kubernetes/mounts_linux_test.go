@@ -45,7 +45,7 @@ func TestHostMounterBindsAndUnmounts(t *testing.T) {
 	}
 
 	source, kubelet := t.TempDir(), t.TempDir()
-	h := NewHostMounts(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
+	h := NewHostMounter(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 	target, readOnly := filepath.Join(kubelet, "pod"), filepath.Join(kubelet, "pod-ro")
 	data := open(t, source)
 
@@ -101,7 +101,7 @@ func TestHostMounterRejectsSymlinks(t *testing.T) {
 	}
 
 	source, outside, kubelet := t.TempDir(), t.TempDir(), t.TempDir()
-	h := NewHostMounts(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
+	h := NewHostMounter(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 	data := open(t, source)
 
 	require.NoError(t, os.Mkdir(filepath.Join(outside, "pod"), 0o755))
@@ -137,7 +137,7 @@ func TestHostMounterRejectsSymlinks(t *testing.T) {
 // Debian's libfuse; those of type fuse.mfs are derived from the mfsmount source. The mounted subdirectory follows the
 // master's address, and the root of a bind mount is relative to it.
 func TestMooseFSRootParsesMountinfo(t *testing.T) {
-	h := NewHostMounts("/var/lib/kubelet", "/var/lib/antler/mnt", "/var/lib/antler/mounts")
+	h := NewHostMounter("/var/lib/kubelet", "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 
 	for line, want := range map[string]Mount{
 		"36 35 0:50 / /var/lib/antler/mnt rw shared:9 - fuse.mfs 10.77.0.100:9421 rw":                         {Root: "/"},
@@ -171,7 +171,7 @@ func TestHostMounterAllowsSymlinkedKubeletDir(t *testing.T) {
 	kubelet := filepath.Join(t.TempDir(), "kubelet")
 	require.NoError(t, os.Symlink(realDir, kubelet))
 
-	h := NewHostMounts(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
+	h := NewHostMounter(kubelet, "/var/lib/antler/mnt", "/var/lib/antler/mounts")
 	target := filepath.Join(kubelet, "pod")
 	require.NoError(t, h.Bind(t.Context(), open(t, source), target, 0))
 

@@ -68,7 +68,7 @@ type Attacher interface {
 }
 
 // NodeServer implements the CSI node service.
-type Node struct {
+type NodeServer struct {
 	csi.UnimplementedNodeServer
 
 	// Name is this node's name in the cluster. Cluster is the cluster ID.
@@ -76,19 +76,19 @@ type Node struct {
 	// Password is the password that MooseFS requires from every client (cluster.password).
 	Password string
 	// KubeletDir is kubelet's directory. Every staging and target path must be below it.
-	Kubelet    string
-	Data       VolumeReader
-	Mounter    Mounter
-	Own        VolumeMounts
-	Uses       Attacher
-	MaxVolumes int
+	KubeletDir   string
+	Reader       VolumeReader
+	Mounter      Mounter
+	VolumeMounts VolumeMounts
+	Attacher     Attacher
+	MaxVolumes   int
 
 	// inFlight tracks the volumes that have an operation in progress.
 	inFlight inFlight
 }
 
 // NodeGetCapabilities implements csi.NodeServer.
-func (n *Node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequest) (*csi.NodeGetCapabilitiesResponse, error) {
+func (n *NodeServer) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequest) (*csi.NodeGetCapabilitiesResponse, error) {
 	out := &csi.NodeGetCapabilitiesResponse{}
 
 	for _, rpc := range []csi.NodeServiceCapability_RPC_Type{
@@ -108,7 +108,7 @@ func (n *Node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequ
 }
 
 // NodeGetInfo implements csi.NodeServer.
-func (n *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
+func (n *NodeServer) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
 	return &csi.NodeGetInfoResponse{
 		NodeId: n.Name, MaxVolumesPerNode: int64(n.MaxVolumes), AccessibleTopology: clusterTopology(n.Cluster),
 	}, nil
@@ -119,7 +119,7 @@ func (n *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeG
 func volumeRoot(name string) string { return volume.PathOf(name) }
 
 // mountAt returns the topmost mount at path, and whether there is one.
-func (n *Node) mountAt(path string) (Mount, bool, error) {
+func (n *NodeServer) mountAt(path string) (Mount, bool, error) {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return Mount{}, false, status.Errorf(codes.Internal, "list mounts: %v", err)
@@ -137,7 +137,7 @@ func (n *Node) mountAt(path string) (Mount, bool, error) {
 
 // NodeGetVolumeStats implements csi.NodeServer. It reports the usage that counts against the quota, so it does not
 // walk the directory tree.
-func (n *Node) NodeGetVolumeStats(ctx context.Context, r *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
+func (n *NodeServer) NodeGetVolumeStats(ctx context.Context, r *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
 	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func newUsage(unit csi.VolumeUsage_Unit, used, limit uint64) *csi.VolumeUsage {
 }
 
 // mountedQuota returns the quota of a volume or directory, which must be mounted at path.
-func (n *Node) mountedQuota(ctx context.Context, id, path string) (volume.Quota, error) {
+func (n *NodeServer) mountedQuota(ctx context.Context, id, path string) (volume.Quota, error) {
 	if id == "" {
 		return volume.Quota{}, invalid("volume_id is required")
 	}
@@ -188,15 +188,15 @@ func (n *Node) mountedQuota(ctx context.Context, id, path string) (volume.Quota,
 		return volume.Quota{}, status.Errorf(codes.NotFound, "volume_path: volume %s is not mounted at %.300q", h.Name, path)
 	}
 
-	q, err := n.Data.Quota(ctx, h.Name, h.ID)
+	q, err := n.Reader.Quota(ctx, h.Name, h.ID)
 
 	return q, toStatus(err)
 }
 
 // directoryQuota returns the quota of a mount whose volume ID is not a volume handle. It returns err if m is not a
 // mount of a valid directory either.
-func (n *Node) directoryQuota(ctx context.Context, m Mount, err error) (volume.Quota, error) {
-	q, quotaErr := n.Data.DirectoryQuota(ctx, m.Root)
+func (n *NodeServer) directoryQuota(ctx context.Context, m Mount, err error) (volume.Quota, error) {
+	q, quotaErr := n.Reader.DirectoryQuota(ctx, m.Root)
 	if errors.Is(quotaErr, volume.ErrInvalid) {
 		return volume.Quota{}, err
 	}
@@ -205,7 +205,7 @@ func (n *Node) directoryQuota(ctx context.Context, m Mount, err error) (volume.Q
 }
 
 // NodeExpandVolume implements csi.NodeServer. A quota takes effect immediately, so it only reports the current size.
-func (n *Node) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
+func (n *NodeServer) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
 	q, err := n.mountedQuota(ctx, r.GetVolumeId(), r.GetVolumePath())
 	if err != nil {
 		return nil, err
@@ -215,7 +215,7 @@ func (n *Node) NodeExpandVolume(ctx context.Context, r *csi.NodeExpandVolumeRequ
 }
 
 // NodeGetVolumeHealth implements csi.NodeServer.
-func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
+func (n *NodeServer) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
 	h, err := parseHandleField("volume_id", r.GetVolumeId())
 	if err != nil {
 		return nil, err
@@ -257,12 +257,12 @@ func (n *Node) NodeGetVolumeHealth(ctx context.Context, r *csi.NodeGetVolumeHeal
 const healthTimeout = 2 * time.Second
 
 // NodeGetStorageHealth implements csi.NodeServer.
-func (n *Node) NodeGetStorageHealth(ctx context.Context, _ *csi.NodeGetStorageHealthRequest) (*csi.NodeGetStorageHealthResponse, error) {
+func (n *NodeServer) NodeGetStorageHealth(ctx context.Context, _ *csi.NodeGetStorageHealthRequest) (*csi.NodeGetStorageHealthResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
 	// The name is arbitrary: NotFound shows that the mount responds.
-	_, err := n.Data.OpenData(ctx, "none", "")
+	_, err := n.Reader.OpenData(ctx, "none", "")
 	if status.Code(toStatus(err)) == codes.NotFound {
 		return &csi.NodeGetStorageHealthResponse{}, nil
 	}

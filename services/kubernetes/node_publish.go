@@ -44,14 +44,14 @@ func (f *inFlight) begin(id string) (func(), error) {
 
 // checkPath requires a clean absolute path below kubelet's directory. Symlinks are rejected later, when the path is
 // opened.
-func (n *Node) checkPath(field, path string) error {
+func (n *NodeServer) checkPath(field, path string) error {
 	switch {
 	case path == "":
 		return invalid("%s is required", field)
 	case strings.ContainsRune(path, 0) || !filepath.IsAbs(path) || filepath.Clean(path) != path:
 		return invalid("%s: %.300q is not a clean absolute path", field, path)
-	case !strings.HasPrefix(path, strings.TrimSuffix(n.Kubelet, "/")+"/"):
-		return invalid("%s: %.300q is not below kubelet's directory %s (cluster.kubernetes.kubeletDir)", field, path, n.Kubelet)
+	case !strings.HasPrefix(path, strings.TrimSuffix(n.KubeletDir, "/")+"/"):
+		return invalid("%s: %.300q is not below kubelet's directory %s (cluster.kubernetes.kubeletDir)", field, path, n.KubeletDir)
 	}
 
 	return nil
@@ -59,7 +59,7 @@ func (n *Node) checkPath(field, path string) error {
 
 // NodeStageVolume implements csi.NodeServer. It records the attachment before it mounts, so that a second node cannot
 // stage a single-node volume.
-func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
+func (n *NodeServer) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
 	src, want, done, err := n.beginMount("staging_target_path", r.GetStagingTargetPath(), r)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 		return &csi.NodeStageVolumeResponse{}, n.bind(ctx, src, want.mode, r.GetStagingTargetPath(), 0)
 	}
 
-	_, err = n.Uses.ControllerPublishVolume(ctx, &csi.ControllerPublishVolumeRequest{
+	_, err = n.Attacher.ControllerPublishVolume(ctx, &csi.ControllerPublishVolumeRequest{
 		VolumeId: r.GetVolumeId(), NodeId: n.Name, VolumeCapability: r.GetVolumeCapability(), VolumeContext: r.GetVolumeContext(),
 	})
 	if err != nil {
@@ -104,7 +104,7 @@ func (n *Node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 // Kubelet need not unstage a volume that was never staged, and a leftover attachment would keep all other nodes from
 // staging a single-node volume. After a retryable error the attachment stays, because kubelet then retries or
 // unstages. rollbackStage returns err.
-func (n *Node) rollbackStage(ctx context.Context, h Handle, err error) error {
+func (n *NodeServer) rollbackStage(ctx context.Context, h Handle, err error) error {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Aborted, codes.DeadlineExceeded, codes.Canceled, codes.ResourceExhausted:
 		return err
@@ -116,9 +116,9 @@ func (n *Node) rollbackStage(ctx context.Context, h Handle, err error) error {
 		return err
 	}
 
-	detachErr := n.Own.Remove(ctx, h.ID)
+	detachErr := n.VolumeMounts.Remove(ctx, h.ID)
 	if detachErr == nil {
-		_, detachErr = n.Uses.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: h.String(), NodeId: n.Name})
+		_, detachErr = n.Attacher.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: h.String(), NodeId: n.Name})
 	}
 
 	if detachErr != nil {
@@ -137,7 +137,7 @@ type volumeRequest interface {
 
 // beginMount validates a stage or publish request and marks the volume as in flight. The caller must call the returned
 // function when it has finished.
-func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mountRequest, func(), error) {
+func (n *NodeServer) beginMount(field, path string, r volumeRequest) (mountSource, mountRequest, func(), error) {
 	if r.GetVolumeId() == "" {
 		return mountSource{}, mountRequest{}, nil, invalid("volume_id is required")
 	}
@@ -146,7 +146,7 @@ func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mou
 		return mountSource{}, mountRequest{}, nil, err
 	}
 
-	attributes, err := attributesOf(r.GetVolumeContext())
+	attributes, err := parseVolumeAttributes(r.GetVolumeContext())
 	if err != nil {
 		return mountSource{}, mountRequest{}, nil, err
 	}
@@ -167,7 +167,7 @@ func (n *Node) beginMount(field, path string, r volumeRequest) (mountSource, mou
 }
 
 // bind bind-mounts the volume or directory at path. It is idempotent, and replaces a stale mount.
-func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path string, attributes uint64) error {
+func (n *NodeServer) bind(ctx context.Context, src mountSource, mode MountMode, path string, attributes uint64) error {
 	// Open the source even if it is already mounted: this verifies the volume's identity and that the session is
 	// alive.
 	source, err := n.openSource(ctx, src, mode)
@@ -204,7 +204,7 @@ func (n *Node) bind(ctx context.Context, src mountSource, mode MountMode, path s
 
 // NodeUnstageVolume implements csi.NodeServer. It removes this node's attachment only after it has verified the
 // unmount.
-func (n *Node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
+func (n *NodeServer) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
 	done, err := n.unmount(ctx, r.GetVolumeId(), "staging_target_path", r.GetStagingTargetPath())
 	if err != nil {
 		return nil, err
@@ -221,13 +221,13 @@ func (n *Node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 		return nil, err
 	}
 
-	_, err = n.Uses.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: r.GetVolumeId(), NodeId: n.Name})
+	_, err = n.Attacher.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: r.GetVolumeId(), NodeId: n.Name})
 
 	return &csi.NodeUnstageVolumeResponse{}, err
 }
 
 // NodeUnpublishVolume implements csi.NodeServer.
-func (n *Node) NodeUnpublishVolume(ctx context.Context, r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
+func (n *NodeServer) NodeUnpublishVolume(ctx context.Context, r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
 	done, err := n.unmount(ctx, r.GetVolumeId(), "target_path", r.GetTargetPath())
 	if err != nil {
 		return nil, err
@@ -241,7 +241,7 @@ func (n *Node) NodeUnpublishVolume(ctx context.Context, r *csi.NodeUnpublishVolu
 	return &csi.NodeUnpublishVolumeResponse{}, nil
 }
 
-func (n *Node) unmount(ctx context.Context, id, field, path string) (func(), error) {
+func (n *NodeServer) unmount(ctx context.Context, id, field, path string) (func(), error) {
 	if id == "" {
 		return nil, invalid("volume_id is required")
 	}
@@ -265,7 +265,7 @@ func (n *Node) unmount(ctx context.Context, id, field, path string) (func(), err
 }
 
 // NodePublishVolume implements csi.NodeServer.
-func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
+func (n *NodeServer) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	src, want, done, err := n.beginMount("target_path", r.GetTargetPath(), r)
 	if err != nil {
 		return nil, err
@@ -294,7 +294,7 @@ func (n *Node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 }
 
 // checkStaged rejects a volume that is not staged at path, because no attachment is recorded for it.
-func (n *Node) checkStaged(src mountSource, path string) error {
+func (n *NodeServer) checkStaged(src mountSource, path string) error {
 	m, found, err := n.mountAt(path)
 	if err != nil {
 		return err
@@ -308,7 +308,7 @@ func (n *Node) checkStaged(src mountSource, path string) error {
 }
 
 // checkSinglePath rejects a second target path for a volume that allows only one.
-func (n *Node) checkSinglePath(src mountSource, r *csi.NodePublishVolumeRequest) error {
+func (n *NodeServer) checkSinglePath(src mountSource, r *csi.NodePublishVolumeRequest) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return status.Errorf(codes.Internal, "list mounts: %v", err)

@@ -14,7 +14,7 @@ import (
 const secretPassword = "password"
 
 // checkSecrets rejects a secret whose password differs from the cluster's. Errors never include secret values.
-func (n *Node) checkSecrets(secrets map[string]string) error {
+func (n *NodeServer) checkSecrets(secrets map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(secrets)) {
 		if key != secretPassword {
 			return invalid("secrets: unknown key %.100q: the only valid key is %s", key, secretPassword)

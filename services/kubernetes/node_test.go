@@ -17,39 +17,39 @@ import (
 
 type mode = csi.VolumeCapability_AccessMode_Mode
 
-func stage(t *testing.T, n *Node, handle string, m mode) error {
+func stage(t *testing.T, n *NodeServer, handle string, m mode) error {
 	t.Helper()
 
 	_, err := n.NodeStageVolume(t.Context(), &csi.NodeStageVolumeRequest{
-		VolumeId: handle, StagingTargetPath: filepath.Join(n.Kubelet, "staging"), VolumeCapability: capability(m),
+		VolumeId: handle, StagingTargetPath: filepath.Join(n.KubeletDir, "staging"), VolumeCapability: capability(m),
 	})
 
 	return err
 }
 
-func publish(t *testing.T, n *Node, handle, pod string, m mode) error {
+func publish(t *testing.T, n *NodeServer, handle, pod string, m mode) error {
 	t.Helper()
 
 	_, err := n.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
-		VolumeId: handle, StagingTargetPath: filepath.Join(n.Kubelet, "staging"), TargetPath: filepath.Join(n.Kubelet, pod),
+		VolumeId: handle, StagingTargetPath: filepath.Join(n.KubeletDir, "staging"), TargetPath: filepath.Join(n.KubeletDir, pod),
 		VolumeCapability: capability(m),
 	})
 
 	return err
 }
 
-func unpublish(t *testing.T, n *Node, handle, pod string) error {
+func unpublish(t *testing.T, n *NodeServer, handle, pod string) error {
 	t.Helper()
 
-	_, err := n.NodeUnpublishVolume(t.Context(), &csi.NodeUnpublishVolumeRequest{VolumeId: handle, TargetPath: filepath.Join(n.Kubelet, pod)})
+	_, err := n.NodeUnpublishVolume(t.Context(), &csi.NodeUnpublishVolumeRequest{VolumeId: handle, TargetPath: filepath.Join(n.KubeletDir, pod)})
 
 	return err
 }
 
-func unstage(t *testing.T, n *Node, handle string) error {
+func unstage(t *testing.T, n *NodeServer, handle string) error {
 	t.Helper()
 
-	_, err := n.NodeUnstageVolume(t.Context(), &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: filepath.Join(n.Kubelet, "staging")})
+	_, err := n.NodeUnstageVolume(t.Context(), &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: filepath.Join(n.KubeletDir, "staging")})
 
 	return err
 }
@@ -98,7 +98,7 @@ func TestStageChecksSecret(t *testing.T) {
 		codes.PermissionDenied: {"password": "elk"}, codes.InvalidArgument: {"pasword": "moose"}, codes.OK: {"password": "moose"},
 	} {
 		_, err := fx.n1.NodeStageVolume(t.Context(), &csi.NodeStageVolumeRequest{
-			VolumeId: handle, StagingTargetPath: filepath.Join(fx.n1.Kubelet, "staging"), VolumeCapability: capability(rwx), Secrets: secrets,
+			VolumeId: handle, StagingTargetPath: filepath.Join(fx.n1.KubeletDir, "staging"), VolumeCapability: capability(rwx), Secrets: secrets,
 		})
 		requireCode(t, want, err)
 		require.NotContains(t, status.Convert(err).Message(), "elk")
@@ -126,7 +126,7 @@ func TestReadOnlyModeMountsReadOnly(t *testing.T) {
 	handle := fx.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, fx.n1, handle, rox))
 	require.NoError(t, publish(t, fx.n1, handle, "pod-1", rox))
-	require.EqualValues(t, unix.MOUNT_ATTR_RDONLY, fx.mounter.attributes[filepath.Join(fx.n1.Kubelet, "pod-1")])
+	require.EqualValues(t, unix.MOUNT_ATTR_RDONLY, fx.mounter.attributes[filepath.Join(fx.n1.KubeletDir, "pod-1")])
 }
 
 func TestVolumeStatsReportQuota(t *testing.T) {
@@ -139,7 +139,7 @@ func TestVolumeStatsReportQuota(t *testing.T) {
 	_, err := fx.controller.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 << 30}})
 	require.NoError(t, err)
 
-	path := filepath.Join(fx.n1.Kubelet, "pod-1")
+	path := filepath.Join(fx.n1.KubeletDir, "pod-1")
 	stats, err := fx.n1.NodeGetVolumeStats(t.Context(), &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: path})
 	require.NoError(t, err)
 	require.EqualValues(t, 2<<30, stats.GetUsage()[0].GetTotal())
@@ -270,7 +270,7 @@ func TestStaleBindIsReplaced(t *testing.T) {
 func TestStageKeepsForeignMount(t *testing.T) {
 	fx := newFixture(t)
 	handle := fx.create(t, "pvc-1", nil)
-	foreign := Mount{Path: filepath.Join(fx.n1.Kubelet, "staging"), Root: "(tmpfs)"}
+	foreign := Mount{Path: filepath.Join(fx.n1.KubeletDir, "staging"), Root: "(tmpfs)"}
 	fx.mounter.mounts = []Mount{foreign}
 
 	requireCode(t, codes.AlreadyExists, stage(t, fx.n1, handle, rwo))

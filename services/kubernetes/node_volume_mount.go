@@ -11,46 +11,46 @@ import (
 // openSource verifies and opens the source directory of a bind mount. A volume's identity is in its marker, which is
 // stored above the data directory and is visible only through the node-wide mount. mfsmaster must therefore respond on
 // that mount in both modes.
-func (n *Node) openSource(ctx context.Context, src mountSource, mode MountMode) (*os.File, error) {
+func (n *NodeServer) openSource(ctx context.Context, src mountSource, mode MountMode) (*os.File, error) {
 	if src.path != "" {
-		data, err := n.Data.OpenDirectory(ctx, src.path)
+		data, err := n.Reader.OpenDirectory(ctx, src.path)
 
 		return data, toStatus(err)
 	}
 
 	h := src.volume
 
-	data, err := n.Data.OpenData(ctx, h.Name, h.ID)
+	data, err := n.Reader.OpenData(ctx, h.Name, h.ID)
 	if err != nil || mode != MountVolume {
 		return data, toStatus(err)
 	}
 
 	_ = data.Close()
 
-	root, err := n.Own.Open(ctx, h.Name, h.ID)
+	root, err := n.VolumeMounts.Open(ctx, h.Name, h.ID)
 
 	return root, toStatus(err)
 }
 
 // ensureVolumeMount creates the per-volume mount if the mount mode requires one.
-func (n *Node) ensureVolumeMount(ctx context.Context, h Handle, want mountRequest) error {
+func (n *NodeServer) ensureVolumeMount(ctx context.Context, h Handle, want mountRequest) error {
 	if want.mode != MountVolume {
 		return nil
 	}
 
-	data, err := n.Data.OpenData(ctx, h.Name, h.ID)
+	data, err := n.Reader.OpenData(ctx, h.Name, h.ID)
 	if err != nil {
 		return toStatus(err)
 	}
 
 	_ = data.Close()
 
-	err = n.Own.Ensure(ctx, h.Name, h.ID, want.options)
+	err = n.VolumeMounts.Ensure(ctx, h.Name, h.ID, want.options)
 	if err != nil {
 		return toStatus(err)
 	}
 
-	root, err := n.Own.Open(ctx, h.Name, h.ID)
+	root, err := n.VolumeMounts.Open(ctx, h.Name, h.ID)
 	if err != nil {
 		return toStatus(err)
 	}
@@ -60,7 +60,7 @@ func (n *Node) ensureVolumeMount(ctx context.Context, h Handle, want mountReques
 
 // removeVolumeMount removes the per-volume mount, if there is one. It fails while bind mounts from it exist, because
 // they would lose their file system.
-func (n *Node) removeVolumeMount(ctx context.Context, h Handle) error {
+func (n *NodeServer) removeVolumeMount(ctx context.Context, h Handle) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return status.Errorf(codes.Internal, "list mounts: %v", err)
@@ -72,12 +72,12 @@ func (n *Node) removeVolumeMount(ctx context.Context, h Handle) error {
 		}
 	}
 
-	return toStatus(n.Own.Remove(ctx, h.ID))
+	return toStatus(n.VolumeMounts.Remove(ctx, h.ID))
 }
 
 // checkPublishedMode rejects a volume that is already published in the other mount mode, because those pods would keep
 // their existing mounts.
-func (n *Node) checkPublishedMode(src mountSource, mode MountMode, staging string) error {
+func (n *NodeServer) checkPublishedMode(src mountSource, mode MountMode, staging string) error {
 	mounts, err := n.Mounter.List()
 	if err != nil {
 		return status.Errorf(codes.Internal, "list mounts: %v", err)

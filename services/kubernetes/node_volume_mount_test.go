@@ -19,7 +19,7 @@ import (
 type pod struct {
 	*testing.T
 
-	node    *Node
+	node    *NodeServer
 	handle  string
 	context map[string]string
 	flags   []string
@@ -27,7 +27,7 @@ type pod struct {
 
 func (p pod) stage() error {
 	_, err := p.node.NodeStageVolume(p.Context(), &csi.NodeStageVolumeRequest{
-		VolumeId: p.handle, StagingTargetPath: filepath.Join(p.node.Kubelet, "staging"),
+		VolumeId: p.handle, StagingTargetPath: filepath.Join(p.node.KubeletDir, "staging"),
 		VolumeCapability: capability(rwo, p.flags...), VolumeContext: p.context,
 	})
 
@@ -36,14 +36,16 @@ func (p pod) stage() error {
 
 func (p pod) publish() error {
 	_, err := p.node.NodePublishVolume(p.Context(), &csi.NodePublishVolumeRequest{
-		VolumeId: p.handle, StagingTargetPath: filepath.Join(p.node.Kubelet, "staging"), TargetPath: filepath.Join(p.node.Kubelet, "pod"),
+		VolumeId: p.handle, StagingTargetPath: filepath.Join(p.node.KubeletDir, "staging"), TargetPath: filepath.Join(p.node.KubeletDir, "pod"),
 		VolumeCapability: capability(rwo, p.flags...), VolumeContext: p.context,
 	})
 
 	return err
 }
 
-func (fx *fixture) volumeMounts() map[string][]string { return fx.n1.Own.(*fakeVolumeMounts).options }
+func (fx *fixture) volumeMounts() map[string][]string {
+	return fx.n1.VolumeMounts.(*fakeVolumeMounts).options
+}
 
 // createPerVolume creates a volume with mountMode "volume".
 func (fx *fixture) createPerVolume(t *testing.T, flags ...string) pod {
@@ -72,7 +74,7 @@ func TestVolumeMountLifecycle(t *testing.T) {
 	require.Len(t, fx.mounter.mounts, 2)
 	require.False(t, fx.mounter.mounts[0].PerVolume, "kubelet would not unstage a per-volume mount")
 	require.True(t, fx.mounter.mounts[1].PerVolume)
-	require.EqualValues(t, unix.MOUNT_ATTR_NOEXEC, fx.mounter.attributes[filepath.Join(fx.n1.Kubelet, "pod")])
+	require.EqualValues(t, unix.MOUNT_ATTR_NOEXEC, fx.mounter.attributes[filepath.Join(fx.n1.KubeletDir, "pod")])
 
 	// The mount is not removed while a pod uses it.
 	requireCode(t, codes.FailedPrecondition, unstage(t, fx.n1, p.handle))
@@ -112,7 +114,7 @@ func TestBindRequiresLiveVolumeMount(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)
 			p := fx.createPerVolume(t)
-			fx.n1.Own.(*fakeVolumeMounts).ensure, fx.n1.Own.(*fakeVolumeMounts).open = c.ensure, c.open
+			fx.n1.VolumeMounts.(*fakeVolumeMounts).ensure, fx.n1.VolumeMounts.(*fakeVolumeMounts).open = c.ensure, c.open
 
 			requireCode(t, c.want, p.stage())
 			require.Empty(t, fx.mounter.mounts)
@@ -148,11 +150,11 @@ func TestFailedVolumeUnmountKeepsAttachment(t *testing.T) {
 	p := fx.createPerVolume(t)
 	require.NoError(t, p.stage())
 
-	fx.n1.Own.(*fakeVolumeMounts).remove = volume.ErrUnavailable
+	fx.n1.VolumeMounts.(*fakeVolumeMounts).remove = volume.ErrUnavailable
 	requireCode(t, codes.Unavailable, unstage(t, fx.n1, p.handle))
 	requireCode(t, codes.FailedPrecondition, stage(t, fx.n2, p.handle, rwo))
 
-	fx.n1.Own.(*fakeVolumeMounts).remove = nil
+	fx.n1.VolumeMounts.(*fakeVolumeMounts).remove = nil
 	require.NoError(t, unstage(t, fx.n1, p.handle))
 	require.NoError(t, stage(t, fx.n2, p.handle, rwo))
 }
@@ -175,7 +177,7 @@ func TestOrphanedVolumeMountIsRemoved(t *testing.T) {
 	require.NoError(t, p.stage())
 	fx.mounter.mounts = nil
 
-	o := &Orphans{Node: fx.n1, Volumes: fx.controller}
+	o := &OrphanCollector{Node: fx.n1, Volumes: fx.controller}
 	require.NoError(t, o.Collect(t.Context()))
 	require.Len(t, fx.volumeMounts(), 1, "one pass without a mount is not enough")
 	require.NoError(t, o.Collect(t.Context()))

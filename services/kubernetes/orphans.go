@@ -17,8 +17,8 @@ type VolumeLister interface {
 // OrphanCollector removes this node's attachments that have no mount. A node that lost power restarts without its
 // mounts, and kubelet unstages only the volumes that it remembers. An orphaned attachment would keep all other nodes
 // from staging a single-node volume.
-type Orphans struct {
-	Node    *Node
+type OrphanCollector struct {
+	Node    *NodeServer
 	Volumes VolumeLister
 	Logger  *zap.Logger
 
@@ -31,7 +31,7 @@ type Orphans struct {
 const orphanInterval = 2 * time.Minute
 
 // Run calls Collect periodically until ctx is canceled.
-func (o *Orphans) Run(ctx context.Context) error {
+func (o *OrphanCollector) Run(ctx context.Context) error {
 	ticker := time.NewTicker(orphanInterval)
 	defer ticker.Stop()
 
@@ -49,7 +49,7 @@ func (o *Orphans) Run(ctx context.Context) error {
 }
 
 // Collect removes the attachments that had no mount in both this pass and the previous one.
-func (o *Orphans) Collect(ctx context.Context) error {
+func (o *OrphanCollector) Collect(ctx context.Context) error {
 	all, err := o.Volumes.ListVolumes(ctx, &csi.ListVolumesRequest{})
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (o *Orphans) Collect(ctx context.Context) error {
 // detachIfUnmounted reports whether the volume has no mount on this node. In that case it also removes the attachment
 // if confirmed is set. A volume with an operation in progress counts as mounted, because that operation may be about
 // to mount it.
-func (n *Node) detachIfUnmounted(ctx context.Context, id string, confirmed bool) (bool, error) {
+func (n *NodeServer) detachIfUnmounted(ctx context.Context, id string, confirmed bool) (bool, error) {
 	h, err := ParseHandle(id)
 	if err != nil {
 		return false, err
@@ -106,11 +106,11 @@ func (n *Node) detachIfUnmounted(ctx context.Context, id string, confirmed bool)
 		return true, nil
 	}
 
-	if err := n.Own.Remove(ctx, h.ID); err != nil {
+	if err := n.VolumeMounts.Remove(ctx, h.ID); err != nil {
 		return true, err
 	}
 
-	_, err = n.Uses.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: id, NodeId: n.Name})
+	_, err = n.Attacher.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: id, NodeId: n.Name})
 
 	return true, err
 }

@@ -13,7 +13,7 @@ func TestOrphanedAttachmentIsRemoved(t *testing.T) {
 	handle := fx.create(t, "pvc-1", nil)
 	require.NoError(t, stage(t, fx.n1, handle, rwo))
 
-	orphans := &Orphans{Node: fx.n1, Volumes: fx.controller, Logger: zap.NewNop()}
+	orphans := &OrphanCollector{Node: fx.n1, Volumes: fx.controller, Logger: zap.NewNop()}
 	pass := func() {
 		t.Helper()
 		require.NoError(t, orphans.Collect(t.Context()))
@@ -22,7 +22,7 @@ func TestOrphanedAttachmentIsRemoved(t *testing.T) {
 		v, err := fx.store.Get(t.Context(), "pvc-1")
 		require.NoError(t, err)
 
-		return v.Users()
+		return v.AttachedNodes()
 	}
 
 	for range 3 {

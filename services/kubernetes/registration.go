@@ -11,12 +11,12 @@ import (
 
 // RegistrationServer registers the driver with kubelet. Kubelet watches a directory for sockets, queries each for its
 // plugin information, and then calls the driver on the CSI socket.
-type Registration struct {
+type RegistrationServer struct {
 	registerapi.UnimplementedRegistrationServer
 
 	// KubeletDir is kubelet's directory.
-	Kubelet string
-	Logger  *zap.Logger
+	KubeletDir string
+	Logger     *zap.Logger
 
 	// rejected is set when kubelet fails to register the driver. Kubelet does not retry until it sees a new socket.
 	// Registration fails if kubelet has just started and does not know its Node object yet.
@@ -34,14 +34,14 @@ func RegistrationPath(kubelet string) string {
 }
 
 // GetInfo implements registerapi.RegistrationServer.
-func (r *Registration) GetInfo(context.Context, *registerapi.InfoRequest) (*registerapi.PluginInfo, error) {
+func (r *RegistrationServer) GetInfo(context.Context, *registerapi.InfoRequest) (*registerapi.PluginInfo, error) {
 	return &registerapi.PluginInfo{
-		Type: registerapi.CSIPlugin, Name: DriverName, Endpoint: SocketPath(r.Kubelet), SupportedVersions: []string{"1.0.0"},
+		Type: registerapi.CSIPlugin, Name: DriverName, Endpoint: SocketPath(r.KubeletDir), SupportedVersions: []string{"1.0.0"},
 	}, nil
 }
 
 // NotifyRegistrationStatus implements registerapi.RegistrationServer.
-func (r *Registration) NotifyRegistrationStatus(_ context.Context, s *registerapi.RegistrationStatus) (*registerapi.RegistrationStatusResponse, error) {
+func (r *RegistrationServer) NotifyRegistrationStatus(_ context.Context, s *registerapi.RegistrationStatus) (*registerapi.RegistrationStatusResponse, error) {
 	if s.GetPluginRegistered() {
 		r.Logger.Info("kubelet registered the CSI driver", zap.String("driver", DriverName))
 	} else {

@@ -19,7 +19,7 @@ import (
 // AttachmentStore lists volumes and releases the attachments of dead nodes.
 type AttachmentStore interface {
 	List(ctx context.Context) ([]volume.Volume, error)
-	ReleaseUse(ctx context.Context, name, id, node string, dead func() bool) (bool, error)
+	ReleaseAttachment(ctx context.Context, name, id, node string, dead func() bool) (bool, error)
 }
 
 // ReleaseController releases the volume attachments and file locks of nodes that the quorum has recorded as dead, so
@@ -32,7 +32,7 @@ type ReleaseController struct {
 	// Nodes are the names of the nodes that can attach volumes.
 	Nodes []string
 	// IsDead reports whether a node is dead according to this node's current copy of the replicated state.
-	Dead   func(node string) bool
+	IsDead func(node string) bool
 	Events events.Emitter
 }
 
@@ -82,7 +82,7 @@ func (c *ReleaseController) Run(ctx context.Context, r controller.Runtime, logge
 			continue
 		}
 
-		dead := slices.DeleteFunc(slices.Clone(c.Nodes), func(node string) bool { return !c.Dead(node) })
+		dead := slices.DeleteFunc(slices.Clone(c.Nodes), func(node string) bool { return !c.IsDead(node) })
 		if len(dead) == 0 || slices.Equal(dead, handled) && handledEpoch == master.Epoch {
 			continue
 		}
@@ -129,11 +129,11 @@ func (c *ReleaseController) release(ctx context.Context, epoch uint64, nodes []s
 
 	for _, v := range all {
 		for _, node := range nodes {
-			if _, used := v.Uses[node]; !used {
+			if _, used := v.Attachments[node]; !used {
 				continue
 			}
 
-			released, err := c.Volumes.ReleaseUse(ctx, v.Name, v.ID, node, func() bool { return c.Dead(node) })
+			released, err := c.Volumes.ReleaseAttachment(ctx, v.Name, v.ID, node, func() bool { return c.IsDead(node) })
 			if err != nil {
 				errs = append(errs, err)
 			}

@@ -65,7 +65,7 @@ func TestReleaseControllerReleasesDeadNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t)
 		quorum := &fakeCluster{events: make(chan string, 9)}
-		fx.controller.Dead = quorum.isDead
+		fx.controller.IsDead = quorum.isDead
 		handle := fx.create(t, "pvc-1", nil)
 
 		require.NoError(t, stage(t, fx.n1, handle, rwo))
@@ -76,7 +76,7 @@ func TestReleaseControllerReleasesDeadNode(t *testing.T) {
 		require.NoError(t, err)
 		quorum.sessions = map[string]int{"n1": 2, "n2": 1}
 		require.NoError(t, rt.RegisterController(&ReleaseController{
-			Volumes: fx.store, EndSessions: quorum.endSessions, Nodes: []string{"n1", "n2"}, Dead: quorum.isDead, Events: quorum,
+			Volumes: fx.store, EndSessions: quorum.endSessions, Nodes: []string{"n1", "n2"}, IsDead: quorum.isDead, Events: quorum,
 		}))
 
 		go func() { _ = rt.Run(t.Context()) }()
@@ -113,7 +113,7 @@ func TestReleaseControllerReleasesDeadNode(t *testing.T) {
 		// A call that n1 sent before it died is executed only now.
 		late, err := fx.store.Create(t.Context(), volume.Spec{Name: "pvc-2", Size: 1 << 20})
 		require.NoError(t, err)
-		_, err = fx.store.Use(t.Context(), late.Name, late.ID, "n1", volume.Use{Alone: true})
+		_, err = fx.store.Attach(t.Context(), late.Name, late.ID, "n1", volume.Attachment{Exclusive: true})
 		require.NoError(t, err)
 
 		time.Sleep(releaseInterval)
@@ -131,11 +131,11 @@ func TestRecoveredNodeKeepsAttachments(t *testing.T) {
 	v, err := fx.store.Get(t.Context(), "pvc-1")
 	require.NoError(t, err)
 
-	released, err := fx.store.ReleaseUse(t.Context(), v.Name, v.ID, "n1", func() bool { return false })
+	released, err := fx.store.ReleaseAttachment(t.Context(), v.Name, v.ID, "n1", func() bool { return false })
 	require.NoError(t, err)
 	require.False(t, released)
 
 	v, err = fx.store.Get(t.Context(), "pvc-1")
 	require.NoError(t, err)
-	require.Equal(t, []string{"n1"}, v.Users())
+	require.Equal(t, []string{"n1"}, v.AttachedNodes())
 }

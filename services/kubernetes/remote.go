@@ -8,31 +8,31 @@ import (
 )
 
 // RemoteClient calls the CSI controller service on the active node.
-type Remote struct{ Controller csi.ControllerClient }
+type RemoteClient struct{ Client csi.ControllerClient }
 
 // remoteTimeout limits each call. Kubelet retries after an error.
 const remoteTimeout = 30 * time.Second
 
 // ControllerPublishVolume implements Attacher.
-func (r Remote) ControllerPublishVolume(ctx context.Context, in *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
+func (r RemoteClient) ControllerPublishVolume(ctx context.Context, in *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
-	return r.Controller.ControllerPublishVolume(ctx, in)
+	return r.Client.ControllerPublishVolume(ctx, in)
 }
 
 // ListVolumes implements VolumeLister.
-func (r Remote) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
+func (r RemoteClient) ListVolumes(ctx context.Context, in *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
-	return r.Controller.ListVolumes(ctx, in)
+	return r.Client.ListVolumes(ctx, in)
 }
 
 // ControllerUnpublishVolume implements Attacher.
-func (r Remote) ControllerUnpublishVolume(ctx context.Context, in *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
+func (r RemoteClient) ControllerUnpublishVolume(ctx context.Context, in *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 
-	return r.Controller.ControllerUnpublishVolume(ctx, in)
+	return r.Client.ControllerUnpublishVolume(ctx, in)
 }

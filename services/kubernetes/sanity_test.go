@@ -17,8 +17,8 @@ func TestSanity(t *testing.T) {
 
 	config := sanity.NewTestConfig()
 	config.Address = fx.serve(t)
-	config.TargetPath = filepath.Join(fx.n1.Kubelet, "target")
-	config.StagingPath = filepath.Join(fx.n1.Kubelet, "staging")
+	config.TargetPath = filepath.Join(fx.n1.KubeletDir, "target")
+	config.StagingPath = filepath.Join(fx.n1.KubeletDir, "staging")
 	config.TestNodeVolumeAttachLimit = true
 	config.TestVolumeParameters = map[string]string{"copies": "2"}
 	config.TestVolumeMutableParameters = map[string]string{"trashTime": "2h", "archiveTime": "1d"}

@@ -16,8 +16,8 @@ import (
 )
 
 // KubeletSockets maintains the two sockets below kubelet's directory: the CSI socket and the registration socket.
-type Sockets struct {
-	Registration *Registration
+type KubeletSockets struct {
+	Registration *RegistrationServer
 	// Serve serves CSI calls on a listener until the listener is closed.
 	Serve func(net.Listener) error
 	// Interval is how often the sockets are checked and recreated: kubelet's directory may appear after antlerd
@@ -29,7 +29,7 @@ const socketInterval = 10 * time.Second
 
 // Run serves the sockets until ctx is canceled. It retries errors indefinitely instead of returning them, because
 // storage must not depend on kubelet.
-func (s *Sockets) Run(ctx context.Context) error {
+func (s *KubeletSockets) Run(ctx context.Context) error {
 	interval := s.Interval
 	if interval == 0 {
 		interval = socketInterval
@@ -42,8 +42,8 @@ func (s *Sockets) Run(ctx context.Context) error {
 
 	// Create the CSI socket first: kubelet calls the driver as soon as it discovers it.
 	sockets := []*socket{
-		{path: SocketPath(s.Registration.Kubelet), serve: s.Serve},
-		{path: RegistrationPath(s.Registration.Kubelet), serve: server.Serve},
+		{path: SocketPath(s.Registration.KubeletDir), serve: s.Serve},
+		{path: RegistrationPath(s.Registration.KubeletDir), serve: server.Serve},
 	}
 
 	ticker := time.NewTicker(interval)

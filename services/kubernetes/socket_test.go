@@ -26,7 +26,7 @@ func serveSockets(t *testing.T) (kubelet string) {
 	t.Cleanup(func() { _ = os.RemoveAll(kubelet) })
 
 	driver := grpc.NewServer()
-	csi.RegisterIdentityServer(driver, &Identity{Version: "1.2.3"})
+	csi.RegisterIdentityServer(driver, &IdentityServer{Version: "1.2.3"})
 	t.Cleanup(driver.Stop)
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -35,8 +35,8 @@ func serveSockets(t *testing.T) (kubelet string) {
 	go func() {
 		defer close(done)
 
-		s := Sockets{
-			Registration: &Registration{Kubelet: kubelet, Logger: zap.NewNop()},
+		s := KubeletSockets{
+			Registration: &RegistrationServer{KubeletDir: kubelet, Logger: zap.NewNop()},
 			Serve:        func(l net.Listener) error { return driver.Serve(l) },
 			Interval:     10 * time.Millisecond,
 		}

@@ -352,7 +352,7 @@ type fakeVolumes struct {
 	mu      sync.Mutex
 	created []volume.Spec
 	// uses of the volume that is called shared, and ended by how often one was.
-	uses  map[string]volume.Use
+	uses  map[string]volume.Attachment
 	ended int
 	// sessions that nodes have, and of those how many the master thinks are connected.
 	sessions, connected map[string]int
@@ -398,14 +398,14 @@ func (v *fakeVolumes) Get(_ context.Context, name string) (volume.Volume, error)
 	defer v.mu.Unlock()
 
 	if name == "shared" {
-		return volume.Volume{Name: name, ID: "id-1", Uses: maps.Clone(v.uses)}, nil
+		return volume.Volume{Name: name, ID: "id-1", Attachments: maps.Clone(v.uses)}, nil
 	}
 
 	return volume.Volume{}, &wrapped{"look at volume " + name + ": there is none", volume.ErrNotFound}
 }
 
-// EndUse implements Volumes.
-func (v *fakeVolumes) EndUse(_ context.Context, name, id, node string) (volume.Volume, error) {
+// Detach implements Volumes.
+func (v *fakeVolumes) Detach(_ context.Context, name, id, node string) (volume.Volume, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -417,7 +417,7 @@ func (v *fakeVolumes) EndUse(_ context.Context, name, id, node string) (volume.V
 
 	v.ended++
 
-	return volume.Volume{Name: name, ID: id, Uses: maps.Clone(v.uses)}, nil
+	return volume.Volume{Name: name, ID: id, Attachments: maps.Clone(v.uses)}, nil
 }
 
 // Expand implements Volumes.

@@ -57,7 +57,7 @@ func (v *volumeService) Release(ctx context.Context, r *antlerv1.VolumeServiceRe
 		return nil, err
 	}
 
-	if _, err := v.store().EndUse(ctx, found.Name, found.ID, node); err != nil {
+	if _, err := v.store().Detach(ctx, found.Name, found.ID, node); err != nil {
 		return nil, explained(err, "")
 	}
 
@@ -98,11 +98,11 @@ func (s snapshot) checkReleased(v volume.Volume, node string) error {
 	}
 
 	_, member := s.cluster.Member(node)
-	if _, uses := v.Uses[node]; member || uses {
+	if _, uses := v.Attachments[node]; member || uses {
 		return nil
 	}
 
-	return badField("node", fmt.Sprintf("%q is not a node of this cluster, and doesn't use %s (its users: %s)", node, v.Name, orNone(v.UsersText())))
+	return badField("node", fmt.Sprintf("%q is not a node of this cluster, and doesn't use %s (its users: %s)", node, v.Name, orNone(v.AttachedNodesText())))
 }
 
 // checkAway: the pods of a node that is heard of may write.
@@ -126,9 +126,9 @@ func usesOf(v volume.Volume, node string) (use *antlerv1.VolumeUse, others []*an
 }
 
 func usesToAPI(v volume.Volume) (out []*antlerv1.VolumeUse) {
-	for _, node := range v.Users() {
-		use := v.Uses[node]
-		out = append(out, &antlerv1.VolumeUse{Node: node, Alone: use.Alone, ReadOnly: use.ReadOnly, Since: stamp(use.Since)})
+	for _, node := range v.AttachedNodes() {
+		use := v.Attachments[node]
+		out = append(out, &antlerv1.VolumeUse{Node: node, Alone: use.Exclusive, ReadOnly: use.ReadOnly, Since: stamp(use.Since)})
 	}
 
 	return out

@@ -20,7 +20,7 @@ func inUse(t *testing.T) (*testCluster, antlerv1.VolumeServiceClient) {
 
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.node("n1").volumes.uses = map[string]volume.Use{"n2": {Alone: true, Since: testTime()}, "n9": {ReadOnly: true}}
+	c.node("n1").volumes.uses = map[string]volume.Attachment{"n2": {Exclusive: true, Since: testTime()}, "n9": {ReadOnly: true}}
 
 	return c, antlerv1.NewVolumeServiceClient(c.dial("n3", c.files.Admin))
 }

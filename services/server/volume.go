@@ -25,8 +25,8 @@ type Volumes interface {
 	// Undelete of an empty archive id takes the last one of that name.
 	Undelete(ctx context.Context, name, archived string) (volume.Volume, error)
 	ListArchived(ctx context.Context) ([]volume.Archived, error)
-	// EndUse records that the node doesn't use the volume of this name and id.
-	EndUse(ctx context.Context, name, id, node string) (volume.Volume, error)
+	// Detach records that the node doesn't use the volume of this name and id.
+	Detach(ctx context.Context, name, id, node string) (volume.Volume, error)
 }
 
 type volumeService struct {

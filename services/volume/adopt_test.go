@@ -17,7 +17,7 @@ var errPowerCut = errors.New("power cut")
 
 // createForeign creates a directory outside /volumes that contains a file and a subdirectory, and returns its MooseFS
 // path.
-func (b *bench) createForeign(t *testing.T, path string) string {
+func (b *fixture) createForeign(t *testing.T, path string) string {
 	t.Helper()
 
 	at := filepath.Join(b.root, path)
@@ -29,14 +29,14 @@ func (b *bench) createForeign(t *testing.T, path string) string {
 	return path
 }
 
-func (b *bench) inodeAt(t *testing.T, path string) uint64 {
+func (b *fixture) inodeAt(t *testing.T, path string) uint64 {
 	t.Helper()
 
 	return inode(openDir(t, filepath.Join(b.root, path)).File)
 }
 
 // requireIntact asserts that a directory from createForeign is at path with all its contents.
-func (b *bench) requireIntact(t *testing.T, path string) {
+func (b *fixture) requireIntact(t *testing.T, path string) {
 	t.Helper()
 
 	content, err := os.ReadFile(filepath.Join(b.root, path, "f"))
@@ -46,7 +46,7 @@ func (b *bench) requireIntact(t *testing.T, path string) {
 }
 
 func TestAdopt(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	from := b.createForeign(t, "/exports/pvc-0815")
 	ino := b.inodeAt(t, from)
 	spec := Spec{Name: "photos", Size: 10 << 20, Copies: 3, InodeLimit: 5}
@@ -93,7 +93,7 @@ func TestAdopt(t *testing.T) {
 }
 
 func TestAdoptInheritsQuota(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	from := b.createForeign(t, "/pvc-1")
 
 	_, err := b.Adopt(t.Context(), Spec{Name: "web"}, from)
@@ -114,7 +114,7 @@ func TestAdoptRejectsLimitsBelowUsage(t *testing.T) {
 		"holds 3145728 bytes, which exceeds the size of 2097152": {Name: "web", Size: 2 << 20},
 		"2 files and directories exceed the inode limit of 1":    {Name: "web", Size: 10 << 20, InodeLimit: 1},
 	} {
-		b := newBench(t)
+		b := newFixture(t)
 		from := b.createForeign(t, "/pvc-1")
 
 		_, err := b.Adopt(t.Context(), spec, from)
@@ -127,7 +127,7 @@ func TestAdoptRejectsLimitsBelowUsage(t *testing.T) {
 }
 
 func TestAdoptRejectsTakenName(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	from, other := b.createForeign(t, "/pvc-1"), b.createForeign(t, "/pvc-2")
 	b.create(t, "created")
 	require.NoError(t, os.Mkdir(b.path("byhand"), 0o755))
@@ -150,7 +150,7 @@ func TestAdoptRejectsTakenName(t *testing.T) {
 func TestAdoptSurvivesInterruption(t *testing.T) {
 	for _, tool := range []string{"Quotas", "EnsureClass", "SetClass", "SetTrashTime", "SetQuota", "MayChange"} {
 		t.Run(tool, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			from := b.createForeign(t, "/pvc-1")
 			spec, checks := Spec{Name: "web", Size: 10 << 20}, 0
 			b.tools.fail = func(name string) error {
@@ -184,7 +184,7 @@ func TestAdoptSurvivesInterruption(t *testing.T) {
 
 // Simulate a power cut immediately before the rename.
 func TestAdoptInterruptedBeforeRename(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	from := b.createForeign(t, "/pvc-1")
 
 	_, err := mutate(t.Context(), b.Store, "begin", func(_ context.Context, tr *tree) (struct{}, error) {
@@ -222,7 +222,7 @@ func TestAdoptInterruptedBeforeRename(t *testing.T) {
 
 func TestAdoptRejectsEscapingPaths(t *testing.T) {
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "there")
 	b.createForeign(t, "/dir/pvc-1")
 	require.NoError(t, os.Symlink(filepath.Join(target, "volumes", "web"), filepath.Join(b.root, "abs")))
@@ -260,7 +260,7 @@ func TestAdoptStopsAtMountPoint(t *testing.T) {
 	}
 
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	b.createForeign(t, "/dir/pvc-1")
 
 	at := filepath.Join(b.root, "dir")
@@ -284,7 +284,7 @@ func TestAdoptDetectsReplacedDirectory(t *testing.T) {
 		"by a directory": func(path string) error { return os.Mkdir(path, 0o700) },
 	} {
 		t.Run(what, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			from := b.createForeign(t, "/pvc-1")
 			path := filepath.Join(b.root, from)
 

@@ -24,12 +24,12 @@ func checkDetached(r record) error {
 		return nil
 	}
 
-	return failf(ErrInUse, "the volume is attached to %s: stop its pods first", r.volume(Quota{}).UsersText())
+	return failf(ErrInUse, "the volume is attached to %s: stop its pods first", r.volume(Quota{}).AttachedNodesText())
 }
 
 // DeleteDetached is like Delete, but also checks the volume's ID. It returns ErrInUse if the volume is attached, and
 // ErrNotFound if the name now belongs to another volume.
-func (s *Store) DeleteUnused(ctx context.Context, name, id string, keep time.Duration) (Archived, error) {
+func (s *Store) DeleteDetached(ctx context.Context, name, id string, keep time.Duration) (Archived, error) {
 	return s.delete(ctx, name, keep, func(r record) error {
 		if r.ID != id {
 			return failf(ErrNotFound, "volume %s now has a different ID", name)

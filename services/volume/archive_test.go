@@ -9,7 +9,7 @@ import (
 )
 
 func TestDeleteAndUndelete(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	require.NoError(t, os.WriteFile(b.path("web", "data", "file"), []byte("precious"), 0o600))
 
@@ -47,7 +47,7 @@ func TestDeleteAndUndelete(t *testing.T) {
 }
 
 func TestDeleteRejectsUnknownVolumeAndInvalidRetention(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	_, err := b.Delete(t.Context(), "web", 0)
 	require.ErrorIs(t, err, ErrNotFound)
@@ -64,7 +64,7 @@ func TestDeleteRejectsUnknownVolumeAndInvalidRetention(t *testing.T) {
 }
 
 func TestUndeleteSelectsByArchiveID(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	var gone []Archived
 
@@ -101,7 +101,7 @@ func TestUndeleteSelectsByArchiveID(t *testing.T) {
 }
 
 // expire runs enough Purge passes to remove an expired volume.
-func expire(t *testing.T, b *bench) (volumes []string) {
+func expire(t *testing.T, b *fixture) (volumes []string) {
 	t.Helper()
 
 	for range expiryPasses {
@@ -118,7 +118,7 @@ func expire(t *testing.T, b *bench) (volumes []string) {
 }
 
 func TestPurgeRemovesExpiredVolumes(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 	b.create(t, "shop")
 
@@ -146,7 +146,7 @@ func TestPurgeRemovesExpiredVolumes(t *testing.T) {
 }
 
 func TestPurgeToleratesClockJumps(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 
 	_, err := b.Delete(t.Context(), "web", time.Hour)
@@ -180,7 +180,7 @@ func TestPurgeToleratesClockJumps(t *testing.T) {
 }
 
 func TestPurgeRemovesInBatches(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, b.Prepare(t.Context()))
 
 	dir := b.path(".purge", "big")

@@ -15,12 +15,12 @@ import (
 )
 
 func TestExclusiveAttachment(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
-	alone := Use{Alone: true}
+	alone := Attachment{Exclusive: true}
 
-	use := func(node string, u Use) error {
-		_, err := b.Use(t.Context(), "web", v.ID, node, u)
+	use := func(node string, u Attachment) error {
+		_, err := b.Attach(t.Context(), "web", v.ID, node, u)
 
 		return err
 	}
@@ -28,57 +28,57 @@ func TestExclusiveAttachment(t *testing.T) {
 	require.NoError(t, use("n1", alone))
 	require.NoError(t, use("n1", alone), "idempotent")
 	require.ErrorIs(t, use("n2", alone), ErrInUse)
-	require.ErrorIs(t, use("n2", Use{}), ErrInUse)
+	require.ErrorIs(t, use("n2", Attachment{}), ErrInUse)
 	require.ErrorContains(t, use("n2", alone), "attached to n1 since 2025-11-20T12:00:00Z")
-	require.ErrorIs(t, use("n1", Use{}), ErrExists, "different mode")
+	require.ErrorIs(t, use("n1", Attachment{}), ErrExists, "different mode")
 
 	got, err := b.newStore("cluster-1").Get(t.Context(), "web")
 	require.NoError(t, err)
-	require.Equal(t, map[string]Use{"n1": {Alone: true, Since: b.now}}, got.Uses, "the next active node sees the attachment")
+	require.Equal(t, map[string]Attachment{"n1": {Exclusive: true, Since: b.now}}, got.Attachments, "the next active node sees the attachment")
 
-	_, err = b.DeleteUnused(t.Context(), "web", v.ID, time.Hour)
+	_, err = b.DeleteDetached(t.Context(), "web", v.ID, time.Hour)
 	require.ErrorIs(t, err, ErrInUse)
 	_, err = b.Delete(t.Context(), "web", time.Hour)
 	require.ErrorIs(t, err, ErrInUse, "data written through the mount would be purged")
 
-	_, err = b.EndUse(t.Context(), "web", v.ID, "n1")
+	_, err = b.Detach(t.Context(), "web", v.ID, "n1")
 	require.NoError(t, err)
-	_, err = b.EndUse(t.Context(), "web", v.ID, "n1")
+	_, err = b.Detach(t.Context(), "web", v.ID, "n1")
 	require.NoError(t, err, "idempotent")
 	require.NoError(t, use("n2", alone))
 
-	_, err = b.EndUse(t.Context(), "web", v.ID, "")
+	_, err = b.Detach(t.Context(), "web", v.ID, "")
 	require.NoError(t, err)
 
-	_, err = b.DeleteUnused(t.Context(), "web", "id-0", time.Hour)
+	_, err = b.DeleteDetached(t.Context(), "web", "id-0", time.Hour)
 	require.ErrorIs(t, err, ErrNotFound, "another volume with the same name")
-	_, err = b.DeleteUnused(t.Context(), "web", v.ID, time.Hour)
+	_, err = b.DeleteDetached(t.Context(), "web", v.ID, time.Hour)
 	require.NoError(t, err)
 }
 
 func TestSharedAttachments(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	for _, node := range []string{"n1", "n2"} {
-		_, err := b.Use(t.Context(), "web", v.ID, node, Use{})
+		_, err := b.Attach(t.Context(), "web", v.ID, node, Attachment{})
 		require.NoError(t, err)
 	}
 
-	_, err := b.Use(t.Context(), "web", v.ID, "n3", Use{Alone: true})
+	_, err := b.Attach(t.Context(), "web", v.ID, "n3", Attachment{Exclusive: true})
 	require.ErrorIs(t, err, ErrInUse)
 
 	got, err := b.Get(t.Context(), "web")
 	require.NoError(t, err)
-	require.Equal(t, []string{"n1", "n2"}, got.Users())
+	require.Equal(t, []string{"n1", "n2"}, got.AttachedNodes())
 
-	_, err = b.Use(t.Context(), "web", "id-0", "n3", Use{})
+	_, err = b.Attach(t.Context(), "web", "id-0", "n3", Attachment{})
 	require.ErrorIs(t, err, ErrNotFound)
 }
 
 // When several nodes request an exclusive attachment concurrently, exactly one succeeds.
 func TestConcurrentExclusiveAttachHasOneWinner(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	var (
@@ -91,7 +91,7 @@ func TestConcurrentExclusiveAttachHasOneWinner(t *testing.T) {
 		group.Go(func() {
 			node := fmt.Sprintf("n%d", i)
 
-			_, err := b.Use(t.Context(), "web", v.ID, node, Use{Alone: true})
+			_, err := b.Attach(t.Context(), "web", v.ID, node, Attachment{Exclusive: true})
 			if err == nil {
 				mu.Lock()
 				won = append(won, node)
@@ -111,11 +111,11 @@ func TestConcurrentExclusiveAttachHasOneWinner(t *testing.T) {
 }
 
 func TestModifyKeepsUnsetFields(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	v, err := b.Create(t.Context(), Spec{Name: "web", Size: 10 << 20, Labels: map[string]string{"a": "1"}})
 	require.NoError(t, err)
-	_, err = b.Use(t.Context(), "web", v.ID, "n1", Use{Alone: true})
+	_, err = b.Attach(t.Context(), "web", v.ID, "n1", Attachment{Exclusive: true})
 	require.NoError(t, err)
 
 	trash := 3 * time.Hour
@@ -131,7 +131,7 @@ func TestModifyKeepsUnsetFields(t *testing.T) {
 	want := v
 	want.Copies, want.StorageClass, want.TrashTime = 3, "3CP", trash
 	want.Labels = map[string]string{"a": "1", "b": "2"}
-	want.Uses = map[string]Use{"n1": {Alone: true, Since: b.now}}
+	want.Attachments = map[string]Attachment{"n1": {Exclusive: true, Since: b.now}}
 	require.Equal(t, want, got)
 
 	ino := b.dataInode(t, "web")
@@ -145,7 +145,7 @@ func TestModifyKeepsUnsetFields(t *testing.T) {
 // A MooseFS directory passes its own settings on to new entries, so changing only the top directory would have little
 // effect.
 func TestSettingsApplyRecursively(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	require.NoError(t, os.MkdirAll(b.path("web", "data", "deep", "er"), 0o755))
 	b.writeFile(t, "web", "deep/er/f", "x")
@@ -194,7 +194,7 @@ func TestSettingsApplyRecursively(t *testing.T) {
 }
 
 func TestOpenDataVerifiesVolume(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	b.writeFile(t, "web", "f", "x")
 
@@ -217,7 +217,7 @@ func TestOpenDataVerifiesVolume(t *testing.T) {
 }
 
 func TestQuotaComesFromMaster(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	ino := b.dataInode(t, "web")
 
@@ -236,7 +236,7 @@ func TestQuotaComesFromMaster(t *testing.T) {
 
 // A node whose lease has expired changes nothing, even if the operation had already started.
 func TestFencedNodeChangesNothing(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	checks := 0
@@ -249,7 +249,7 @@ func TestFencedNodeChangesNothing(t *testing.T) {
 		return nil
 	}
 
-	_, err := b.Use(t.Context(), "web", v.ID, "n1", Use{Alone: true})
+	_, err := b.Attach(t.Context(), "web", v.ID, "n1", Attachment{Exclusive: true})
 	require.ErrorIs(t, err, ErrUnavailable, "the lease expired during the operation")
 
 	for op, err := range callAll(t, b, "web") {

@@ -19,7 +19,7 @@ import (
 // of its extended attribute, if it has one.
 
 func TestStoreWritesReleasedTree(t *testing.T) {
-	b, ctx := newBench(t), t.Context()
+	b, ctx := newFixture(t), t.Context()
 	labels := map[string]string{"team": "a"}
 
 	// Each step has one ID, so that the tree does not depend on how often the store asks for one.
@@ -30,7 +30,7 @@ func TestStoreWritesReleasedTree(t *testing.T) {
 	require.NoError(t, err)
 	_, err = b.Expand(ctx, "photos", 2<<30)
 	require.NoError(t, err)
-	_, err = b.Use(ctx, "photos", photos.ID, "n1", Use{Alone: true, ReadOnly: true})
+	_, err = b.Attach(ctx, "photos", photos.ID, "n1", Attachment{Exclusive: true, ReadOnly: true})
 	require.NoError(t, err)
 
 	id = "id-daily"
@@ -77,7 +77,7 @@ func TestStoreWritesReleasedTree(t *testing.T) {
 }
 
 func TestStoreReadsReleasedTree(t *testing.T) {
-	b, ctx := newBench(t), t.Context()
+	b, ctx := newFixture(t), t.Context()
 
 	for _, line := range compat.List(t, "tree.txt") {
 		fields := strings.Split(line, "\t")
@@ -102,7 +102,7 @@ func TestStoreReadsReleasedTree(t *testing.T) {
 		{
 			Name: "photos", ID: "id-photos", Size: 2 << 30, InodeLimit: 1000, Copies: 3, StorageClass: "3CP", TrashTime: 2 * time.Hour,
 			Labels: labels, Created: created, Path: "/volumes/photos/data",
-			Uses: map[string]Use{"n1": {Alone: true, ReadOnly: true, Since: created}},
+			Attachments: map[string]Attachment{"n1": {Exclusive: true, ReadOnly: true, Since: created}},
 		},
 		{
 			Name: "restored", ID: "id-restored", Size: 2 << 30, InodeLimit: 1000, Copies: 2, StorageClass: "2CP", TrashTime: 24 * time.Hour,

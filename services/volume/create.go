@@ -138,7 +138,7 @@ func (s *Store) createData(ctx context.Context, t *tree, top dir, r *record) (di
 
 	// Only a volume needs quiescing; a snapshot has no writers.
 	if r.Source.Volume != "" {
-		err = s.opts.Still(ctx, take)
+		err = s.opts.Quiesce(ctx, take)
 	} else {
 		err = take()
 	}

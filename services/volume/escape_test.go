@@ -19,7 +19,7 @@ import (
 func outside(t *testing.T) (path string, check func()) {
 	t.Helper()
 
-	other := newBench(t)
+	other := newFixture(t)
 	other.create(t, "web")
 	require.NoError(t, os.WriteFile(other.path("web", "data", "precious"), []byte("x"), 0o600))
 
@@ -43,7 +43,7 @@ func outside(t *testing.T) (path string, check func()) {
 }
 
 // callAll calls every operation on the named volume and returns the errors by operation.
-func callAll(t *testing.T, b *bench, name string) map[string]error {
+func callAll(t *testing.T, b *fixture, name string) map[string]error {
 	t.Helper()
 
 	out := map[string]error{}
@@ -53,9 +53,9 @@ func callAll(t *testing.T, b *bench, name string) map[string]error {
 	_, out["Expand"] = b.Expand(t.Context(), name, 1<<30)
 	_, out["Delete"] = b.Delete(t.Context(), name, time.Hour)
 	_, out["Undelete"] = b.Undelete(t.Context(), name, "")
-	_, out["DeleteDetached"] = b.DeleteUnused(t.Context(), name, "id-1", time.Hour)
-	_, out["Attach"] = b.Use(t.Context(), name, "id-1", "n1", Use{})
-	_, out["Detach"] = b.EndUse(t.Context(), name, "id-1", "n1")
+	_, out["DeleteDetached"] = b.DeleteDetached(t.Context(), name, "id-1", time.Hour)
+	_, out["Attach"] = b.Attach(t.Context(), name, "id-1", "n1", Attachment{})
+	_, out["Detach"] = b.Detach(t.Context(), name, "id-1", "n1")
 	_, out["Modify"] = b.Modify(t.Context(), name, "id-1", Modification{Copies: 3})
 	_, out["OpenData"] = b.OpenData(t.Context(), name, "id-1")
 	_, out["Quota"] = b.Quota(t.Context(), name, "id-1")
@@ -74,7 +74,7 @@ func TestSymlinkAsVolumeIsRejected(t *testing.T) {
 		"above":    "../..",
 	} {
 		t.Run(what, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			b.create(t, "web2")
 			require.NoError(t, os.Symlink(to, b.path("web")))
 
@@ -98,7 +98,7 @@ func TestSymlinkAsVolumeIsRejected(t *testing.T) {
 
 func TestSymlinkAsDataIsRejected(t *testing.T) {
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 	require.NoError(t, os.Remove(b.path("web", "data")))
 	require.NoError(t, os.Symlink(filepath.Join(target, "volumes", "web", "data"), b.path("web", "data")))
@@ -116,7 +116,7 @@ func TestSymlinkAsTopDirectoryIsRejected(t *testing.T) {
 	for _, name := range []string{".", ".archive", ".purge"} {
 		t.Run(name, func(t *testing.T) {
 			target, untouched := outside(t)
-			b := newBench(t)
+			b := newFixture(t)
 			b.create(t, "web")
 
 			path := b.path(name)
@@ -140,7 +140,7 @@ func TestSymlinkAsTopDirectoryIsRejected(t *testing.T) {
 
 func TestPurgeDoesNotFollowSymlinks(t *testing.T) {
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 
 	require.NoError(t, os.MkdirAll(b.path("web", "data", "sub"), 0o755))
@@ -168,7 +168,7 @@ func TestPurgeStopsAtMountPoint(t *testing.T) {
 	}
 
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, b.Prepare(t.Context()))
 
 	inside := b.path(".purge", "x", "mnt")
@@ -188,7 +188,7 @@ func TestMountPointAsVolumeIsRejected(t *testing.T) {
 	}
 
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, b.Prepare(t.Context()))
 	require.NoError(t, os.Mkdir(b.path("web"), 0o755))
 	require.NoError(t, unix.Mount(filepath.Join(target, "volumes", "web"), b.path("web"), "", unix.MS_BIND, ""))
@@ -204,7 +204,7 @@ func TestMountPointAsVolumeIsRejected(t *testing.T) {
 }
 
 func TestDirAcceptsOnlySingleComponents(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, b.Prepare(t.Context()))
 
 	d := openDir(t, b.path())
@@ -220,7 +220,7 @@ func TestDirAcceptsOnlySingleComponents(t *testing.T) {
 }
 
 func TestNothingIsWrittenWithoutMooseFS(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.Store = New(Options{
 		Mount: b.root, Cluster: "cluster-1", Tools: b.tools, Verify: VerifyMooseFS, Now: time.Now,
 		Defaults: Defaults{Copies: 2}, NewID: func() string { return "id" },
@@ -242,7 +242,7 @@ func TestNothingIsWrittenWithoutMooseFS(t *testing.T) {
 }
 
 func TestOtherClustersVolumesAreRejected(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 	b.Store = b.newStore("cluster-2")
 
@@ -255,7 +255,7 @@ func TestOtherClustersVolumesAreRejected(t *testing.T) {
 }
 
 func TestVolumesWithoutClusterIDAreNotClaimed(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	require.NoError(t, os.MkdirAll(b.path("web", "data"), 0o755))
 
 	err := b.Prepare(t.Context())
@@ -267,7 +267,7 @@ func TestVolumesWithoutClusterIDAreNotClaimed(t *testing.T) {
 }
 
 func TestForeignEntriesAreNotVolumes(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 	require.NoError(t, os.Mkdir(b.path("byhand"), 0o755))
 	require.NoError(t, os.WriteFile(b.path("file"), nil, 0o600))
@@ -286,7 +286,7 @@ func TestForeignEntriesAreNotVolumes(t *testing.T) {
 }
 
 func TestHungMountTimesOut(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
@@ -314,7 +314,7 @@ func TestHungMountTimesOut(t *testing.T) {
 }
 
 func TestCanceledCallReturnsUnavailable(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
@@ -324,7 +324,7 @@ func TestCanceledCallReturnsUnavailable(t *testing.T) {
 
 // A burst of changes takes longer than the call timeout, but neither the changes nor concurrent reads fail.
 func TestQueuedChangesDoNotFailOtherCalls(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{

@@ -8,7 +8,7 @@ import (
 )
 
 func TestInodeLimit(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	spec := Spec{Name: "web", Size: 10 << 20, InodeLimit: 2}
 
 	v, err := b.Create(t.Context(), spec)
@@ -56,7 +56,7 @@ func TestInodeLimit(t *testing.T) {
 }
 
 func TestInvalidInodeLimitIsRejected(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	_, err := b.Create(t.Context(), Spec{Name: "web", Size: 10 << 20, InodeLimit: MaxInodes + 1})
 	require.ErrorIs(t, err, ErrInvalid)
@@ -81,7 +81,7 @@ func TestInvalidInodeLimitIsRejected(t *testing.T) {
 
 // A clone inherits its source's limit unless its spec sets one.
 func TestCloneInheritsInodeLimit(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	v, err := b.Create(t.Context(), Spec{Name: "web", Size: 10 << 20, InodeLimit: 7})
 	require.NoError(t, err)

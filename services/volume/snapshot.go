@@ -147,7 +147,7 @@ func (s *Store) copyAll(ctx context.Context, t *tree, snapshots dir, wanted []sn
 		}
 	}
 
-	err := s.opts.Still(ctx, func() error {
+	err := s.opts.Quiesce(ctx, func() error {
 		for i := range wanted {
 			if err := s.opts.Tools.Snapshot(ctx, from[i].File, to[i].File, dataDir); err != nil {
 				return err

@@ -19,7 +19,7 @@ func sourcesOf(volumes ...Volume) []Source {
 }
 
 func TestSnapshotGroupQuiescesOnce(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	log, pages := b.create(t, "log"), b.create(t, "pages")
 	b.writeFile(t, "log", "f", "1")
 	b.writeFile(t, "pages", "f", "1")
@@ -66,7 +66,7 @@ func TestSnapshotGroupQuiescesOnce(t *testing.T) {
 }
 
 func TestIncompleteSnapshotGroupIsRecreated(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	one, two := b.create(t, "one"), b.create(t, "two")
 
 	first, err := b.CreateSnapshotGroup(t.Context(), "g", sourcesOf(one, two))
@@ -86,7 +86,7 @@ func TestIncompleteSnapshotGroupIsRecreated(t *testing.T) {
 }
 
 func TestFailedQuiesceLeavesNoSnapshot(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	one := b.create(t, "one")
 	b.quiesce = func(do func() error) error { return errors.Join(do(), errors.New("n2 is unreachable")) }
 
@@ -106,7 +106,7 @@ func TestFailedQuiesceLeavesNoSnapshot(t *testing.T) {
 }
 
 func TestInvalidSnapshotGroupIsRejected(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	one := b.create(t, "one")
 
 	_, err := b.CreateSnapshot(t.Context(), "taken.0", "one", one.ID, nil)

@@ -11,12 +11,12 @@ import (
 )
 
 // writeFile writes a file into a volume.
-func (b *bench) writeFile(t *testing.T, volume, file, content string) {
+func (b *fixture) writeFile(t *testing.T, volume, file, content string) {
 	t.Helper()
 	require.NoError(t, os.WriteFile(b.path(volume, "data", file), []byte(content), 0o644))
 }
 
-func (b *bench) readFile(t *testing.T, parts ...string) string {
+func (b *fixture) readFile(t *testing.T, parts ...string) string {
 	t.Helper()
 
 	content, err := os.ReadFile(b.path(parts...))
@@ -26,7 +26,7 @@ func (b *bench) readFile(t *testing.T, parts ...string) string {
 }
 
 func TestSnapshotPreservesContents(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	b.writeFile(t, "web", "f", "before")
 
@@ -62,7 +62,7 @@ func TestSnapshotPreservesContents(t *testing.T) {
 }
 
 func TestCloneIsIndependent(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	b.writeFile(t, "web", "f", "one")
 
@@ -82,7 +82,7 @@ func TestCloneIsIndependent(t *testing.T) {
 }
 
 func TestInvalidCloneIsRejected(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	taken, err := b.CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
@@ -117,7 +117,7 @@ func TestInvalidCloneIsRejected(t *testing.T) {
 
 // A failure never leaves an incomplete snapshot visible, and a retry succeeds.
 func TestSnapshotSurvivesInterruption(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 	b.writeFile(t, "web", "f", "x")
 
@@ -144,7 +144,7 @@ func TestSnapshotSurvivesInterruption(t *testing.T) {
 }
 
 func TestSnapshotNamesCannotEscape(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	for _, name := range []string{"", ".", "..", "../web", "/etc", "a/b", ".creating-x", "a\x00b"} {
@@ -158,7 +158,7 @@ func TestSnapshotNamesCannotEscape(t *testing.T) {
 
 func TestSymlinkAsSnapshotIsRejected(t *testing.T) {
 	target, untouched := outside(t)
-	b := newBench(t)
+	b := newFixture(t)
 	v := b.create(t, "web")
 
 	_, err := b.CreateSnapshot(t.Context(), "real", "web", v.ID, nil)

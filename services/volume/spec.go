@@ -86,7 +86,7 @@ type Volume struct {
 	Created      time.Time
 	Source       Source
 	// Attachments maps node names to their attachments.
-	Uses map[string]Use
+	Attachments map[string]Attachment
 	// Path is the data directory's path from the MooseFS root, for mfsmount's mfssubfolder option.
 	Path string
 }
@@ -124,7 +124,7 @@ type record struct {
 	// Adopted is the original path of the data directory, if the volume was adopted.
 	Adopted string `json:"adopted,omitempty"`
 	// Attachments is keyed by node name.
-	Attachments map[string]Use `json:"uses,omitempty"`
+	Attachments map[string]Attachment `json:"uses,omitempty"`
 }
 
 const recordVersion = 1
@@ -283,7 +283,7 @@ func (r record) volume(q Quota) Volume {
 		Name: r.Name, ID: r.ID, Size: r.Size, Used: q.Used, InodeLimit: r.InodeLimit, UsedInodes: q.UsedInodes,
 		Copies: r.Copies, StorageClass: r.StorageClass,
 		TrashTime: time.Duration(r.TrashSeconds) * time.Second,
-		Labels:    r.Labels, Created: r.Created, Source: r.Source, Uses: r.Attachments,
+		Labels:    r.Labels, Created: r.Created, Source: r.Source, Attachments: r.Attachments,
 		Path: PathOf(r.Name),
 	}
 }

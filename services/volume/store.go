@@ -73,7 +73,7 @@ type Options struct {
 	// Quiesce runs do while no client write is acknowledged, and ensures that no client keeps writing to the chunks
 	// that do has snapshotted. An error means that a client may still be writing. If nil, the store assumes that there
 	// are no writers.
-	Still func(ctx context.Context, do func() error) error
+	Quiesce func(ctx context.Context, do func() error) error
 	// Emit records a completed change in the cluster's event log. If nil, events are discarded.
 	Emit func(kind, message string)
 	// Timeout limits the duration of each call. The default is 15 s.
@@ -108,8 +108,8 @@ func New(opts Options) *Store {
 		opts.LockTimeout = time.Minute
 	}
 
-	if opts.Still == nil {
-		opts.Still = func(_ context.Context, do func() error) error { return do() }
+	if opts.Quiesce == nil {
+		opts.Quiesce = func(_ context.Context, do func() error) error { return do() }
 	}
 
 	if opts.Emit == nil {

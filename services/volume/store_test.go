@@ -142,7 +142,7 @@ func (t *fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) 
 }
 
 // fixture is a Store on a temporary directory that stands in for MooseFS.
-type bench struct {
+type fixture struct {
 	*Store
 	tools *fakeTools
 	root  string
@@ -156,10 +156,10 @@ type bench struct {
 	ids     int
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 
-	b := &bench{tools: newFakeTools(), root: t.TempDir(), now: time.Date(2025, 11, 20, 12, 0, 0, 0, time.UTC)}
+	b := &fixture{tools: newFakeTools(), root: t.TempDir(), now: time.Date(2025, 11, 20, 12, 0, 0, 0, time.UTC)}
 
 	if err := unix.Setxattr(b.root, "user.antler.test", []byte("x"), 0); errors.Is(err, unix.ENOTSUP) {
 		t.Skip("the temporary directory's file system does not support user extended attributes")
@@ -171,7 +171,7 @@ func newBench(t *testing.T) *bench {
 }
 
 // newStore returns another Store on the same directory, like antlerd after a restart or on another node.
-func (b *bench) newStore(cluster string) *Store {
+func (b *fixture) newStore(cluster string) *Store {
 	return New(Options{
 		Mount: b.root, Cluster: cluster, Tools: b.tools,
 		Defaults: Defaults{Copies: 2, TrashTime: 24 * time.Hour},
@@ -179,7 +179,7 @@ func (b *bench) newStore(cluster string) *Store {
 		Now:      func() time.Time { return b.now },
 		NewID:    func() string { b.ids++; return fmt.Sprintf("id-%d", b.ids) },
 		Emit:     func(kind, _ string) { b.events = append(b.events, kind) },
-		Still: func(_ context.Context, do func() error) error {
+		Quiesce: func(_ context.Context, do func() error) error {
 			if b.quiesce != nil {
 				return b.quiesce(do)
 			}
@@ -189,18 +189,18 @@ func (b *bench) newStore(cluster string) *Store {
 	})
 }
 
-func (b *bench) path(parts ...string) string {
+func (b *fixture) path(parts ...string) string {
 	return filepath.Join(append([]string{b.root, "volumes"}, parts...)...)
 }
 
-func (b *bench) exists(parts ...string) bool {
+func (b *fixture) exists(parts ...string) bool {
 	_, err := os.Lstat(b.path(parts...))
 
 	return err == nil
 }
 
 // dataInode returns the inode of a volume's data directory.
-func (b *bench) dataInode(t *testing.T, name string) uint64 {
+func (b *fixture) dataInode(t *testing.T, name string) uint64 {
 	t.Helper()
 
 	f, err := os.Open(b.path(name, "data"))
@@ -211,7 +211,7 @@ func (b *bench) dataInode(t *testing.T, name string) uint64 {
 	return inode(f)
 }
 
-func (b *bench) create(t *testing.T, name string) Volume {
+func (b *fixture) create(t *testing.T, name string) Volume {
 	t.Helper()
 
 	v, err := b.Create(t.Context(), Spec{Name: name, Size: 10 << 20})
@@ -221,7 +221,7 @@ func (b *bench) create(t *testing.T, name string) Volume {
 }
 
 func TestCreate(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	trash := 90 * time.Minute
 
 	v, err := b.Create(t.Context(), Spec{
@@ -255,7 +255,7 @@ func TestCreate(t *testing.T) {
 }
 
 func TestCreateIsIdempotent(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	spec := Spec{Name: "web", Size: 10 << 20}
 	first := b.create(t, "web")
 
@@ -290,7 +290,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 }
 
 func TestCreateRejectsInvalidSpec(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	negative, long := -time.Second, MaxTrashTime+time.Second
 
 	for _, spec := range []Spec{
@@ -321,7 +321,7 @@ func TestCreateRejectsInvalidSpec(t *testing.T) {
 func TestCreateSurvivesInterruption(t *testing.T) {
 	for _, tool := range []string{"EnsureClass", "SetClass", "SetTrashTime", "SetQuota"} {
 		t.Run(tool, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			require.NoError(t, b.Prepare(t.Context()))
 
 			b.tools.fail = func(name string) error {
@@ -343,7 +343,7 @@ func TestCreateSurvivesInterruption(t *testing.T) {
 	}
 
 	t.Run("leftovers of a crash", func(t *testing.T) {
-		b := newBench(t)
+		b := newFixture(t)
 		require.NoError(t, b.Prepare(t.Context()))
 		require.NoError(t, os.MkdirAll(b.path(".creating-web", "data", "half"), 0o755))
 		require.NoError(t, os.MkdirAll(b.path(".creating-other", "data"), 0o755))
@@ -366,7 +366,7 @@ func TestCreateSurvivesInterruption(t *testing.T) {
 }
 
 func TestListSortsAndBatchesQuotaQueries(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 
 	for i := range quotaBatchSize + 3 {
 		b.create(t, fmt.Sprintf("v%03d", i))
@@ -390,7 +390,7 @@ func TestListSortsAndBatchesQuotaQueries(t *testing.T) {
 // Each batch finishes within the call timeout, but both together would not.
 func TestListTimeoutAppliesPerBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
+		b := newFixture(t)
 
 		for i := range quotaBatchSize + 1 {
 			b.create(t, fmt.Sprintf("v%03d", i))
@@ -409,7 +409,7 @@ func TestListTimeoutAppliesPerBatch(t *testing.T) {
 }
 
 func TestExpandOnlyGrows(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 
 	v, err := b.Expand(t.Context(), "web", 20<<20)
@@ -434,7 +434,7 @@ func TestExpandOnlyGrows(t *testing.T) {
 }
 
 func TestInterruptedExpandKeepsOldSize(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.create(t, "web")
 	b.tools.fail = func(tool string) error {
 		if tool == "SetQuota" {

@@ -61,7 +61,7 @@ func (k *trial) deleted() {
 	require.NoError(k, err, "it was in the archive")
 	require.Equal(k, pv.Spec.CSI.VolumeHandle, kubernetes.Handle{Name: back.Name, ID: back.ID}.String())
 
-	_, err = k.n1.store.DeleteUnused(k.ctx, back.Name, back.ID, time.Hour)
+	_, err = k.n1.store.DeleteDetached(k.ctx, back.Name, back.ID, time.Hour)
 	require.NoError(k, err)
 }
 

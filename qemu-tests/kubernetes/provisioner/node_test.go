@@ -29,7 +29,7 @@ type node struct {
 	dead   atomic.Value
 	counts provisioner.Counts
 	store  *volume.Store
-	work   provisioner.Running
+	work   provisioner.Instance
 	// asked is how many times the provisioner has asked for it.
 	asked atomic.Int64
 	stop  context.CancelFunc
@@ -69,11 +69,11 @@ func serve(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
 
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
-	n.work = provisioner.Start(ctx, &provisioner.Work{
-		Driver:  &kubernetes.Controller{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, Serving: n.serving, Copies: 2},
-		Serving: n.serving, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
+	n.work = provisioner.Start(ctx, &provisioner.Runner{
+		Driver:     &kubernetes.ControllerServer{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, CheckLease: n.serving, DefaultCopies: 2},
+		CheckLease: n.serving, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
 		Counts: &n.counts, Backoff: provisioner.DefaultBackoff(), Interval: 500 * time.Millisecond, Now: time.Now,
-		Logger: zaptest.NewLogger(t), Dead: n.deadNodes, Tell: func(string, string) {},
+		Logger: zaptest.NewLogger(t), DeadNodes: n.deadNodes, Emit: func(string, string) {},
 	})
 
 	t.Cleanup(n.end)
@@ -84,5 +84,5 @@ func serve(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
 // end stops the provisioner and waits for it.
 func (n *node) end() {
 	n.stop()
-	<-n.work.Ended()
+	<-n.work.Done()
 }

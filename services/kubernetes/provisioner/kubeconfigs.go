@@ -17,20 +17,20 @@ import (
 // Kubeconfigs manages a node's kubeconfig files.
 type Kubeconfigs struct {
 	// K3sPath is the kubeconfig that the k3s server on this node writes, or "" if no server is configured.
-	Servers string
+	K3sPath string
 	// ProvisionerPath is the kubeconfig that the provisioner uses, or "" if none is configured.
-	Ours string
+	ProvisionerPath string
 	// Address is this node's address.
 	Address netip.Addr
 }
 
 // Server returns the kubeconfig of the local k3s server, with a server address that other machines can reach.
 func (k Kubeconfigs) Server() ([]byte, error) {
-	if k.Servers == "" {
+	if k.K3sPath == "" {
 		return nil, errors.New("no k3s server is configured on this node: use --node to select a node that has k3s: {role: server} in the cluster file")
 	}
 
-	config, err := clientcmd.LoadFromFile(k.Servers)
+	config, err := clientcmd.LoadFromFile(k.K3sPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("k3s has not written its kubeconfig yet: wait until k3s is running, or check `antlerctl logs system` on this node")
 	}
@@ -66,21 +66,21 @@ func (k Kubeconfigs) externalURL(server string) (string, error) {
 // Replace replaces the provisioner's kubeconfig with raw, which must be self-contained, and returns its path. If k3s
 // writes that file, Replace keeps it and sets kept.
 func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
-	if k.Ours == "" {
+	if k.ProvisionerPath == "" {
 		return "", false, errors.New("the provisioner is not configured on this node: add kubernetes: {enabled: true, kubeconfig: /var/lib/antler/kubeconfig} to the cluster file first")
 	}
 
 	err = validateKubeconfig(raw)
-	if err != nil || k.Ours == k.Servers {
-		return k.Ours, true, err
+	if err != nil || k.ProvisionerPath == k.K3sPath {
+		return k.ProvisionerPath, true, err
 	}
 
-	err = os.MkdirAll(filepath.Dir(k.Ours), 0o755)
+	err = os.MkdirAll(filepath.Dir(k.ProvisionerPath), 0o755)
 	if err != nil {
 		return "", false, err
 	}
 
-	return k.Ours, false, writeSecret(k.Ours, raw)
+	return k.ProvisionerPath, false, writeSecret(k.ProvisionerPath, raw)
 }
 
 // validateKubeconfig checks that a kubeconfig is valid, safe and self-contained.

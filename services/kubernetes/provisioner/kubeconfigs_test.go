@@ -20,7 +20,7 @@ current-context: default
 
 func TestServerKubeconfigUsesNodeAddress(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "k3s.yaml")
-	files := Kubeconfigs{Servers: path, Address: netip.MustParseAddr("10.5.0.1")}
+	files := Kubeconfigs{K3sPath: path, Address: netip.MustParseAddr("10.5.0.1")}
 
 	_, err := files.Server()
 	require.ErrorContains(t, err, "k3s has not written its kubeconfig yet")
@@ -38,7 +38,7 @@ func TestServerKubeconfigUsesNodeAddress(t *testing.T) {
 
 func TestKubeconfigIsReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "antler", "kubeconfig")
-	files := Kubeconfigs{Ours: path}
+	files := Kubeconfigs{ProvisionerPath: path}
 
 	for wrong, want := range map[string]string{
 		"photos": "parse kubeconfig",
@@ -69,7 +69,7 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left, 1)
 
-	_, kept, err := Kubeconfigs{Ours: path, Servers: path}.Replace([]byte(k3sKubeconfig))
+	_, kept, err := Kubeconfigs{ProvisionerPath: path, K3sPath: path}.Replace([]byte(k3sKubeconfig))
 	require.NoError(t, err)
 	require.True(t, kept, "the kubeconfig of k3s is kept")
 

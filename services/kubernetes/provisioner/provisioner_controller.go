@@ -16,7 +16,7 @@ import (
 type Controller struct {
 	// Start starts a provisioner for an epoch. The provisioner runs until ctx is canceled, and reports its state
 	// through the returned Instance.
-	Start  func(ctx context.Context, epoch uint64) Running
+	Start  func(ctx context.Context, epoch uint64) Instance
 	Counts *Counts
 	// Kubeconfig is the path that the status reports.
 	Kubeconfig string
@@ -24,10 +24,10 @@ type Controller struct {
 }
 
 // Instance is the running provisioner of one epoch.
-type Running interface {
+type Instance interface {
 	Connection() Connection
 	// Done returns a channel that is closed when the provisioner has fully stopped.
-	Ended() <-chan struct{}
+	Done() <-chan struct{}
 }
 
 // statusInterval is how often the status is refreshed.
@@ -50,14 +50,14 @@ func (*Controller) Outputs() []controller.Output {
 type worker struct {
 	epoch  uint64
 	cancel context.CancelFunc
-	Running
+	Instance
 }
 
 // stopAndWait cancels the provisioner and waits for it to stop, so that two never run at once.
 func (w *worker) stopAndWait() {
 	if w != nil {
 		w.cancel()
-		<-w.Ended()
+		<-w.Done()
 	}
 }
 
@@ -108,7 +108,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 func (c *Controller) start(ctx context.Context, epoch uint64) *worker {
 	ctx, stop := context.WithCancel(ctx)
 
-	return &worker{epoch: epoch, cancel: stop, Running: c.Start(ctx, epoch)}
+	return &worker{epoch: epoch, cancel: stop, Instance: c.Start(ctx, epoch)}
 }
 
 func (c *Controller) updateStatus(ctx context.Context, r controller.Writer, current *worker) error {

@@ -172,8 +172,8 @@ current-context: x
 // fakeInstance is an Instance whose done channel the test closes when the context is canceled.
 type fakeInstance struct{ done chan struct{} }
 
-func (fakeInstance) Connection() Connection   { return Connection{Server: "s", Err: errNoLease} }
-func (f fakeInstance) Ended() <-chan struct{} { return f.done }
+func (fakeInstance) Connection() Connection  { return Connection{Server: "s", Err: errNoLease} }
+func (f fakeInstance) Done() <-chan struct{} { return f.done }
 
 // The provisioner runs only on the active node, for one epoch at a time.
 func TestControllerRunsOnlyOnActiveNode(t *testing.T) {
@@ -189,7 +189,7 @@ func TestControllerRunsOnlyOnActiveNode(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, rt.RegisterController(&Controller{
 			Kubeconfig: "/k", Counts: &Counts{}, Now: time.Now,
-			Start: func(ctx context.Context, epoch uint64) Running {
+			Start: func(ctx context.Context, epoch uint64) Instance {
 				mu.Lock()
 				defer mu.Unlock()
 
@@ -271,7 +271,7 @@ func TestControllerRunsOnlyOnActiveNode(t *testing.T) {
 // A session reports a missing kubeconfig, and then an unreachable API server.
 func TestRunnerReportsConnectionErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kubeconfig")
-	w := &Work{Kubeconfig: path, Serving: func() error { return nil }, Interval: time.Hour, Counts: &Counts{}, Logger: zaptest.NewLogger(t)}
+	w := &Runner{Kubeconfig: path, CheckLease: func() error { return nil }, Interval: time.Hour, Counts: &Counts{}, Logger: zaptest.NewLogger(t)}
 
 	require.ErrorContains(t, w.runSession(t.Context()), "does not exist")
 

@@ -18,10 +18,10 @@ import (
 
 // Runner runs the provisioner for one epoch. It connects to the API server, reconnects as needed, and reconciles while
 // it is connected. All fields except DeadNodes must be set.
-type Work struct {
-	Driver  Driver
-	Serving func() error
-	Cluster string
+type Runner struct {
+	Driver     Driver
+	CheckLease func() error
+	Cluster    string
 	// Node is this node's name, for events. Epoch is the epoch in which the node is active, for the API server's audit
 	// log.
 	Node       string
@@ -36,9 +36,9 @@ type Work struct {
 	Logger   *zap.Logger
 	// DeadNodes returns the nodes whose pods Kubernetes should delete, in a stable order. It is nil if the policy
 	// disables tainting; the Runner then only removes the taints that antlerd added earlier.
-	Dead func() []string
+	DeadNodes func() []string
 	// Emit writes an event to the cluster's event log.
-	Tell func(kind, message string)
+	Emit func(kind, message string)
 
 	mu    sync.Mutex
 	state Connection
@@ -58,17 +58,17 @@ type Connection struct {
 }
 
 // DefaultInterval is the usual value of Runner.Interval.
-const Interval = 15 * time.Second
+const DefaultInterval = 15 * time.Second
 
 // Connection returns the current connection state.
-func (w *Work) Connection() Connection {
+func (w *Runner) Connection() Connection {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	return w.state
 }
 
-func (w *Work) updateState(f func(*Connection)) {
+func (w *Runner) updateState(f func(*Connection)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -77,17 +77,17 @@ func (w *Work) updateState(f func(*Connection)) {
 
 // instance is a Runner that has been started.
 type instance struct {
-	*Work
+	*Runner
 
 	done chan struct{}
 }
 
 // Done implements Instance.
-func (s instance) Ended() <-chan struct{} { return s.done }
+func (s instance) Done() <-chan struct{} { return s.done }
 
 // Start runs w in a new goroutine until ctx is canceled.
-func Start(ctx context.Context, w *Work) Running {
-	s := instance{Work: w, done: make(chan struct{})}
+func Start(ctx context.Context, w *Runner) Instance {
+	s := instance{Runner: w, done: make(chan struct{})}
 
 	go func() {
 		defer close(s.done)
@@ -100,7 +100,7 @@ func Start(ctx context.Context, w *Work) Running {
 
 // Run runs the provisioner until ctx is canceled. It retries errors indefinitely, because storage must not depend on
 // the API server.
-func (w *Work) Run(ctx context.Context) {
+func (w *Runner) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := w.runSession(ctx)
 		if ctx.Err() != nil {
@@ -124,7 +124,7 @@ func (w *Work) Run(ctx context.Context) {
 
 // runSession runs the provisioner with the current kubeconfig. It returns nil when the session must be restarted, for
 // example because the kubeconfig has changed.
-func (w *Work) runSession(ctx context.Context) error {
+func (w *Runner) runSession(ctx context.Context) error {
 	loadedDigest := fileDigest(w.Kubeconfig)
 
 	config, err := LoadKubeconfig(w.Kubeconfig)
@@ -136,7 +136,7 @@ func (w *Work) runSession(ctx context.Context) error {
 
 	config.UserAgent = fmt.Sprintf("antlerd/%s (node %s, epoch %d)", w.Version, w.Node, w.Epoch)
 
-	clients, err := Connect(config, w.Serving)
+	clients, err := Connect(config, w.CheckLease)
 	if err != nil {
 		return fmt.Errorf("kubeconfig %s: %w", w.Kubeconfig, err)
 	}
@@ -175,7 +175,7 @@ func (w *Work) runSession(ctx context.Context) error {
 	return group.Wait()
 }
 
-func (w *Work) newProvisioner(ctx context.Context, clients Clients) *Provisioner {
+func (w *Runner) newProvisioner(ctx context.Context, clients Clients) *Provisioner {
 	broadcaster := record.NewBroadcaster(record.WithContext(ctx))
 	broadcaster.StartRecordingToSink(clients.Events)
 
@@ -190,7 +190,7 @@ func (w *Work) newProvisioner(ctx context.Context, clients Clients) *Provisioner
 
 // monitor periodically checks that the API server responds. It returns when the kubeconfig changes or VolumeSnapshots
 // become available.
-func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha256.Size]byte, snapshots bool) {
+func (w *Runner) monitor(ctx context.Context, clients Clients, loadedDigest [sha256.Size]byte, snapshots bool) {
 	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
 
@@ -218,7 +218,7 @@ func (w *Work) monitor(ctx context.Context, clients Clients, loadedDigest [sha25
 	}
 }
 
-func (w *Work) checkAPIServer(ctx context.Context, clients Clients) error {
+func (w *Runner) checkAPIServer(ctx context.Context, clients Clients) error {
 	if err := clients.Check(ctx); err != nil {
 		return fmt.Errorf("API server of kubeconfig %s: %w: check that it is running and that the credentials have the RBAC permissions in deploy/kubernetes", w.Kubeconfig, err)
 	}
@@ -228,7 +228,7 @@ func (w *Work) checkAPIServer(ctx context.Context, clients Clients) error {
 
 // checkSnapshots reports whether the API server serves VolumeSnapshots. If the check fails, it records the error in
 // the status and logs it once.
-func (w *Work) checkSnapshots(ctx context.Context, clients Clients) bool {
+func (w *Runner) checkSnapshots(ctx context.Context, clients Clients) bool {
 	served, err := clients.snapshotsServed(ctx)
 	if ctx.Err() != nil {
 		return false

@@ -270,7 +270,7 @@ func TestCheckSnapshotsReportsForbidden(t *testing.T) {
 	require.NoError(t, err)
 
 	logged, logs := observer.New(zap.WarnLevel)
-	w := &Work{Kubeconfig: "/k", Logger: zap.New(logged)}
+	w := &Runner{Kubeconfig: "/k", Logger: zap.New(logged)}
 
 	for range 2 {
 		statusCode = http.StatusForbidden

@@ -68,8 +68,8 @@ const checkRBACHint = "check that the credentials have the RBAC permissions in d
 
 // runTaints reconciles the node taints until ctx is canceled. It calls the API server only when the set of dead nodes
 // has changed or the previous pass did not converge.
-func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
-	if w.Dead == nil {
+func (w *Runner) runTaints(ctx context.Context, p *Provisioner) {
+	if w.DeadNodes == nil {
 		w.runTaintCleanup(ctx, p)
 
 		return
@@ -81,8 +81,8 @@ func (w *Work) runTaints(ctx context.Context, p *Provisioner) {
 	var handled []string
 
 	for converged := false; ; {
-		if dead := w.Dead(); !converged || !slices.Equal(dead, handled) {
-			requeue, err := p.syncTaints(ctx, dead, w.Tell)
+		if dead := w.DeadNodes(); !converged || !slices.Equal(dead, handled) {
+			requeue, err := p.syncTaints(ctx, dead, w.Emit)
 			converged, handled = err == nil && !requeue, dead
 
 			if ctx.Err() != nil {

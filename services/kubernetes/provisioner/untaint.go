@@ -15,9 +15,9 @@ import (
 
 // runTaintCleanup removes antlerd's taints when the policy disables tainting: the policy may have been turned off
 // while a node was dead. It makes one pass, and retries only after an error.
-func (w *Work) runTaintCleanup(ctx context.Context, p *Provisioner) {
+func (w *Runner) runTaintCleanup(ctx context.Context, p *Provisioner) {
 	for {
-		err := p.removeAllTaints(ctx, w.Tell)
+		err := p.removeAllTaints(ctx, w.Emit)
 		if ctx.Err() != nil {
 			return
 		}

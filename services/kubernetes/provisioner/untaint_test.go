@@ -43,7 +43,7 @@ func TestTaintsAreRemovedWhenPolicyIsDisabled(t *testing.T) {
 
 		var emitted []string
 
-		w := &Work{Interval: time.Minute, Tell: func(kind, _ string) { emitted = append(emitted, kind) }}
+		w := &Runner{Interval: time.Minute, Emit: func(kind, _ string) { emitted = append(emitted, kind) }}
 
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
