@@ -132,6 +132,11 @@ image-pi5: build ## Build the same with the kernel that a Raspberry Pi 5 needs
 test-image: build image image-next image-k3s image-pi5 ## The image: built twice to the same bytes, flashed, booted and upgraded in VMs
 	$(GO) test -tags vm -count=1 -v -timeout 80m -run '$(ONLY)' ./qemu-tests/image
 
+.PHONY: test-upgrade
+test-upgrade: build image ## Rolling upgrade from the last release under a workload, in VMs
+	scripts/build-released
+	$(GO) test -tags vm -count=1 -v -timeout 0 ./qemu-tests/upgrade
+
 .PHONY: test-failover
 test-failover: build $(IMAGE) ## The usual failovers, in VMs that boot the image (long)
 	REPORT=promises $(GO) test -tags vm -count=1 -v -timeout 55m -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
@@ -194,7 +199,7 @@ bench-idle: build image ## Measure antlerd's binary, memory and processor use in
 	IDLE=$(IDLE) $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench Idle -benchtime 1x ./qemu-tests/failover/...
 
 .PHONY: test-all
-test-all: test test-interrupted test-planned test-image test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite but test-talos, the long ones too
+test-all: test test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite but test-talos, the long ones too
 
 
 
@@ -227,4 +232,4 @@ $(TOOLS)/golangci-lint:
 
 .PHONY: clean
 clean: ## Remove what was built, but not the caches
-	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/extension $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
+	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/extension $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo

@@ -258,14 +258,8 @@ func panicking(ctx context.Context, t *testing.T) string {
 func unhealthy(ctx context.Context, t *testing.T) string {
 	t.Helper()
 
-	path, err := filepath.Abs(filepath.Join(t.TempDir(), "unhealthy.img"))
-	require.NoError(t, err)
-	run(t, "cp", "--sparse=always", nextImage, path)
-
-	entry := layout.SlotA + "/" + slots.EntryFile
-	arguments, err := slots.ParseEntry([]byte(run(t, "mtype", "-i", path+"@@1M", "::"+entry)))
-	require.NoError(t, err)
-	writeBoot(ctx, t, path, entry, slots.Entry(arguments+" module_blacklist=drbd "+slots.TrialTimeArgument+shortTrial))
+	path := filepath.Join(t.TempDir(), "unhealthy.img")
+	require.NoError(t, lab.CopyImage(ctx, root+nextImage, path, "module_blacklist=drbd "+slots.TrialTimeArgument+shortTrial))
 
 	return path
 }

@@ -31,6 +31,9 @@ type Options struct {
 	// Antlerctl is the program that writes the image to the machines' disks; if it
 	// is empty they are copied, which is quicker.
 	Antlerctl string
+	// ConfigGenerator is the antlerctl binary that generates the first configuration, such as an older version. If it is
+	// empty, the lab generates the configuration in process.
+	ConfigGenerator string
 	// Loader is the boot loader that starts what it finds on the machines' disks
 	// (Loader); if it is empty QEMU starts the image's kernel itself, which is quicker.
 	Loader string

@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"antler/api/config"
 	"antler/api/config/gen"
@@ -13,24 +16,14 @@ import (
 
 // flash makes the configuration as `antlerctl gen config` does, and the disks.
 func (c *Cluster) flash(ctx context.Context) error {
-	secrets, err := gen.NewSecrets("lab", time.Now())
-	if err != nil {
-		return err
-	}
-
-	files, err := c.configure(clusterFile(c.Options), secrets)
+	err := c.generateConfig(ctx)
 	if err != nil {
 		return err
 	}
 
 	suffix := ""
-
 	if c.Image.talos {
 		suffix = ".talos"
-
-		if err = c.configureTalos(files); err != nil {
-			return err
-		}
 	}
 
 	for i, m := range c.Machines {
@@ -43,6 +36,65 @@ func (c *Cluster) flash(ctx context.Context) error {
 	return nil
 }
 
+// generateConfig writes the first configuration of all machines, with new secrets.
+func (c *Cluster) generateConfig(ctx context.Context) error {
+	if c.ConfigGenerator != "" {
+		return c.runConfigGenerator(ctx)
+	}
+
+	secrets, err := gen.NewSecrets("lab", time.Now())
+	if err != nil {
+		return err
+	}
+
+	files, err := c.configure(clusterFile(c.Options), secrets)
+	if err != nil || !c.Image.talos {
+		return err
+	}
+
+	return c.configureTalos(files)
+}
+
+// runConfigGenerator runs `antlerctl gen config`, and points the administrator's configuration at the forwarded ports.
+func (c *Cluster) runConfigGenerator(ctx context.Context) error {
+	c.file = clusterFile(c.Options)
+	path := filepath.Join(c.Dir, "cluster.yaml")
+
+	content, err := yaml.Marshal(c.file)
+	if err != nil {
+		return fmt.Errorf("encode the cluster file: %w", err)
+	}
+
+	err = os.WriteFile(path, content, 0o644)
+	if err != nil {
+		return err
+	}
+
+	_, err = c.CLI(c.ConfigGenerator).Run(ctx, "gen", "config", path, "-o", filepath.Join(c.Dir, "config"))
+	if err != nil {
+		return err
+	}
+
+	c.Admin, err = config.LoadClient(c.ConfigFile("admin"))
+	if err != nil {
+		return err
+	}
+
+	c.Admin.Endpoints = c.endpoints()
+
+	return gen.WriteClient(c.ConfigFile("admin"), c.Admin)
+}
+
+// endpoints returns the host's ports that are forwarded to the nodes' APIs.
+func (c *Cluster) endpoints() []config.Endpoint {
+	var endpoints []config.Endpoint
+	for _, m := range c.Machines {
+		endpoints = append(endpoints, config.Endpoint{Node: m.Name, Address: fmt.Sprintf("127.0.0.1:%d", m.APIPort)})
+	}
+
+	return endpoints
+}
+
 // configure writes the configuration of all machines.
 func (c *Cluster) configure(file *gen.ClusterFile, secrets *gen.Secrets) (*gen.Files, error) {
 	files, err := gen.Generate(file, secrets, time.Now())
@@ -50,15 +102,8 @@ func (c *Cluster) configure(file *gen.ClusterFile, secrets *gen.Secrets) (*gen.F
 		return nil, err
 	}
 
-	c.file = file
-
-	files.Admin.Endpoints = nil
-	for _, m := range c.Machines {
-		files.Admin.Endpoints = append(files.Admin.Endpoints,
-			config.Endpoint{Node: m.Name, Address: fmt.Sprintf("127.0.0.1:%d", m.APIPort)})
-	}
-
-	c.Admin = files.Admin
+	files.Admin.Endpoints = c.endpoints()
+	c.file, c.Admin = file, files.Admin
 
 	_, err = files.Write(filepath.Join(c.Dir, "config"))
 

@@ -53,7 +53,7 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 	commands := [][]string{
 		{"cp", "--sparse=always", "--reflink=auto", m.image.Disk, system},
 		{"truncate", "-s", strconv.Itoa(systemSize), system},
-		{"mcopy", "-o", "-i", m.boot(), configFile, "::antler.yaml"},
+		{"mcopy", "-o", "-i", bootPartition(system), configFile, "::antler.yaml"},
 	}
 
 	if antlerctl != "" {
@@ -115,28 +115,35 @@ func (m *Machine) replicaDisk() disk {
 
 func (m *Machine) system() string { return filepath.Join(m.Dir, "system.img") }
 
-// boot is how mtools name the boot partition.
-func (m *Machine) boot() string { return fmt.Sprintf("%s@@%d", m.system(), bootOffset) }
+// bootPartition is the mtools name of the boot partition in a disk image.
+func bootPartition(disk string) string { return fmt.Sprintf("%s@@%d", disk, bootOffset) }
 
-// ReadBoot returns a file of the boot partition, as a laptop sees it that the
-// card of a machine without power was put into.
+// ReadBoot returns a file from the machine's boot partition, as if its card were read on another computer.
 func (m *Machine) ReadBoot(ctx context.Context, name string) (string, error) {
-	output, err := exec.CommandContext(ctx, "mtype", "-i", m.boot(), "::"+name).CombinedOutput()
+	return readBoot(ctx, m.system(), name)
+}
+
+// WriteBoot writes a file to the boot partition of a machine that is powered off.
+func (m *Machine) WriteBoot(ctx context.Context, name, content string) error {
+	return writeBoot(ctx, m.system(), name, content)
+}
+
+func readBoot(ctx context.Context, disk, name string) (string, error) {
+	output, err := exec.CommandContext(ctx, "mtype", "-i", bootPartition(disk), "::"+name).CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("read %s of %s: %w: %s", name, m.Name, err, output)
+		return "", fmt.Errorf("read %s from %s: %w: %s", name, disk, err, output)
 	}
 
 	return string(output), nil
 }
 
-// WriteBoot puts a file on the boot partition of a machine without power.
-func (m *Machine) WriteBoot(ctx context.Context, name, content string) error {
-	cmd := exec.CommandContext(ctx, "mcopy", "-o", "-i", m.boot(), "-", "::"+name)
+func writeBoot(ctx context.Context, disk, name, content string) error {
+	cmd := exec.CommandContext(ctx, "mcopy", "-o", "-i", bootPartition(disk), "-", "::"+name)
 	cmd.Stdin = strings.NewReader(content)
 
 	output, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("write %s of %s: %w: %s", name, m.Name, err, output)
+		return fmt.Errorf("write %s to %s: %w: %s", name, disk, err, output)
 	}
 
 	return nil

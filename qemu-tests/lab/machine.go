@@ -230,7 +230,7 @@ func (m *Machine) arguments() []string {
 	if m.loader != "" {
 		arguments = append(arguments, "-bios", m.loader)
 	} else {
-		arguments = append(arguments, "-kernel", m.image.Kernel, "-initrd", m.image.Initrd, "-append", m.image.Cmdline+diskPatience+patience())
+		arguments = append(arguments, "-kernel", m.image.Kernel, "-initrd", m.image.Initrd, "-append", m.image.Cmdline+" "+KernelArguments())
 	}
 
 	for i, d := range append(m.disks, disk{file: m.toolsD, serial: "lab", cache: "unsafe", readOnly: true}) {
@@ -255,17 +255,19 @@ func (m *Machine) arguments() []string {
 	return arguments
 }
 
-// diskPatience has the kernel wait for a disk on NVMe as it does for others.
-const diskPatience = " nvme_core.io_timeout=3600"
+// KernelArguments returns the lab's additions to a node's kernel command line. QEMU passes them when it loads the kernel
+// itself; a boot loader gets them only from an image made by CopyImage.
+func KernelArguments() string {
+	// The kernel waits for a stalled NVMe disk as it does for other disks, instead of timing out.
+	arguments := "nvme_core.io_timeout=3600"
 
-// patience is for a host that is too slow, or too busy, to emulate three nodes that keep a lease of
-// 2.8 s: PATIENCE=3 has them wait for each other three times as long.
-func patience() string {
+	// For a host that is too slow or too busy to emulate three nodes that renew a lease of 2.8 s: PATIENCE=3 triples
+	// their timeouts.
 	if n := os.Getenv("PATIENCE"); n != "" {
-		return " antler.patience=" + n
+		arguments += " antler.patience=" + n
 	}
 
-	return ""
+	return arguments
 }
 
 // Patience is how many times as long as by default nodes wait for each other.

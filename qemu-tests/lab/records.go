@@ -139,6 +139,8 @@ type Load struct {
 	// that took. With 0 the workers take all that the machines have to give, and
 	// three emulated ones have nothing left then to keep a lease of 2.8 s with.
 	Think time.Duration
+	// MinThink is the shortest pause, which limits the rate of a workload that runs for long.
+	MinThink time.Duration
 	// Mixed: they also overwrite, make larger files, set attributes, read, and use names, a
 	// file and a lock that all clients of the same file system share.
 	Mixed bool
@@ -162,7 +164,7 @@ func (m *Machine) Work(ctx context.Context, dir string, seed uint64, load Load) 
 		master = fmt.Sprintf("%s:%d", Floating, constants.MasterClientPort)
 	}
 
-	_, err = m.console.Run(ctx, fmt.Sprintf("mkdir -p %s && (%s work %s %d %d %s %s >/dev/null 2>&1 & echo $! > /run/workload.pid)", dir, Agent, dir, seed, load.Workers, load.Think, master))
+	_, err = m.console.Run(ctx, fmt.Sprintf("mkdir -p %s && (%s work %s %d %d %s:%s %s >/dev/null 2>&1 & echo $! > /run/workload.pid)", dir, Agent, dir, seed, load.Workers, load.MinThink, load.Think, master))
 	if err != nil {
 		return nil, fmt.Errorf("start the workload on %s: %w", m.Name, err)
 	}

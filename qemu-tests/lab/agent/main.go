@@ -1,14 +1,13 @@
-// Command agent is the lab's client inside a guest: it works on a MooseFS mount
-// and tells the host each call and each answer over a virtio-serial port, as
-// they happen, so that the record survives the guest.
+// Command agent is the lab's client inside a guest. It works on a MooseFS mount and reports each call and each result to
+// the host over a virtio-serial port as they happen, so that the record survives a power cut of the guest.
 //
-//	agent work DIR SEED N T [MASTER]  N workers, until SIGTERM, that pause up to T after each operation;
-//	                                  with the master's address they do more kinds of them
-//	agent walk DIR PATH=N...          tell everything that is there, and apart the first N bytes of PATH
-//	agent order LOG PAGE              count in two files, in PAGE only what is in LOG for good, until SIGTERM
-//	agent lines PATH TIME             append lines, each followed by fsync, and say how many it were
-//	agent names|files DIR N TIME      N workers change names, or write small files, and say how many it were
-//	agent lock PATH [keep]            take a file's locks, say which nobody else held, and keep them until SIGTERM
+//	agent work DIR SEED N [MIN:]MAX [MASTER]  run N workers until SIGTERM, with a pause of MIN to MAX after each
+//	                                          operation; the master's address enables the mixed workload
+//	agent walk DIR PATH=N...                  report every entry, and for each PATH also the hash of its first N bytes
+//	agent order LOG PAGE                      count in two files until SIGTERM, in PAGE only after an fsync of LOG
+//	agent lines|blocks PATH TIME              append lines or overwrite blocks synchronously, and print the count
+//	agent names|files DIR N TIME              run N workers that change names or write small files, and print the count
+//	agent lock PATH [keep]                    take a file's locks and print which were free; keep holds them until SIGTERM
 package main
 
 import (
@@ -130,9 +129,9 @@ func work(h *host, dir, seed, workers, think, master string) error {
 		return fmt.Errorf("number of workers %q: %w", workers, err)
 	}
 
-	pause, err := time.ParseDuration(think)
+	minPause, maxPause, err := parseThink(think)
 	if err != nil {
-		return fmt.Errorf("time to think %q: %w", think, err)
+		return fmt.Errorf("think time %q: %w", think, err)
 	}
 
 	if master != "" {
@@ -158,12 +157,28 @@ func work(h *host, dir, seed, workers, think, master string) error {
 	)
 
 	for n := range count {
-		group.Go(func() { newWorker(h, dir, base, n, &ids, master).run(stopped, pause) })
+		group.Go(func() { newWorker(h, dir, base, n, &ids, master).run(stopped, minPause, maxPause) })
 	}
 
 	group.Wait()
 
 	return h.tell(history.Message{End: "work"})
+}
+
+// parseThink parses a think time of the form [MIN:]MAX.
+func parseThink(think string) (minPause, maxPause time.Duration, err error) {
+	if first, rest, found := strings.Cut(think, ":"); found {
+		minPause, err = time.ParseDuration(first)
+		if err != nil {
+			return 0, 0, err
+		}
+
+		think = rest
+	}
+
+	maxPause, err = time.ParseDuration(think)
+
+	return minPause, maxPause, err
 }
 
 func parseHeads(args []string) (map[string]int, error) {

@@ -57,15 +57,15 @@ func newWorker(h *host, root string, seed uint64, number int, ids *counter, mast
 	}
 }
 
-// run works until it is stopped. After each operation it thinks as long as that took,
-// but no longer than think.
-func (w *worker) run(stopped <-chan struct{}, think time.Duration) {
+// run performs operations until the worker is stopped. After each it pauses for as long as the operation took, within
+// minPause and maxPause.
+func (w *worker) run(stopped <-chan struct{}, minPause, maxPause time.Duration) {
 	w.mkdir()
 
 	for pause := time.Duration(0); !over(stopped, pause); {
 		begin := time.Now()
 		w.step()
-		pause = min(time.Since(begin), think)
+		pause = max(minPause, min(time.Since(begin), maxPause))
 	}
 }
 
