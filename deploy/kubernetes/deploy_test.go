@@ -18,7 +18,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	storagev1 "k8s.io/api/storage/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // object is a decoded manifest.
@@ -154,15 +154,15 @@ func TestObjectsMatchAPITypes(t *testing.T) {
 			var driver storagev1.CSIDriver
 
 			strict(t, o, &driver)
-			require.Equal(t, kubernetes.DriverName, driver.Name)
+			require.Equal(t, csidriver.DriverName, driver.Name)
 			require.False(t, *driver.Spec.AttachRequired)
 		case "StorageClass":
 			var class storagev1.StorageClass
 
 			strict(t, o, &class)
-			require.Equal(t, kubernetes.DriverName, class.Provisioner)
+			require.Equal(t, csidriver.DriverName, class.Provisioner)
 
-			_, err := kubernetes.ParseParameters("parameters", class.Parameters)
+			_, err := csidriver.ParseParameters("parameters", class.Parameters)
 			require.NoError(t, err)
 		case "ClusterRole":
 			strict(t, o, &rbacv1.ClusterRole{})
@@ -171,7 +171,7 @@ func TestObjectsMatchAPITypes(t *testing.T) {
 		case "ServiceAccount":
 			strict(t, o, &corev1.ServiceAccount{})
 		case "VolumeSnapshotClass":
-			require.Equal(t, kubernetes.DriverName, o["driver"])
+			require.Equal(t, csidriver.DriverName, o["driver"])
 		default:
 			t.Errorf("%s has an unexpected kind", name)
 		}

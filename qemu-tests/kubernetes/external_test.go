@@ -28,7 +28,7 @@ import (
 
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/controlplane"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 const (
@@ -97,10 +97,10 @@ func TestExternalStorage(t *testing.T) {
 	k.begin()
 	k.kubelets()
 	k.must(s.plane.DefineSnapshots(k.ctx, os.Getenv("ANTLER_CRDS")))
-	k.must(s.plane.SnapshotClass(k.ctx, "moosefs", kubernetes.DriverName, "Delete"))
+	k.must(s.plane.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 
 	_, err := s.plane.Admin.StorageV1().VolumeAttributesClasses().Create(k.ctx, &storagev1.VolumeAttributesClass{
-		ObjectMeta: metav1.ObjectMeta{Name: "moosefs-attributes"}, DriverName: kubernetes.DriverName, Parameters: map[string]string{"trashTime": "1h"},
+		ObjectMeta: metav1.ObjectMeta{Name: "moosefs-attributes"}, DriverName: csidriver.DriverName, Parameters: map[string]string{"trashTime": "1h"},
 	}, metav1.CreateOptions{})
 	k.must(err)
 

@@ -18,7 +18,7 @@ import (
 
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/controlplane"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // kubeletNodes are those on which pods run: one that may serve as well, and the
@@ -151,7 +151,7 @@ func (k *trial) takesPods(name string) error {
 	}
 
 	for _, driver := range csi.Spec.Drivers {
-		if driver.Name == kubernetes.DriverName && node.Labels[kubernetes.TopologyKey] != "" {
+		if driver.Name == csidriver.DriverName && node.Labels[csidriver.TopologyKey] != "" {
 			return nil
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/controlplane"
 	"antler/qemu-tests/lab/history"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 	"antler/services/volume"
 )
 
@@ -220,7 +220,7 @@ func (k *trial) byHand(name, handle string, attributes map[string]string, script
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity: claim.Spec.Resources.Requests, AccessModes: claim.Spec.AccessModes, PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain,
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
-				Driver: kubernetes.DriverName, VolumeHandle: handle, VolumeAttributes: attributes,
+				Driver: csidriver.DriverName, VolumeHandle: handle, VolumeAttributes: attributes,
 			}},
 		},
 	}, metav1.CreateOptions{})

@@ -7,7 +7,7 @@ import (
 
 	"antler/api/config"
 	"antler/qemu-tests/lab"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // sanity runs csi-sanity on a node that doesn't serve, over the socket that
@@ -15,7 +15,7 @@ import (
 func (k *trial) sanity() {
 	const report = "/run/csi-sanity.report"
 
-	socket := kubernetes.SocketPath(config.DefaultKubeletDir)
+	socket := csidriver.SocketPath(config.DefaultKubeletDir)
 	k.run("%s/csi-sanity %s %s/sanity %s > /run/csi-sanity.log 2>&1; true", lab.ProgramDir, socket, config.DefaultKubeletDir, report)
 
 	states := map[string]int{}

@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // podSnapshot takes a snapshot under a pod that has the volume.
@@ -22,7 +22,7 @@ func (k *trial) podSnapshot() {
 	}
 
 	k.must(k.plane.DefineSnapshots(k.ctx, crds))
-	k.must(k.plane.SnapshotClass(k.ctx, "moosefs", kubernetes.DriverName, "Delete"))
+	k.must(k.plane.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 
 	pv := k.claim(k.claimOf("source", "64Mi", corev1.ReadWriteMany))
 

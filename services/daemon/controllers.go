@@ -245,7 +245,7 @@ func (d *antlerd) newStore() *volume.Store {
 			},
 			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
 			MayChange: d.mayChange, Quiesce: d.still,
-			Emit: func(kind, message string) { d.events.Emit(events.Kind(kind), 0, message) },
+			Emit: func(kind events.Kind, message string) { d.events.Emit(kind, 0, message) },
 		})
 	}
 

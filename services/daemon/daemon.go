@@ -31,7 +31,7 @@ import (
 	"antler/services/containers"
 	"antler/services/eventlog"
 	"antler/services/host/shutdown"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 	"antler/services/metadata"
 	"antler/services/moosefs"
 	"antler/services/node"
@@ -67,7 +67,7 @@ type antlerd struct {
 	// drbd is the kernel's.
 	drbd *replication.Module
 	// orphans is nil where no pod can have volumes.
-	orphans *kubernetes.OrphanCollector
+	orphans *csidriver.OrphanCollector
 	// mounts of single volumes; nil as well.
 	mounts *moosefs.VolumeMounts
 	// journal is nil where the system has a log of its own.

@@ -17,7 +17,7 @@ import (
 	"antler/api/constants"
 	"antler/api/events"
 	"antler/services/containers"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 	"antler/services/kubernetes/provisioner"
 	"antler/services/mfs/protocol"
 	"antler/services/moosefs"
@@ -33,9 +33,9 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 
 	cluster := d.config.Cluster
 
-	csi.RegisterIdentityServer(registrar, &kubernetes.IdentityServer{Version: constants.Version})
+	csi.RegisterIdentityServer(registrar, &csidriver.IdentityServer{Version: constants.Version})
 	csi.RegisterControllerServer(registrar, d.csiController())
-	csi.RegisterGroupControllerServer(registrar, &kubernetes.GroupControllerServer{Server: d.csiController()})
+	csi.RegisterGroupControllerServer(registrar, &csidriver.GroupControllerServer{Server: d.csiController()})
 
 	if !d.servesKubelet() {
 		return
@@ -50,21 +50,21 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 		return
 	}
 
-	remote := kubernetes.RemoteClient{Client: csi.NewControllerClient(conn)}
-	node := &kubernetes.NodeServer{
+	remote := csidriver.RemoteClient{Client: csi.NewControllerClient(conn)}
+	node := &csidriver.NodeServer{
 		Name: d.config.Node.Name, Cluster: cluster.ID, Password: cluster.Password, KubeletDir: cluster.Kubernetes.Kubelet(), MaxVolumes: cluster.Kubernetes.MaxVolumes,
-		Reader: d.nodeStore(), Mounter: kubernetes.NewHostMounter(cluster.Kubernetes.Kubelet(), constants.MountPath, constants.VolumeMountDir),
+		Reader: d.nodeStore(), Mounter: csidriver.NewHostMounter(cluster.Kubernetes.Kubelet(), constants.MountPath, constants.VolumeMountDir),
 		VolumeMounts: d.mounts, Attacher: remote,
 	}
-	d.orphans = &kubernetes.OrphanCollector{Node: node, Volumes: remote, Logger: d.logger}
+	d.orphans = &csidriver.OrphanCollector{Node: node, Volumes: remote, Logger: d.logger}
 
 	csi.RegisterNodeServer(registrar, node)
 }
 
-func (d *antlerd) csiController() *kubernetes.ControllerServer {
+func (d *antlerd) csiController() *csidriver.ControllerServer {
 	cluster := d.config.Cluster
 
-	return &kubernetes.ControllerServer{
+	return &csidriver.ControllerServer{
 		Volumes: d.newStore(), Cluster: cluster.ID, Nodes: clientNodes(cluster), CheckLease: d.mayChange,
 		DefaultCopies: cluster.Storage.Copies, MaxVolumes: cluster.Kubernetes.MaxVolumes, IsDead: d.authority.IsDead,
 	}
@@ -76,7 +76,7 @@ func (d *antlerd) releasing() []controller.Controller {
 		return nil
 	}
 
-	return []controller.Controller{&kubernetes.ReleaseController{
+	return []controller.Controller{&csidriver.ReleaseController{
 		Volumes: d.newStore(), EndSessions: d.endSessions,
 		Nodes: clientNodes(d.config.Cluster), IsDead: d.authority.IsDead, Events: d.events,
 	}}
@@ -130,7 +130,7 @@ func (d *antlerd) provisioning() []controller.Controller {
 				Node: d.config.Node.Name, Version: constants.Version, Epoch: epoch,
 				Kubeconfig: kubeconfig, Counts: counts, Backoff: provisioner.DefaultBackoff(),
 				Interval: provisioner.DefaultInterval, Now: time.Now, Logger: logger,
-				DeadNodes: d.tainting(), Emit: func(kind, message string) { d.events.Emit(events.Kind(kind), epoch, message) },
+				DeadNodes: d.tainting(), Emit: func(kind events.Kind, message string) { d.events.Emit(kind, epoch, message) },
 			})
 		},
 	}}
@@ -141,9 +141,9 @@ func (d *antlerd) servesKubelet() bool {
 	return d.config.Cluster.Kubernetes.Enabled && d.config.Self().Has(config.RoleClient)
 }
 
-func (d *antlerd) kubeletSockets() *kubernetes.KubeletSockets {
-	return &kubernetes.KubeletSockets{
-		Registration: &kubernetes.RegistrationServer{KubeletDir: d.config.Cluster.Kubernetes.Kubelet(), Logger: d.logger},
+func (d *antlerd) kubeletSockets() *csidriver.KubeletSockets {
+	return &csidriver.KubeletSockets{
+		Registration: &csidriver.RegistrationServer{KubeletDir: d.config.Cluster.Kubernetes.Kubelet(), Logger: d.logger},
 		Serve:        d.server.Serve,
 	}
 }

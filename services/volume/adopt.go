@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"antler/api/events"
 )
 
 // Adopt turns an existing directory and its contents into the volume described by spec. from is the directory's path
@@ -45,7 +47,7 @@ func (s *Store) Adopt(ctx context.Context, spec Spec, from string) (Volume, erro
 			return Volume{}, err
 		}
 
-		s.opts.Emit("volume.adopted", fmt.Sprintf("directory %q was adopted as volume %s with %d bytes", from, r.Name, r.Size))
+		s.opts.Emit(events.VolumeAdopted, fmt.Sprintf("directory %q was adopted as volume %s with %d bytes", from, r.Name, r.Size))
 
 		return s.withUsage(ctx, t, r)
 	})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"antler/api/events"
 )
 
 // Delete moves a volume to the archive, from which Undelete can restore it for the duration keep (DefaultKeep if 0).
@@ -75,7 +77,7 @@ func (s *Store) delete(ctx context.Context, name string, keep time.Duration, che
 
 		archived, err := t.toArchive(archive, r, s.opts.Now(), keep)
 		if err == nil {
-			s.opts.Emit("volume.deleted", fmt.Sprintf("volume %s was deleted and can be undeleted until %s", name, archived.Expires.Format(time.RFC3339)))
+			s.opts.Emit(events.VolumeDeleted, fmt.Sprintf("volume %s was deleted and can be undeleted until %s", name, archived.Expires.Format(time.RFC3339)))
 		}
 
 		return archived, err
@@ -222,7 +224,7 @@ func (s *Store) Undelete(ctx context.Context, name, archived string) (Volume, er
 			return Volume{}, err
 		}
 
-		s.opts.Emit("volume.undeleted", fmt.Sprintf("volume %s was undeleted", name))
+		s.opts.Emit(events.VolumeUndeleted, fmt.Sprintf("volume %s was undeleted", name))
 
 		r, err := t.load(t.volumes, name, name)
 		if err != nil {

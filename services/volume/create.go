@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"antler/api/events"
 )
 
 // Create creates the volume described by spec, or returns it if it already exists. If a volume of that name has a
@@ -35,7 +37,7 @@ func (s *Store) Create(ctx context.Context, spec Spec) (Volume, error) {
 			return Volume{}, err
 		}
 
-		s.opts.Emit("volume.created", fmt.Sprintf("volume %s was created with %d bytes in storage class %s", want.Name, want.Size, want.StorageClass))
+		s.opts.Emit(events.VolumeCreated, fmt.Sprintf("volume %s was created with %d bytes in storage class %s", want.Name, want.Size, want.StorageClass))
 
 		return want.volume(Quota{}), nil
 	})
@@ -250,7 +252,7 @@ func (s *Store) Expand(ctx context.Context, name string, size uint64) (Volume, e
 		}
 
 		if before != size {
-			s.opts.Emit("volume.expanded", fmt.Sprintf("volume %s was expanded from %d to %d bytes", name, before, size))
+			s.opts.Emit(events.VolumeExpanded, fmt.Sprintf("volume %s was expanded from %d to %d bytes", name, before, size))
 		}
 
 		return s.withUsage(ctx, t, r)

@@ -6,23 +6,21 @@ import (
 	"time"
 )
 
-// Calls runs functions that may hang in the kernel: a system call on a FUSE
-// mount ends when mfsmount answers, and no signal but SIGKILL helps. The caller
-// gets an error at the deadline; the function goes on in its goroutine and
-// holds its slot until the kernel lets it go, so that no more than a few
-// threads can ever be stuck.
+// Calls runs functions that may block in the kernel. A system call on a FUSE mount returns only when mfsmount answers,
+// and only SIGKILL interrupts it. At the timeout the caller gets an error, while the function keeps its goroutine and
+// its slot until the kernel returns. This bounds the number of stuck threads.
 type Calls struct {
 	slots   chan struct{}
 	timeout time.Duration
 	running atomic.Int32
 }
 
-// NewCalls lets so many functions run at once, each for so long.
+// NewCalls returns a Calls that runs at most slots functions concurrently, each with the given timeout.
 func NewCalls(slots int, timeout time.Duration) *Calls {
 	return &Calls{slots: make(chan struct{}, slots), timeout: timeout}
 }
 
-// Run calls f and waits for it, but not longer than the deadline.
+// Run calls f and waits for its result until the timeout. Errors begin with doing, the name of the operation.
 func Run[T any](ctx context.Context, c *Calls, doing string, f func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -37,10 +35,10 @@ func Run[T any](ctx context.Context, c *Calls, doing string, f func(context.Cont
 	select {
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
-		return none, failf(ErrUnavailable, "%s: %d calls to MooseFS hang: see whether it is mounted and a master serves", doing, c.running.Load())
+		return none, failf(ErrUnavailable, "%s: %d calls to MooseFS are blocked: check that it is mounted and that a master is active", doing, c.running.Load())
 	}
 
-	// Room for one, so that a late result doesn't keep the goroutine.
+	// The channel is buffered so that a late result does not leak the goroutine.
 	done := make(chan result, 1)
 
 	c.running.Add(1)
@@ -59,6 +57,6 @@ func Run[T any](ctx context.Context, c *Calls, doing string, f func(context.Cont
 	case r := <-done:
 		return r.value, classify(doing, r.err)
 	case <-ctx.Done():
-		return none, failf(ErrUnavailable, "%s: no answer from MooseFS in time: try again when a master serves: %w", doing, ctx.Err())
+		return none, failf(ErrUnavailable, "%s: MooseFS did not respond in time: retry when a master is active: %w", doing, ctx.Err())
 	}
 }

@@ -98,7 +98,7 @@ func (c *PurgeController) pass(ctx context.Context, epoch uint64, more bool, log
 	purged, err := c.Store.Purge(ctx, more)
 	for _, id := range purged.Volumes {
 		name, _, _ := strings.Cut(id, "@")
-		c.Events.Emit("volume.expired", epoch, fmt.Sprintf("deleted volume %s expired and was purged", name))
+		c.Events.Emit(events.VolumeExpired, epoch, fmt.Sprintf("deleted volume %s expired and was purged", name))
 		logger.Info("deleted volume purged", zap.String("archive", id))
 	}
 

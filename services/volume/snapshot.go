@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"antler/api/events"
 )
 
 // Snapshot is a point-in-time copy of a volume. It outlives the volume.
@@ -84,7 +86,7 @@ func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels 
 			return Snapshot{}, err
 		}
 
-		s.opts.Emit("volume.snapshot-taken", fmt.Sprintf("snapshot %s of volume %s was taken", name, of))
+		s.opts.Emit(events.VolumeSnapshotTaken, fmt.Sprintf("snapshot %s of volume %s was taken", name, of))
 
 		return taken.snapshot(), nil
 	})
@@ -206,7 +208,7 @@ func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
 			return struct{}{}, err
 		}
 
-		s.opts.Emit("volume.snapshot-deleted", fmt.Sprintf("snapshot %s of volume %s was deleted", name, r.Volume))
+		s.opts.Emit(events.VolumeSnapshotDeleted, fmt.Sprintf("snapshot %s of volume %s was deleted", name, r.Volume))
 
 		return struct{}{}, nil
 	})

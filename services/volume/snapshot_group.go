@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"antler/api/events"
 )
 
 // Group identifies a set of snapshots that were taken at the same point in time.
@@ -84,7 +86,7 @@ func (s *Store) CreateSnapshotGroup(ctx context.Context, name string, volumes []
 			return nil, err
 		}
 
-		s.opts.Emit("volume.snapshot-taken", fmt.Sprintf("snapshot group %s of %d volumes was taken", name, len(volumes)))
+		s.opts.Emit(events.VolumeSnapshotTaken, fmt.Sprintf("snapshot group %s of %d volumes was taken", name, len(volumes)))
 
 		return snapshotsOf(wanted), nil
 	})
@@ -194,7 +196,7 @@ func (s *Store) DeleteSnapshotGroup(ctx context.Context, name, id string) error 
 			return struct{}{}, err
 		}
 
-		s.opts.Emit("volume.snapshot-deleted", fmt.Sprintf("snapshot group %s of %d volumes was deleted", name, len(members)))
+		s.opts.Emit(events.VolumeSnapshotDeleted, fmt.Sprintf("snapshot group %s of %d volumes was deleted", name, len(members)))
 
 		return struct{}{}, nil
 	})

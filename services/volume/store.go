@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"antler/api/events"
 )
 
 // Directory and extended attribute names. See the package comment for the layout.
@@ -75,7 +77,7 @@ type Options struct {
 	// are no writers.
 	Quiesce func(ctx context.Context, do func() error) error
 	// Emit records a completed change in the cluster's event log. If nil, events are discarded.
-	Emit func(kind, message string)
+	Emit func(kind events.Kind, message string)
 	// Timeout limits the duration of each call. The default is 15 s.
 	Timeout time.Duration
 	// MaxBlocked limits how many calls may be blocked in the kernel at once. The default is 8.
@@ -113,7 +115,7 @@ func New(opts Options) *Store {
 	}
 
 	if opts.Emit == nil {
-		opts.Emit = func(string, string) {}
+		opts.Emit = func(events.Kind, string) {}
 	}
 
 	if opts.MayChange == nil {

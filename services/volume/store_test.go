@@ -15,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"antler/api/events"
 )
 
 // fakeTools records settings by inode, because a directory keeps its settings when it is renamed.
@@ -178,7 +180,7 @@ func (b *fixture) newStore(cluster string) *Store {
 		Verify:   func(*os.File) error { return b.verify },
 		Now:      func() time.Time { return b.now },
 		NewID:    func() string { b.ids++; return fmt.Sprintf("id-%d", b.ids) },
-		Emit:     func(kind, _ string) { b.events = append(b.events, kind) },
+		Emit:     func(kind events.Kind, _ string) { b.events = append(b.events, string(kind)) },
 		Quiesce: func(_ context.Context, do func() error) error {
 			if b.quiesce != nil {
 				return b.quiesce(do)

@@ -13,7 +13,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // attributes makes a VolumeAttributesClass.
@@ -21,7 +21,7 @@ func (k *trial) attributes(name string, parameters map[string]string) {
 	k.Helper()
 
 	_, err := k.Admin.StorageV1().VolumeAttributesClasses().Create(k.ctx, &storagev1.VolumeAttributesClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: kubernetes.DriverName, Parameters: parameters,
+		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: csidriver.DriverName, Parameters: parameters,
 	}, metav1.CreateOptions{})
 	require.NoError(k, err)
 }

@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"antler/qemu-tests/lab/controlplane"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 	"antler/services/volume"
 )
 
@@ -59,7 +59,7 @@ func (k *trial) deleted() {
 
 	back, err := k.n1.store.Undelete(k.ctx, pv.Name, "")
 	require.NoError(k, err, "it was in the archive")
-	require.Equal(k, pv.Spec.CSI.VolumeHandle, kubernetes.Handle{Name: back.Name, ID: back.ID}.String())
+	require.Equal(k, pv.Spec.CSI.VolumeHandle, csidriver.Handle{Name: back.Name, ID: back.ID}.String())
 
 	_, err = k.n1.store.DeleteDetached(k.ctx, back.Name, back.ID, time.Hour)
 	require.NoError(k, err)
@@ -158,7 +158,7 @@ func (k *trial) firstConsumer() {
 		c.VolumeBindingMode = &mode
 	})
 
-	for name, labels := range map[string]map[string]string{"n1": {kubernetes.TopologyKey: clusterID}, "x1": nil} {
+	for name, labels := range map[string]map[string]string{"n1": {csidriver.TopologyKey: clusterID}, "x1": nil} {
 		_, err := k.Admin.CoreV1().Nodes().Create(k.ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}, metav1.CreateOptions{})
 		require.NoError(k, err)
 	}
@@ -170,7 +170,7 @@ func (k *trial) firstConsumer() {
 
 	// As the scheduler does it, which isn't there.
 	choose("x1")
-	k.awaitEvent("late", "ProvisioningFailed", "x1", kubernetes.TopologyKey)
+	k.awaitEvent("late", "ProvisioningFailed", "x1", csidriver.TopologyKey)
 	require.NotContains(k, k.get("late").Annotations, "volume.kubernetes.io/selected-node")
 	require.Empty(k, k.get("late").Spec.VolumeName)
 

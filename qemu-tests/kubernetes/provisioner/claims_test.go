@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"antler/qemu-tests/lab/controlplane"
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 	"antler/services/volume"
 )
 
@@ -87,7 +87,7 @@ func (k *trial) awaitNoVolume(name string) {
 func (k *trial) volumeOf(pv *corev1.PersistentVolume) (volume.Volume, error) {
 	k.Helper()
 
-	h, err := kubernetes.ParseHandle(pv.Spec.CSI.VolumeHandle)
+	h, err := csidriver.ParseHandle(pv.Spec.CSI.VolumeHandle)
 	require.NoError(k, err)
 
 	return k.n1.store.Get(k.ctx, h.Name)
@@ -108,7 +108,7 @@ func (k *trial) class(name string, change func(*storagev1.StorageClass)) string 
 	k.Helper()
 
 	expand := true
-	class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: kubernetes.DriverName, AllowVolumeExpansion: &expand}
+	class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: csidriver.DriverName, AllowVolumeExpansion: &expand}
 	change(class)
 
 	_, err := k.Admin.StorageV1().StorageClasses().Create(k.ctx, class, metav1.CreateOptions{})
@@ -138,7 +138,7 @@ func (k *trial) awaitEvent(claim, reason string, texts ...string) {
 			seen = append(seen, event.Reason+": "+event.Message)
 
 			missing := func(text string) bool { return !strings.Contains(event.Message, text) }
-			if event.Reason == reason && event.Source.Component == kubernetes.DriverName && !slices.ContainsFunc(texts, missing) {
+			if event.Reason == reason && event.Source.Component == csidriver.DriverName && !slices.ContainsFunc(texts, missing) {
 				return nil
 			}
 		}

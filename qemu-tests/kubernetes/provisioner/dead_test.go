@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // deadNode has a node of Kubernetes by another name than antlerd's, which is ready
@@ -22,14 +22,14 @@ func (k *trial) deadNode() {
 	nodes := k.Admin.CoreV1().Nodes()
 
 	node, err := nodes.Create(k.ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{
-		Name: "rack-2", Labels: map[string]string{kubernetes.TopologyKey: clusterID},
+		Name: "rack-2", Labels: map[string]string{csidriver.TopologyKey: clusterID},
 	}}, metav1.CreateOptions{})
 	require.NoError(k, err)
 	k.Cleanup(func() { _ = nodes.Delete(k.ctx, "rack-2", metav1.DeleteOptions{}) })
 
 	_, err = k.Admin.StorageV1().CSINodes().Create(k.ctx, &storagev1.CSINode{
 		ObjectMeta: metav1.ObjectMeta{Name: "rack-2"},
-		Spec:       storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: kubernetes.DriverName, NodeID: "n2"}}},
+		Spec:       storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: csidriver.DriverName, NodeID: "n2"}}},
 	}, metav1.CreateOptions{})
 	require.NoError(k, err)
 	k.Cleanup(func() { _ = k.Admin.StorageV1().CSINodes().Delete(k.ctx, "rack-2", metav1.DeleteOptions{}) })

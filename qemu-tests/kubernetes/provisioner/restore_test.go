@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 const snapshotGroup = "snapshot.storage.k8s.io"
@@ -21,7 +21,7 @@ func (k *trial) snapshotted() {
 	crds := os.Getenv("ANTLER_CRDS")
 	require.NotEmpty(k, crds, "ANTLER_CRDS: is not set: run `make test-provisioner`")
 	require.NoError(k, k.DefineSnapshots(k.ctx, crds))
-	require.NoError(k, k.SnapshotClass(k.ctx, "moosefs", kubernetes.DriverName, "Delete"))
+	require.NoError(k, k.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 	require.NoError(k, k.SnapshotClass(k.ctx, "others", "else.csi", "Delete"))
 
 	k.make(k.claimOf("source", "moosefs"))
@@ -69,7 +69,7 @@ func (k *trial) snapshotted() {
 
 // retained is a snapshot that outlives all that Kubernetes knows of it, and is made known again.
 func (k *trial) snapshotRetained() {
-	require.NoError(k, k.SnapshotClass(k.ctx, "keep", kubernetes.DriverName, "Retain"))
+	require.NoError(k, k.SnapshotClass(k.ctx, "keep", csidriver.DriverName, "Retain"))
 	k.make(k.claimOf("source", "moosefs"))
 
 	_, pv := k.bind("source")
@@ -81,7 +81,7 @@ func (k *trial) snapshotRetained() {
 	require.NoError(k, k.RemoveRetained(k.ctx, "kept"))
 	k.remove("source")
 
-	require.NoError(k, k.SnapshotByHand(k.ctx, "again", kubernetes.DriverName, content.Status.SnapshotHandle))
+	require.NoError(k, k.SnapshotByHand(k.ctx, "again", csidriver.DriverName, content.Status.SnapshotHandle))
 
 	_, err = k.AwaitSnapshot(k.ctx, "again")
 	require.NoError(k, err)

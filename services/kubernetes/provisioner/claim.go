@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // Annotations that kube-controller-manager and the scheduler use to direct provisioning
@@ -24,7 +24,7 @@ const (
 )
 
 // claimFinalizer protects a claim while its volume may exist but its persistent volume does not.
-const claimFinalizer = kubernetes.DriverName + "/provisioning"
+const claimFinalizer = csidriver.DriverName + "/provisioning"
 
 // pvName returns the name of a claim's persistent volume, which is also the CSI name of its volume. The name is the
 // same on every node and is never reused for another claim.
@@ -32,8 +32,8 @@ func pvName(claim *corev1.PersistentVolumeClaim) string { return "pvc-" + string
 
 // isOurClaim reports whether this driver is the claim's provisioner.
 func isOurClaim(claim *corev1.PersistentVolumeClaim) bool {
-	return claim.Annotations[annotationProvisioner] == kubernetes.DriverName ||
-		claim.Annotations[annotationProvisionerBeta] == kubernetes.DriverName
+	return claim.Annotations[annotationProvisioner] == csidriver.DriverName ||
+		claim.Annotations[annotationProvisionerBeta] == csidriver.DriverName
 }
 
 func hasFinalizer(meta metav1.ObjectMeta, finalizer string) bool {

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 func TestProvisionCreatesPV(t *testing.T) {
@@ -30,14 +30,14 @@ func TestProvisionCreatesPV(t *testing.T) {
 	pv := pvs[0]
 	require.Equal(t, "pvc-u1", pv.Name)
 	require.Equal(t, []string{volumeFinalizer}, pv.Finalizers)
-	require.Equal(t, kubernetes.DriverName, pv.Annotations[annotationProvisionedBy])
+	require.Equal(t, csidriver.DriverName, pv.Annotations[annotationProvisionedBy])
 	require.Equal(t, &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: "shop", Name: "db", UID: "u1"}, pv.Spec.ClaimRef)
 	require.Equal(t, corev1.PersistentVolumeReclaimDelete, pv.Spec.PersistentVolumeReclaimPolicy)
 	require.Equal(t, []string{"noatime"}, pv.Spec.MountOptions)
 	require.Equal(t, "moosefs", pv.Spec.StorageClassName)
 	require.EqualValues(t, 1<<30, pv.Spec.Capacity.Storage().Value())
 	require.Equal(t, "pvc-u1:id", pv.Spec.CSI.VolumeHandle)
-	require.Equal(t, kubernetes.TopologyKey, pv.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Key)
+	require.Equal(t, csidriver.TopologyKey, pv.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Key)
 
 	request := fx.driver.requests[0]
 	require.Equal(t, "pvc-u1", request.GetName())
@@ -187,7 +187,7 @@ func TestWaitForFirstConsumer(t *testing.T) {
 	chosen := func(node string) func(*corev1.PersistentVolumeClaim) {
 		return func(c *corev1.PersistentVolumeClaim) { c.Annotations[annotationSelectedNode] = node }
 	}
-	member := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}}}
+	member := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{csidriver.TopologyKey: "cluster-1"}}}
 	foreign := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "x1"}}
 
 	claim := newClaim(nil)
@@ -230,7 +230,7 @@ func TestAttributesClass(t *testing.T) {
 	name := "fast"
 	claim := newClaim(func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeAttributesClassName = &name })
 	attributes := &storagev1.VolumeAttributesClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: kubernetes.DriverName, Parameters: map[string]string{"trashTime": "2h"},
+		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: csidriver.DriverName, Parameters: map[string]string{"trashTime": "2h"},
 	}
 
 	fx := newFixture(claim, newStorageClass(nil), attributes)

@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/tools/record"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // fakeDriver stores volumes by name.
@@ -53,7 +53,7 @@ func (d *fakeDriver) CreateVolume(_ context.Context, r *csi.CreateVolumeRequest)
 	if d.volumes[r.GetName()] == nil {
 		d.volumes[r.GetName()] = &csi.Volume{
 			VolumeId: r.GetName() + ":id", CapacityBytes: r.GetCapacityRange().GetRequiredBytes(),
-			AccessibleTopology: []*csi.Topology{{Segments: map[string]string{kubernetes.TopologyKey: "cluster-1"}}},
+			AccessibleTopology: []*csi.Topology{{Segments: map[string]string{csidriver.TopologyKey: "cluster-1"}}},
 		}
 	}
 
@@ -192,7 +192,7 @@ func newFixture(objects ...runtime.Object) *fixture {
 func newStorageClass(change func(*storagev1.StorageClass)) *storagev1.StorageClass {
 	policy, mode := corev1.PersistentVolumeReclaimDelete, storagev1.VolumeBindingImmediate
 	class := &storagev1.StorageClass{
-		ObjectMeta: metav1.ObjectMeta{Name: "moosefs"}, Provisioner: kubernetes.DriverName, ReclaimPolicy: &policy,
+		ObjectMeta: metav1.ObjectMeta{Name: "moosefs"}, Provisioner: csidriver.DriverName, ReclaimPolicy: &policy,
 		VolumeBindingMode: &mode, Parameters: map[string]string{"copies": "2"}, MountOptions: []string{"noatime"},
 	}
 
@@ -208,7 +208,7 @@ func newClaim(change func(*corev1.PersistentVolumeClaim)) *corev1.PersistentVolu
 	class := "moosefs"
 	claim := &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: "db", Namespace: "shop", UID: "u1", Annotations: map[string]string{annotationProvisioner: kubernetes.DriverName},
+			Name: "db", Namespace: "shop", UID: "u1", Annotations: map[string]string{annotationProvisioner: csidriver.DriverName},
 		},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany, corev1.ReadWriteOnce},

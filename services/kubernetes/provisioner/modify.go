@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // desiredAttributesClass and currentAttributesClass return the VolumeAttributesClass names in a claim's spec and
@@ -73,7 +73,7 @@ func (p *Provisioner) getBoundPV(ctx context.Context, claim *corev1.PersistentVo
 		return nil, wrapError(err, "get persistent volume", claim.Spec.VolumeName)
 	}
 
-	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != kubernetes.DriverName {
+	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != csidriver.DriverName {
 		return nil, nil
 	}
 

@@ -12,12 +12,12 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 func newAttributesClass(name, trashTime string) *storagev1.VolumeAttributesClass {
 	return &storagev1.VolumeAttributesClass{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: kubernetes.DriverName, Parameters: map[string]string{"trashTime": trashTime},
+		ObjectMeta: metav1.ObjectMeta{Name: name}, DriverName: csidriver.DriverName, Parameters: map[string]string{"trashTime": trashTime},
 	}
 }
 

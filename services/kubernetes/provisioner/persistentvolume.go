@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // volumeFinalizer protects a persistent volume with reclaim policy Delete until its volume has been deleted. It has
@@ -28,7 +28,7 @@ func newPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, r
 	pv := &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{
 			Name:        pvName(claim),
-			Annotations: map[string]string{annotationProvisionedBy: kubernetes.DriverName},
+			Annotations: map[string]string{annotationProvisionedBy: csidriver.DriverName},
 		},
 		Spec: corev1.PersistentVolumeSpec{
 			StorageClassName:              class.Name,
@@ -43,7 +43,7 @@ func newPV(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, r
 			},
 			NodeAffinity: nodeAffinity(resp.GetAccessibleTopology()),
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
-				Driver: kubernetes.DriverName, VolumeHandle: resp.GetVolumeId(), VolumeAttributes: resp.GetVolumeContext(),
+				Driver: csidriver.DriverName, VolumeHandle: resp.GetVolumeId(), VolumeAttributes: resp.GetVolumeContext(),
 				FSType: request.GetVolumeCapabilities()[0].GetMount().GetFsType(),
 			}},
 		},

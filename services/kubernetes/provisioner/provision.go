@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // Parameter keys, as in external-provisioner. The first three identify the claim and persistent volume to the driver.
@@ -104,7 +104,7 @@ func (p *Provisioner) getStorageClass(ctx context.Context, claim *corev1.Persist
 		return nil, fmt.Errorf("get StorageClass %q: %w", name, err)
 	}
 
-	if class.Provisioner != kubernetes.DriverName {
+	if class.Provisioner != csidriver.DriverName {
 		return nil, fmt.Errorf("StorageClass %s: its provisioner is now %s: create a new claim", name, class.Provisioner)
 	}
 
@@ -129,7 +129,7 @@ func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.Persi
 		return false, fmt.Errorf("get selected node %s: %w", name, err)
 	}
 
-	if err == nil && node.Labels[kubernetes.TopologyKey] == p.Cluster {
+	if err == nil && node.Labels[csidriver.TopologyKey] == p.Cluster {
 		return true, nil
 	}
 
@@ -139,7 +139,7 @@ func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.Persi
 	}
 
 	return false, fmt.Errorf("selected node %s cannot mount volumes of cluster %s because its label %s does not match: rescheduling requested",
-		name, p.Cluster, kubernetes.TopologyKey)
+		name, p.Cluster, csidriver.TopologyKey)
 }
 
 // newCreateRequest builds the CSI CreateVolume request for a claim.
@@ -234,12 +234,12 @@ func (p *Provisioner) mutableParameters(ctx context.Context, claim *corev1.Persi
 
 // checkClassDriver rejects a VolumeAttributesClass of another driver.
 func checkClassDriver(class *storagev1.VolumeAttributesClass) error {
-	if class.DriverName == kubernetes.DriverName {
+	if class.DriverName == csidriver.DriverName {
 		return nil
 	}
 
 	return status.Errorf(codes.InvalidArgument, "VolumeAttributesClass %s belongs to driver %s, not %s: use another class in the claim",
-		class.Name, class.DriverName, kubernetes.DriverName)
+		class.Name, class.DriverName, csidriver.DriverName)
 }
 
 // createPV creates the persistent volume and reports whether it is new. An existing one must refer to the same claim

@@ -8,12 +8,12 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // isOurVolume reports whether this driver provisioned a persistent volume. No other is ever reclaimed.
 func isOurVolume(pv *corev1.PersistentVolume) bool {
-	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == kubernetes.DriverName && pv.Annotations[annotationProvisionedBy] == kubernetes.DriverName
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == csidriver.DriverName && pv.Annotations[annotationProvisionedBy] == csidriver.DriverName
 }
 
 // shouldDelete reports whether the volume must be deleted: its claim is gone and its reclaim policy is Delete.

@@ -13,7 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/record"
 
-	"antler/services/kubernetes"
+	"antler/api/events"
+	"antler/services/kubernetes/csidriver"
 )
 
 // Runner runs the provisioner for one epoch. It connects to the API server, reconnects as needed, and reconciles while
@@ -38,7 +39,7 @@ type Runner struct {
 	// disables tainting; the Runner then only removes the taints that antlerd added earlier.
 	DeadNodes func() []string
 	// Emit writes an event to the cluster's event log.
-	Emit func(kind, message string)
+	Emit func(kind events.Kind, message string)
 
 	mu    sync.Mutex
 	state Connection
@@ -183,7 +184,7 @@ func (w *Runner) newProvisioner(ctx context.Context, clients Clients) *Provision
 
 	return &Provisioner{
 		Clients: clients, Driver: w.Driver, Cluster: w.Cluster, Counts: w.Counts, Backoff: w.Backoff, Now: w.Now,
-		Recorder:     broadcaster.NewRecorder(newScheme(), corev1.EventSource{Component: kubernetes.DriverName, Host: w.Node}),
+		Recorder:     broadcaster.NewRecorder(newScheme(), corev1.EventSource{Component: csidriver.DriverName, Host: w.Node}),
 		OnWatchError: func(err error) { w.Logger.Debug("API server watch failed, restarting it", zap.Error(err)) },
 	}
 }

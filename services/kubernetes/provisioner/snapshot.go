@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // snapshotGroup is the API group of VolumeSnapshot and VolumeSnapshotContent.
@@ -202,7 +202,7 @@ func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string
 		return "", fmt.Errorf("VolumeSnapshotContent %s is not bound to VolumeSnapshot %s/%s", snapshot.Status.Content, namespace, name)
 	}
 
-	if content.Spec.Driver != kubernetes.DriverName || content.Status.Handle == "" {
+	if content.Spec.Driver != csidriver.DriverName || content.Status.Handle == "" {
 		return "", fmt.Errorf("VolumeSnapshot %s/%s belongs to driver %s or has no handle: restore it with that driver", namespace, name, content.Spec.Driver)
 	}
 

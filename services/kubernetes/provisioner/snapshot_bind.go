@@ -9,7 +9,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	corev1 "k8s.io/api/core/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // bindSnapshot binds a VolumeSnapshot to the pre-provisioned content that it names, which an administrator created for
@@ -24,7 +24,7 @@ func (p *Provisioner) bindSnapshot(ctx context.Context, s *VolumeSnapshot) error
 		return fmt.Errorf("spec.source.volumeSnapshotContentName: VolumeSnapshotContent %s does not exist yet", s.Spec.Source.Content)
 	}
 
-	if content.Spec.Driver != kubernetes.DriverName {
+	if content.Spec.Driver != csidriver.DriverName {
 		return nil
 	}
 

@@ -15,11 +15,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // snapshotFinalizer protects a VolumeSnapshot and its content while the snapshot may exist.
-const snapshotFinalizer = kubernetes.DriverName + "/snapshot"
+const snapshotFinalizer = csidriver.DriverName + "/snapshot"
 
 const annotationDefaultSnapshotClass = "snapshot.storage.kubernetes.io/is-default-class"
 
@@ -110,7 +110,7 @@ func (p *Provisioner) snapshotClass(ctx context.Context, name string) (*VolumeSn
 		return nil, wrapError(err, "get VolumeSnapshotClass", name)
 	}
 
-	if class.Driver != kubernetes.DriverName {
+	if class.Driver != csidriver.DriverName {
 		return nil, nil
 	}
 
@@ -129,13 +129,13 @@ func (p *Provisioner) defaultSnapshotClass(ctx context.Context) (*VolumeSnapshot
 	}
 
 	for _, class := range all.Items {
-		if class.Driver == kubernetes.DriverName && class.Metadata.Annotations[annotationDefaultSnapshotClass] == "true" {
+		if class.Driver == csidriver.DriverName && class.Metadata.Annotations[annotationDefaultSnapshotClass] == "true" {
 			return &class, nil
 		}
 	}
 
 	return nil, fmt.Errorf("spec.volumeSnapshotClassName is empty and driver %s has no default VolumeSnapshotClass: specify a class, or annotate one with %s: \"true\"",
-		kubernetes.DriverName, annotationDefaultSnapshotClass)
+		csidriver.DriverName, annotationDefaultSnapshotClass)
 }
 
 // createSnapshot records in the API server that a snapshot may exist, creates it with the driver, and then marks it
@@ -202,7 +202,7 @@ func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, clas
 		"apiVersion": snapshotVersion().String(), "kind": "VolumeSnapshotContent",
 		"metadata": map[string]any{"name": contentName(s), "finalizers": []string{snapshotFinalizer}},
 		"spec": map[string]any{
-			"deletionPolicy": class.DeletionPolicy, "driver": kubernetes.DriverName, "volumeSnapshotClassName": class.Metadata.Name,
+			"deletionPolicy": class.DeletionPolicy, "driver": csidriver.DriverName, "volumeSnapshotClassName": class.Metadata.Name,
 			"source": map[string]any{"volumeHandle": handle},
 			"volumeSnapshotRef": map[string]any{
 				"apiVersion": snapshotVersion().String(), "kind": "VolumeSnapshot",
@@ -219,7 +219,7 @@ func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, clas
 		return err
 	}
 
-	if existing == nil || existing.Spec.Ref.UID != s.Metadata.UID || existing.Spec.Driver != kubernetes.DriverName {
+	if existing == nil || existing.Spec.Ref.UID != s.Metadata.UID || existing.Spec.Driver != csidriver.DriverName {
 		return fmt.Errorf("VolumeSnapshotContent %s already exists and was not created for this VolumeSnapshot: delete it", contentName(s))
 	}
 

@@ -8,7 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // deletionPolicyDelete is the policy that deletes a snapshot together with its VolumeSnapshotContent.
@@ -27,7 +27,7 @@ func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) e
 	}
 
 	// There is no content if the VolumeSnapshot was deleted before anything was created.
-	if content != nil && content.Spec.Ref.UID == s.Metadata.UID && content.Spec.Driver == kubernetes.DriverName {
+	if content != nil && content.Spec.Ref.UID == s.Metadata.UID && content.Spec.Driver == csidriver.DriverName {
 		if err := p.deleteBoundContent(ctx, content); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 type tree = map[string]any
@@ -145,9 +145,9 @@ func newSnapshotFixture(class string) (*fixture, fakeSnapshots, *metav1.PartialO
 	objects := fakeSnapshots{
 		{Resource: resourceClasses, Name: "moosefs"}: {
 			"metadata": tree{"name": "moosefs", "annotations": tree{annotationDefaultSnapshotClass: "true"}},
-			"driver":   kubernetes.DriverName, "deletionPolicy": "Delete",
+			"driver":   csidriver.DriverName, "deletionPolicy": "Delete",
 		},
-		{Resource: resourceClasses, Name: "keep"}:  {"metadata": tree{"name": "keep"}, "driver": kubernetes.DriverName, "deletionPolicy": "Retain"},
+		{Resource: resourceClasses, Name: "keep"}:  {"metadata": tree{"name": "keep"}, "driver": csidriver.DriverName, "deletionPolicy": "Retain"},
 		{Resource: resourceClasses, Name: "other"}: {"metadata": tree{"name": "other"}, "driver": "else", "deletionPolicy": "Delete"},
 		{resourceSnapshots, "shop", "monday"}: {
 			"metadata": tree{"name": "monday", "namespace": "shop", "uid": "s1", "resourceVersion": "1", "finalizers": []any{"example.com/other"}},

@@ -18,7 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 func TestSnapshotLifecycle(t *testing.T) {
@@ -139,7 +139,7 @@ func TestSnapshotBindsPreProvisionedContent(t *testing.T) {
 	fx, objects, monday := newSnapshotFixture("")
 	preProvision := func(change func(spec tree)) {
 		spec := tree{
-			"driver": kubernetes.DriverName, "deletionPolicy": "Delete", "source": tree{"snapshotHandle": "kept:id"},
+			"driver": csidriver.DriverName, "deletionPolicy": "Delete", "source": tree{"snapshotHandle": "kept:id"},
 			"volumeSnapshotRef": tree{"namespace": "shop", "name": "monday"},
 		}
 		change(spec)
@@ -203,7 +203,7 @@ func TestForeignSnapshotsAreIgnored(t *testing.T) {
 	fx, objects, monday = newSnapshotFixture("moosefs")
 	objects[ObjectKey{Resource: resourceContents, Name: "snapcontent-s1"}] = tree{
 		"metadata": tree{"name": "snapcontent-s1"},
-		"spec":     tree{"driver": kubernetes.DriverName, "deletionPolicy": "Delete", "volumeSnapshotRef": tree{"uid": "s2"}},
+		"spec":     tree{"driver": csidriver.DriverName, "deletionPolicy": "Delete", "volumeSnapshotRef": tree{"uid": "s2"}},
 		"status":   tree{"snapshotHandle": "theirs"},
 	}
 	fx.driver.snapshots["theirs"] = "theirs"
@@ -306,7 +306,7 @@ func TestRestore(t *testing.T) {
 	} {
 		snapshot := tree{"metadata": tree{"uid": "s1"}, "status": tree{"readyToUse": true, "boundVolumeSnapshotContentName": "content"}}
 		content := tree{
-			"spec":   tree{"driver": kubernetes.DriverName, "volumeSnapshotRef": tree{"uid": "s1"}},
+			"spec":   tree{"driver": csidriver.DriverName, "volumeSnapshotRef": tree{"uid": "s1"}},
 			"status": tree{"snapshotHandle": "snapshot:id"},
 		}
 		change(snapshot, content)

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // contentSource returns the volume or snapshot to copy into the claim's volume, or nil for an empty volume.
@@ -76,7 +76,7 @@ func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name str
 		return "", fmt.Errorf("persistent volume %s is not bound to claim %s/%s", pv.Name, namespace, name)
 	}
 
-	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != kubernetes.DriverName {
+	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != csidriver.DriverName {
 		return "", fmt.Errorf("claim %s/%s has %w: copy it with a pod", namespace, name, errOtherDriver)
 	}
 

@@ -13,7 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"antler/services/kubernetes"
+	"antler/api/events"
+	"antler/services/kubernetes/csidriver"
 )
 
 // Kubernetes does not reschedule the pods of an unreachable node, because they may still be running. The
@@ -21,7 +22,7 @@ import (
 // them on other nodes (https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/).
 
 // annotationTaint marks a node that antlerd has tainted and must untaint later.
-const annotationTaint = kubernetes.DriverName + "/out-of-service"
+const annotationTaint = csidriver.DriverName + "/out-of-service"
 
 // outOfServiceTaint returns the taint as the Kubernetes documentation specifies it.
 func outOfServiceTaint() corev1.Taint {
@@ -106,7 +107,7 @@ func (w *Runner) runTaints(ctx context.Context, p *Provisioner) {
 
 // syncTaints taints the dead nodes and untaints the others. It maps Antler node names to Kubernetes node names through
 // the CSINodes. It reports whether a node must be rechecked.
-func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(kind, message string)) (requeue bool, err error) {
+func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(kind events.Kind, message string)) (requeue bool, err error) {
 	nodes, err := p.CSINodes.List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return false, err
@@ -115,7 +116,7 @@ func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(k
 	var errs []error
 
 	for _, listed := range nodes.Items {
-		i := slices.IndexFunc(listed.Spec.Drivers, func(d storagev1.CSINodeDriver) bool { return d.Name == kubernetes.DriverName })
+		i := slices.IndexFunc(listed.Spec.Drivers, func(d storagev1.CSINodeDriver) bool { return d.Name == csidriver.DriverName })
 		if i < 0 {
 			continue
 		}
@@ -129,9 +130,9 @@ func (p *Provisioner) syncTaints(ctx context.Context, dead []string, emit func(k
 		case err != nil:
 			errs = append(errs, err)
 		case action == taintAdd:
-			emit("kubernetes.tainted", fmt.Sprintf("%s is dead: tainted Kubernetes node %s so that its pods are deleted", id, listed.Name))
+			emit(events.KubernetesTainted, fmt.Sprintf("%s is dead: tainted Kubernetes node %s so that its pods are deleted", id, listed.Name))
 		case action == taintRemove:
-			emit("kubernetes.untainted", fmt.Sprintf("%s is reachable again: removed the taint from Kubernetes node %s", id, listed.Name))
+			emit(events.KubernetesUntainted, fmt.Sprintf("%s is reachable again: removed the taint from Kubernetes node %s", id, listed.Name))
 		}
 	}
 
@@ -145,7 +146,7 @@ func (p *Provisioner) syncNodeTaint(ctx context.Context, name, id string, dead b
 	}
 
 	// A node of another cluster may have the same name.
-	if node.Labels[kubernetes.TopologyKey] != p.Cluster {
+	if node.Labels[csidriver.TopologyKey] != p.Cluster {
 		return taintKeep, nil
 	}
 

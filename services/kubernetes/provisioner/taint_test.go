@@ -10,13 +10,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	k8stesting "k8s.io/client-go/testing"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // newNode returns the Kubernetes node of n1, which has a different name.
 func newNode(change ...func(*corev1.Node)) *corev1.Node {
 	node := &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: "rack-1", UID: "u1", ResourceVersion: "1", Labels: map[string]string{kubernetes.TopologyKey: "cluster-1"}},
+		ObjectMeta: metav1.ObjectMeta{Name: "rack-1", UID: "u1", ResourceVersion: "1", Labels: map[string]string{csidriver.TopologyKey: "cluster-1"}},
 		Spec:       corev1.NodeSpec{Taints: []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute}}},
 		Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}},
 	}
@@ -59,9 +59,9 @@ func TestDeadNodeIsTainted(t *testing.T) {
 			{Name: "disk.csi.example", NodeID: "n1"}, {Name: driver, NodeID: "n1"},
 		}}}
 	}
-	foreign := newNode(func(n *corev1.Node) { n.Name, n.Labels[kubernetes.TopologyKey] = "rack-2", "cluster-2" })
+	foreign := newNode(func(n *corev1.Node) { n.Name, n.Labels[csidriver.TopologyKey] = "rack-2", "cluster-2" })
 	other := newNode(func(n *corev1.Node) { n.Name = "rack-3" })
-	fx := newFixture(newNode(), foreign, other, csiNode("rack-1", kubernetes.DriverName), csiNode("rack-2", kubernetes.DriverName), csiNode("rack-3", "nfs.csi.example"))
+	fx := newFixture(newNode(), foreign, other, csiNode("rack-1", csidriver.DriverName), csiNode("rack-2", csidriver.DriverName), csiNode("rack-3", "nfs.csi.example"))
 
 	var emitted []string
 

@@ -10,7 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"antler/services/kubernetes"
+	"antler/api/events"
+	"antler/services/kubernetes/csidriver"
 )
 
 // runTaintCleanup removes antlerd's taints when the policy disables tainting: the policy may have been turned off
@@ -42,8 +43,8 @@ func (w *Runner) runTaintCleanup(ctx context.Context, p *Provisioner) {
 
 // removeAllTaints removes antlerd's taint from this cluster's nodes, dead or not. It keeps taints that other clients
 // added.
-func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind, message string)) error {
-	nodes, err := p.Nodes.List(ctx, metav1.ListOptions{LabelSelector: kubernetes.TopologyKey + "=" + p.Cluster})
+func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind events.Kind, message string)) error {
+	nodes, err := p.Nodes.List(ctx, metav1.ListOptions{LabelSelector: csidriver.TopologyKey + "=" + p.Cluster})
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (p *Provisioner) removeAllTaints(ctx context.Context, emit func(kind, messa
 		}
 
 		p.Recorder.Event(node, corev1.EventTypeNormal, "InService", "tainting of dead nodes is disabled")
-		emit("kubernetes.untainted", fmt.Sprintf("tainting of dead nodes is disabled: removed the taint from Kubernetes node %s, which can run pods once it is ready", node.Name))
+		emit(events.KubernetesUntainted, fmt.Sprintf("tainting of dead nodes is disabled: removed the taint from Kubernetes node %s, which can run pods once it is ready", node.Name))
 	}
 
 	return errors.Join(errs...)

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 	k8stesting "k8s.io/client-go/testing"
 
-	"antler/services/kubernetes"
+	"antler/services/kubernetes/csidriver"
 )
 
 // The policy was turned off while a node was tainted, and the first request to the API server fails.
@@ -28,10 +28,10 @@ func TestTaintsAreRemovedWhenPolicyIsDisabled(t *testing.T) {
 	}
 	tainted := func(n *corev1.Node) { n.Spec.Taints = append(n.Spec.Taints, outOfServiceTaint()) }
 	ours := func(n *corev1.Node) { n.Annotations = map[string]string{annotationTaint: "1970-01-01T00:16:40Z"} }
-	foreign := func(n *corev1.Node) { n.Labels[kubernetes.TopologyKey] = "cluster-2" }
+	foreign := func(n *corev1.Node) { n.Labels[csidriver.TopologyKey] = "cluster-2" }
 
 	synctest.Test(t, func(t *testing.T) {
-		driver := &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: "rack-4"}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: kubernetes.DriverName, NodeID: "n4"}}}}
+		driver := &storagev1.CSINode{ObjectMeta: metav1.ObjectMeta{Name: "rack-4"}, Spec: storagev1.CSINodeSpec{Drivers: []storagev1.CSINodeDriver{{Name: csidriver.DriverName, NodeID: "n4"}}}}
 		fx := newFixture(newNode(tainted, ours), newNode(named("rack-2"), tainted), newNode(named("rack-3"), tainted, ours, foreign), newNode(named("rack-4")), driver)
 
 		calls := 0
@@ -87,7 +87,7 @@ func TestTaintsAreRemovedWhenPolicyIsDisabled(t *testing.T) {
 func TestNodesAreListedByClusterLabel(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.Equal(t, "/api/v1/nodes", r.URL.Path)
-		assert.Equal(t, kubernetes.TopologyKey+"=cluster-1", r.URL.Query().Get("labelSelector"))
+		assert.Equal(t, csidriver.TopologyKey+"=cluster-1", r.URL.Query().Get("labelSelector"))
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, `{"apiVersion":"v1","kind":"NodeList","items":[{"metadata":{"name":"rack-1"}}]}`)
 	}))
