@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	k8stesting "k8s.io/client-go/testing"
 
+	"antler/api/events"
 	"antler/services/kubernetes/csidriver"
 )
 
@@ -68,7 +69,7 @@ func TestDeadNodeIsTainted(t *testing.T) {
 	pass := func(dead ...string) {
 		t.Helper()
 
-		requeue, err := fx.syncTaints(t.Context(), dead, func(kind, _ string) { emitted = append(emitted, kind) })
+		requeue, err := fx.syncTaints(t.Context(), dead, func(kind events.Kind, _ string) { emitted = append(emitted, string(kind)) })
 		require.NoError(t, err)
 		require.False(t, requeue)
 	}

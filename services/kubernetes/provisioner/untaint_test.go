@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 	k8stesting "k8s.io/client-go/testing"
 
+	"antler/api/events"
 	"antler/services/kubernetes/csidriver"
 )
 
@@ -43,7 +44,7 @@ func TestTaintsAreRemovedWhenPolicyIsDisabled(t *testing.T) {
 
 		var emitted []string
 
-		w := &Runner{Interval: time.Minute, Emit: func(kind, _ string) { emitted = append(emitted, kind) }}
+		w := &Runner{Interval: time.Minute, Emit: func(kind events.Kind, _ string) { emitted = append(emitted, string(kind)) }}
 
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
