@@ -53,10 +53,10 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck, noctx, revive]
-      # Programs that build, boot and test run to their end or are killed.
+      # Build tools and test programs run to completion or are killed.
       - path: ^(image|qemu-tests)/
         linters: [noctx]
-      # Resource types carry the full name that people type and read.
+      # Exported types may repeat their package name where that is their public name.
       - linters: [revive]
         text: "type name will be used as .* by other packages, and that stutters"
 run:
