@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What was killed is dead, though the container that is to follow it is just being made.
+// A killed container is dead even while its successor is being created in the other slot.
 func TestASpareThatIsBeingMadeIsNotAlive(t *testing.T) {
 	groups := t.TempDir()
 	c := &Containerd{places: Places{CgroupFS: groups}}
@@ -20,7 +20,7 @@ func TestASpareThatIsBeingMadeIsNotAlive(t *testing.T) {
 
 	alive, err := c.Alive("master")
 	require.NoError(t, err)
-	require.True(t, alive, "an earlier antlerd may have left it")
+	require.True(t, alive, "an earlier antlerd may have left a process in either slot")
 
 	c.live.put("master", instance{id: "master"})
 

@@ -3,17 +3,15 @@ package containers
 import "time"
 
 const (
-	// backoffMin is short enough that a daemon that crashes once is back
-	// before a client notices; backoffMax keeps a broken one from filling the
-	// log.
+	// backoffMin is short enough that a daemon that crashes once is back before a client notices. backoffMax keeps a
+	// crash loop from filling the log.
 	backoffMin = 100 * time.Millisecond
 	backoffMax = 5 * time.Second
-	// backoffForget: a process that ran this long had a good start.
+	// backoffResetAfter is how long a process must run to reset its crash backoff.
 	backoffForget = 10 * time.Second
 )
 
-// backoff is the pause before the next attempt: it doubles from backoffMin to
-// backoffMax.
+// backoff is the delay before the next retry. It doubles from backoffMin to backoffMax.
 type backoff struct{ last time.Duration }
 
 func (b *backoff) next() time.Duration {

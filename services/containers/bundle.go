@@ -7,11 +7,10 @@ import (
 	"path/filepath"
 )
 
-// clearBundle removes what containerd left behind of a container that it failed
-// to create: "mkdir ...: file exists" is all that it says to every later attempt
-// until it is started anew. The caller has made sure that containerd knows of no
-// task there. It goes one level deep and no further, so that whatever should be
-// mounted there is safe.
+// clearBundle removes the bundle directory that containerd leaves behind when it fails to create a container.
+// Otherwise every retry fails with "mkdir ...: file exists" until containerd is restarted. The caller must have
+// verified that containerd has no task there. The removal is not recursive, so it cannot damage anything that is
+// mounted in the bundle.
 func clearBundle(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -19,7 +18,7 @@ func clearBundle(dir string) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("look at what containerd left behind: %w", err)
+		return fmt.Errorf("read stale containerd bundle: %w", err)
 	}
 
 	for _, entry := range entries {
@@ -28,7 +27,7 @@ func clearBundle(dir string) error {
 
 	err = errors.Join(err, os.Remove(dir))
 	if err != nil {
-		return fmt.Errorf("remove what containerd left behind: %w", err)
+		return fmt.Errorf("remove stale containerd bundle: %w", err)
 	}
 
 	return nil

@@ -11,7 +11,7 @@ import (
 
 func TestClearBundle(t *testing.T) {
 	bundle := filepath.Join(t.TempDir(), "mfsmaster")
-	require.NoError(t, clearBundle(bundle), "there is none")
+	require.NoError(t, clearBundle(bundle), "a missing bundle is not an error")
 
 	require.NoError(t, os.MkdirAll(filepath.Join(bundle, "rootfs"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(bundle, "config.json"), []byte("{}"), 0o600))
@@ -19,7 +19,7 @@ func TestClearBundle(t *testing.T) {
 	assert.NoDirExists(t, bundle)
 }
 
-// What is mounted there is not ours to remove.
+// A file system mounted in the bundle must not be deleted.
 func TestClearBundleGoesNoDeeper(t *testing.T) {
 	bundle := filepath.Join(t.TempDir(), "mfsmaster")
 	precious := filepath.Join(bundle, "rootfs", "usr")

@@ -15,37 +15,38 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	grpcbackoff "google.golang.org/grpc/backoff"
+
+	"antler/services/host/wait"
 )
 
-// Namespace is ours in containerd.
+// Namespace is Antler's containerd namespace.
 const Namespace = "antler"
 
 const runcRuntime = "io.containerd.runc.v2"
 
-// Labels of a container, with which a later antlerd knows what it finds.
+// Container labels, by which a later antlerd process identifies and adopts a container.
 const (
-	// labelName is the name it runs under, which is not always its id: see slots.
+	// labelName is the container's name, which may differ from its ID: see slots.
 	labelName       = "antler/name"
 	labelDigest     = "antler/digest"
 	labelGeneration = "antler/generation"
-	// labelShared lists the mounts that it may leave behind, separated by ":".
+	// labelShared lists the mount points where the container may leave mounts behind, separated by ":".
 	labelShared = "antler/shared"
 )
 
 const (
-	// reconnectDelay bounds how long after containerd's return we notice it.
+	// reconnectDelay bounds how long it takes to notice that containerd is back.
 	reconnectDelay = time.Second
-	// greetTimeout ends a connection that containerd has taken and says nothing on.
+	// handshakeTimeout closes a connection that containerd has accepted but does not respond on.
 	greetTimeout = 20 * time.Second
-	// killDeadline is for a process that got SIGKILL: only one that hangs in
-	// the kernel takes longer, and no call of ours can help it.
+	// sigkillTimeout is how long to wait for an exit after SIGKILL. Only a process that hangs in the kernel takes
+	// longer, and antlerd can do nothing about that.
 	killDeadline = 5 * time.Second
-	// exitCodeDeadline: what ended has ended, even if containerd can't tell
-	// the code.
+	// exitCodeTimeout is how long to wait for the exit code of a process that is known to have exited.
 	exitCodeDeadline = 2 * time.Second
 )
 
-// Containerd is the real Runtime and Killer.
+// Containerd implements Runtime and Killer with containerd.
 type Containerd struct {
 	client *containerd.Client
 	places Places
@@ -53,8 +54,8 @@ type Containerd struct {
 	spares spares
 }
 
-// NewContainerd returns the runtime behind containerd's socket. It succeeds
-// while containerd is down; the calls fail until it is up.
+// NewContainerd returns a runtime that uses containerd's socket. It succeeds while containerd is down; calls fail
+// until it is up.
 func NewContainerd(socket string, places Places) (*Containerd, error) {
 	client, err := Connect(socket, Namespace)
 	if err != nil {
@@ -64,8 +65,8 @@ func NewContainerd(socket string, places Places) (*Containerd, error) {
 	return &Containerd{client: client, places: places}, nil
 }
 
-// Connect to containerd's socket. A containerd that is down is tried again within a
-// second. One that has just begun takes a busy machine longer than that to greet.
+// Connect returns a containerd client. While containerd is down, the client retries at least once a second. The
+// handshake has a longer timeout, because a containerd that has just started is slower than that on a busy machine.
 func Connect(socket, namespace string) (*containerd.Client, error) {
 	retry := grpcbackoff.DefaultConfig
 	retry.MaxDelay = reconnectDelay
@@ -73,7 +74,7 @@ func Connect(socket, namespace string) (*containerd.Client, error) {
 	client, err := containerd.New(socket, containerd.WithDefaultNamespace(namespace),
 		containerd.WithExtraDialOpts([]grpc.DialOption{
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: greetTimeout}),
-			// It waits for a socket that isn't there.
+			// The dialer blocks while the socket does not exist, so it needs a timeout.
 			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, reconnectDelay)
 				defer cancel()
@@ -88,11 +89,10 @@ func Connect(socket, namespace string) (*containerd.Client, error) {
 	return client, nil
 }
 
-// Close ends the connection; the containers go on.
+// Close closes the connection. The containers keep running.
 func (c *Containerd) Close() error { return c.client.Close() }
 
-// slots are the ids that a container of this name can have in containerd: while
-// one of them runs, the other may be its spare.
+// slots returns the two containerd IDs of a container name. While one runs, the other can hold the spare.
 func slots(name string) []string { return []string{name, name + ".b"} }
 
 // Names implements Runtime.
@@ -127,7 +127,7 @@ func (c *Containerd) Find(ctx context.Context, name string) (*Task, error) {
 		}
 
 		if task != nil && found != nil {
-			return nil, fmt.Errorf("processes %d and %d both run: %w", found.PID, task.PID, errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf("processes %d and %d are both running: %w", found.PID, task.PID, errdefs.ErrFailedPrecondition)
 		}
 
 		if task != nil {
@@ -138,8 +138,8 @@ func (c *Containerd) Find(ctx context.Context, name string) (*Task, error) {
 	return found, nil
 }
 
-// look into one slot: what runs is returned; the leftovers of a dead task are
-// deleted, and so is a spare that an earlier run of antlerd made.
+// findInSlot returns the task that runs in one slot, if any. It deletes the remains of a dead task, and any spare that
+// an earlier antlerd process created.
 func (c *Containerd) look(ctx context.Context, name, id string) (*Task, error) {
 	if s := c.spares.get(name); s != nil && s.id == id {
 		return nil, nil
@@ -170,7 +170,7 @@ func (c *Containerd) look(ctx context.Context, name, id string) (*Task, error) {
 
 	status, err := task.Status(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the task's status: %w", err)
+		return nil, fmt.Errorf("get task status: %w", err)
 	}
 
 	waited, err := c.places.dismiss(id)
@@ -185,7 +185,7 @@ func (c *Containerd) look(ctx context.Context, name, id string) (*Task, error) {
 	return c.watched(task, c.hold(name, id, int(task.Pid())), labels), nil
 }
 
-// watched makes a Task of ours of containerd's.
+// watchTask wraps a containerd task in a Task and watches for its exit.
 func (c *Containerd) watched(task containerd.Task, p *process, labels map[string]string) *Task {
 	generation, _ := strconv.ParseUint(labels[labelGeneration], 10, 64)
 	exited, code := make(chan struct{}), make(chan int, 1)
@@ -208,9 +208,8 @@ func (c *Containerd) watched(task containerd.Task, p *process, labels map[string
 	}
 }
 
-// exitCode asks containerd for the exit code. When the end has been seen
-// already, containerd gets a deadline to tell the code; otherwise this is how
-// the end is waited for, through containerd's own restarts.
+// exitCode gets the exit code from containerd. If the exit was already observed, it applies exitCodeTimeout. Otherwise
+// it waits for the exit, across restarts of containerd.
 func exitCode(task containerd.Task, ended bool) int {
 	ctx, cancel := context.WithCancel(context.Background())
 	if ended {
@@ -222,8 +221,8 @@ func exitCode(task containerd.Task, ended bool) int {
 	return ExitCode(ctx, task)
 }
 
-// ExitCode waits for the end of a task, through restarts of containerd, and
-// returns its exit code; -1 if nobody can tell it, or ctx has ended before.
+// ExitCode waits for a task to exit, across restarts of containerd, and returns its exit code. It returns -1 if the
+// code is unavailable or ctx is done first.
 func ExitCode(ctx context.Context, task containerd.Task) int {
 	for {
 		waiting, err := task.Wait(ctx)
@@ -240,19 +239,16 @@ func ExitCode(ctx context.Context, task containerd.Task) int {
 			return unknownExitCode
 		}
 
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, reconnectDelay) != nil {
 			return unknownExitCode
-		case <-time.After(reconnectDelay):
 		}
 	}
 }
 
 const unknownExitCode = -1
 
-// hold opens a handle on the first process of a container, or returns the one
-// there is. It returns nil where there can't be one: the process has ended, or
-// antlerd has a PID namespace of its own and doesn't see it.
+// track returns a handle on a container's first process, and opens one if necessary. It returns nil if the process has
+// exited, or is not visible because antlerd has its own PID namespace.
 func (c *Containerd) hold(name, id string, pid int) *process {
 	have := c.live.get(name).process
 	if have != nil && have.pid == pid && have.alive() {

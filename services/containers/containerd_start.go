@@ -16,8 +16,8 @@ import (
 	"antler/api/resources"
 )
 
-// spare is a container that waits to become its program, see trigger.go: making
-// one takes containerd, a shim and runc nearly all the time that a start takes.
+// spare is a pre-created container that waits to exec its program (see start_pipe.go). Creating a container through
+// containerd, a shim and runc accounts for nearly all of the start time.
 type spare struct {
 	id        string
 	container containerd.Container
@@ -44,7 +44,7 @@ func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.Co
 	}
 
 	if task != nil {
-		return fmt.Errorf("process %d runs where the spare belongs: %w", task.PID, errdefs.ErrAlreadyExists)
+		return fmt.Errorf("process %d is running in the spare's slot: %w", task.PID, errdefs.ErrAlreadyExists)
 	}
 
 	s, err := c.create(ctx, name, id, spec, true)
@@ -63,7 +63,7 @@ func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.Co
 	return nil
 }
 
-// free is the slot that nothing runs in.
+// freeSlot returns the slot that the current instance does not occupy.
 func (c *Containerd) free(name string) string {
 	ids := slots(name)
 	if c.live.get(name).id == ids[0] {
@@ -96,7 +96,7 @@ func (c *Containerd) Start(ctx context.Context, name string, spec resources.Cont
 	return c.start(ctx, name, spec, s, s.task.Start)
 }
 
-// letGo starts the spare, unless something of this name still lives.
+// startSpare starts the spare's program. It fails if another instance of the container is still alive.
 func (c *Containerd) letGo(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare) (*Task, error) {
 	alive, err := c.Alive(name)
 	if err != nil {
@@ -104,22 +104,22 @@ func (c *Containerd) letGo(ctx context.Context, name string, spec resources.Cont
 	}
 
 	if alive {
-		return nil, fmt.Errorf("a process still runs: %w", errdefs.ErrAlreadyExists)
+		return nil, fmt.Errorf("a process is still running: %w", errdefs.ErrAlreadyExists)
 	}
 
 	return c.start(ctx, name, spec, s, func(context.Context) error { return c.places.pull(s.id) })
 }
 
-// start the program by calling let.
-func (c *Containerd) start(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare, let func(context.Context) error) (*Task, error) {
-	// Before the program runs, so that Kill finds it from its first moment.
+// start calls launch to start the program, and concurrently labels the container with the spec's generation.
+func (c *Containerd) start(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare, launch func(context.Context) error) (*Task, error) {
+	// Track the process before the program runs, so that Kill can reach it from the first moment.
 	c.spares.put(name, nil)
 	p := c.hold(name, s.id, int(s.task.Pid()))
 
 	s.labels[labelGeneration] = strconv.FormatUint(spec.Generation, 10)
 
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return let(ctx) })
+	group.Go(func() error { return launch(ctx) })
 	group.Go(func() error {
 		_, err := s.container.SetLabels(ctx, s.labels)
 
@@ -134,8 +134,8 @@ func (c *Containerd) start(ctx context.Context, name string, spec resources.Cont
 	return c.watched(s.task, p, s.labels), nil
 }
 
-// create makes a container up to the point where its program would run, or would
-// wait where it is to stand by.
+// create creates a container and its task, but does not start the task. With asSpare, the task will wait on the start
+// pipe before it execs the program.
 func (c *Containerd) create(ctx context.Context, name, id string, spec resources.ContainerSpecSpec, standBy bool) (*spare, error) {
 	err := errors.Join(clearBundle(c.places.bundle(id)), c.prepareHost(id, spec))
 	if err != nil {
@@ -180,8 +180,8 @@ func (c *Containerd) create(ctx context.Context, name, id string, spec resources
 	return &spare{id: id, container: container, task: task, labels: labels}, nil
 }
 
-// vacate makes sure that nothing lives under the name: neither for containerd
-// nor, should it have forgotten, for the kernel. A spare goes as well.
+// vacate verifies that containerd runs no task with this name, and removes the spare. It then empties the cgroups, in
+// case containerd has lost track of a process.
 func (c *Containerd) vacate(ctx context.Context, name string) error {
 	task, err := c.Find(ctx, name)
 	if err != nil {
@@ -189,7 +189,7 @@ func (c *Containerd) vacate(ctx context.Context, name string) error {
 	}
 
 	if task != nil {
-		return fmt.Errorf("process %d still runs: %w", task.PID, errdefs.ErrAlreadyExists)
+		return fmt.Errorf("process %d is still running: %w", task.PID, errdefs.ErrAlreadyExists)
 	}
 
 	err = c.RemoveSpare(ctx, name)
@@ -207,7 +207,7 @@ func (c *Containerd) vacate(ctx context.Context, name string) error {
 	return nil
 }
 
-// prepareHost makes what the container finds on the host.
+// prepareHost creates the host files, directories and mounts that the container needs.
 func (c *Containerd) prepareHost(id string, spec resources.ContainerSpecSpec) error {
 	err := writeEtc(c.places.etc(id), spec.Files)
 	if err != nil {
@@ -216,7 +216,7 @@ func (c *Containerd) prepareHost(id string, spec resources.ContainerSpecSpec) er
 
 	err = os.MkdirAll(c.places.LogDir(), 0o700)
 	if err != nil {
-		return fmt.Errorf("make the log directory: %w", err)
+		return fmt.Errorf("create the log directory: %w", err)
 	}
 
 	for _, m := range spec.Mounts {

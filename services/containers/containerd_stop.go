@@ -16,6 +16,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
+
+	"antler/services/host/wait"
 )
 
 // Kill implements Killer.
@@ -29,8 +31,8 @@ func (c *Containerd) Kill(ctx context.Context, name string, signal syscall.Signa
 	}
 
 	if live.process != nil {
-		// The handle alone is enough: its end takes the PID namespace along, and a mount,
-		// which has none of its own, is one process.
+		// The pidfd alone is sufficient: the first process's exit kills its PID namespace, and a FUSE container, which
+		// has no PID namespace, is a single process.
 		return live.process.signal(signal)
 	}
 
@@ -46,8 +48,7 @@ func (c *Containerd) Kill(ctx context.Context, name string, signal syscall.Signa
 	return ignoreNotFound(task.Kill(ctx, signal))
 }
 
-// killGroups kills the group of what is known to live, or else everything that
-// may.
+// killGroups kills the cgroup of the known instance or, if id is empty, the cgroups of both slots.
 func (c *Containerd) killGroups(name, id string) error {
 	if id != "" {
 		return killCgroup(c.places.cgroup(id))
@@ -61,7 +62,7 @@ func (c *Containerd) killGroups(name, id string) error {
 	return errors.Join(errs...)
 }
 
-// task returns containerd's own task, or nil when there is none.
+// task returns the containerd task, or nil if there is none.
 func (c *Containerd) task(ctx context.Context, id string) (containerd.Task, error) {
 	container, err := c.client.LoadContainer(ctx, id)
 	if err != nil {
@@ -84,9 +85,11 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// Alive says whether any process of the container is there, without asking
-// containerd: after a Kill, false is the proof. A spare's doesn't count: none of
-// the program has run in it. One may just be made where what lived last did not.
+// Alive reports whether any process of the container exists, without asking containerd. After Kill, false proves that
+// the container is dead.
+//
+// A spare does not count, because it has not run the program. If the most recent instance is known, only its slot is
+// checked: a spare may be under construction in the other.
 func (c *Containerd) Alive(name string) (bool, error) {
 	live := c.live.get(name)
 	if live.process != nil && live.process.alive() {
@@ -163,8 +166,7 @@ func (c *Containerd) delete(ctx context.Context, id string) error {
 	return os.RemoveAll(filepath.Dir(c.places.etc(id)))
 }
 
-// end stops the processes, with containerd's help only where there is no
-// handle.
+// terminate stops the container's processes. It involves containerd only if there is no pidfd.
 func (c *Containerd) end(ctx context.Context, id string, p *process, signal syscall.Signal, timeout time.Duration) error {
 	if p == nil {
 		err := c.endByContainerd(ctx, id, signal, timeout)
@@ -190,14 +192,13 @@ func (c *Containerd) end(ctx context.Context, id string, p *process, signal sysc
 	}
 
 	if !p.endsWithin(ctx, killDeadline) {
-		return fmt.Errorf("process %d does not end after SIGKILL: it hangs in the kernel, only a reset of the node ends it", p.pid)
+		return fmt.Errorf("process %d did not exit after SIGKILL: it hangs in the kernel; reset the node", p.pid)
 	}
 
 	return c.empty(ctx, id)
 }
 
-// endByContainerd asks for an orderly end; the deletion that follows is not
-// orderly.
+// terminateViaContainerd requests a graceful stop and waits up to timeout. The cleanup that follows is forceful.
 func (c *Containerd) endByContainerd(ctx context.Context, id string, signal syscall.Signal, timeout time.Duration) error {
 	if signal == syscall.SIGKILL || timeout == 0 {
 		return nil
@@ -257,10 +258,10 @@ func (c *Containerd) discard(ctx context.Context, container containerd.Container
 	return nil
 }
 
-// DiscardTask kills and deletes the task of a container; none is no error. One
-// whose making was given up half way may be a shim without a process: containerd
-// says that no such task is there and refuses to make another, until it is told to
-// delete it all the same.
+// DiscardTask kills and deletes a container's task. It succeeds if there is none.
+//
+// A canceled task creation can leave a shim without a process. containerd then reports that the task does not exist,
+// but refuses to create another until it receives a delete request anyway.
 func DiscardTask(ctx context.Context, client *containerd.Client, container containerd.Container) error {
 	task, err := container.Task(ctx, nil)
 	if err == nil {
@@ -281,7 +282,7 @@ func DiscardTask(ctx context.Context, client *containerd.Client, container conta
 	return err
 }
 
-// empty kills whatever is left in the container's cgroup and waits for its end.
+// emptyCgroup kills any processes left in the container's cgroup and waits for them to exit.
 func (c *Containerd) empty(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, killDeadline)
 	defer cancel()
@@ -297,11 +298,9 @@ func (c *Containerd) empty(ctx context.Context, id string) error {
 			return err
 		}
 
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for processes in %s to end after SIGKILL (hanging in the kernel?): %w",
-				c.places.cgroup(id), ctx.Err())
-		case <-time.After(10 * time.Millisecond):
+		if err := wait.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return fmt.Errorf("wait for processes in %s to exit after SIGKILL (they may hang in the kernel): %w",
+				c.places.cgroup(id), err)
 		}
 	}
 }

@@ -19,9 +19,8 @@ import (
 	"antler/services/containers"
 )
 
-// The tests against a real containerd need root, cgroup v2 and a socket of a
-// containerd that they may use: ANTLER_TEST_CONTAINERD names it. The VM tests
-// cover the same ground on the product.
+// realContainerd connects to the containerd whose socket ANTLER_TEST_CONTAINERD names. These tests need root and
+// cgroup v2. The VM tests cover the same behavior on the product.
 func realContainerd(t *testing.T) (*containers.Containerd, string, containers.Places) {
 	t.Helper()
 
@@ -95,9 +94,9 @@ func TestContainerdRunsStopsAndAdopts(t *testing.T) {
 	assert.Equal(t, task.Digest, found.Digest)
 
 	_, err = other.Start(ctx, name, spec)
-	assert.ErrorContains(t, err, "still runs")
+	assert.ErrorContains(t, err, "still running")
 
-	// An orderly stop runs the trap; both see the end and the code.
+	// A graceful stop runs the trap. Both clients observe the exit.
 	require.NoError(t, remove(ctx, other, name, syscall.SIGTERM, 5*time.Second))
 	assert.Contains(t, []int{7, -1}, <-found.ExitCode)
 	<-task.Exited
@@ -114,7 +113,7 @@ func TestContainerdRunsStopsAndAdopts(t *testing.T) {
 	require.NoError(t, err)
 	t.Log(string(log))
 	assert.Contains(t, string(log), "bye")
-	assert.Contains(t, string(log), "hush", "root reads what belongs to mfs")
+	assert.Contains(t, string(log), "hush", "root can read a file owned by mfs")
 	assert.Contains(t, string(log), "Read-only file system")
 }
 
@@ -142,7 +141,7 @@ func TestContainerdKillsAtOnce(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, alive)
 
-	// A stop that is ignored ends all the same.
+	// Stop completes even if the process ignores the signal.
 	_, err = runtime.Start(ctx, name, shell(`trap '' TERM; echo ready2; while :; do sleep 1; done`))
 	require.NoError(t, err)
 	awaitLog(t, places, name, "ready2")
@@ -153,9 +152,8 @@ func TestContainerdKillsAtOnce(t *testing.T) {
 	assert.NotContains(t, names, name)
 }
 
-// A FUSE mount of a container is seen outside, and one left behind by a dead
-// process is gone before the next start. The mount is played by a tmpfs, which
-// needs the same capability and takes the same way.
+// A container's FUSE mount is visible on the host, and a dead process's stale mount is removed before the next start.
+// A tmpfs stands in for the FUSE mount: it needs the same capability and propagates in the same way.
 func TestContainerdSharesMounts(t *testing.T) {
 	runtime, _, places := realContainerd(t)
 	ctx := t.Context()
@@ -179,7 +177,7 @@ func TestContainerdSharesMounts(t *testing.T) {
 
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	require.NoError(t, err)
-	assert.NotContains(t, string(mounts), places.RootFS, "the container's own mounts stay inside")
+	assert.NotContains(t, string(mounts), places.RootFS, "the container's private mounts must not propagate")
 }
 
 func awaitLog(t *testing.T, places containers.Places, name, text string) {
@@ -226,7 +224,7 @@ func TestContainerdKillsWhileContainerdHangs(t *testing.T) {
 	defer syscall.Kill(daemon, syscall.SIGCONT)
 
 	require.NoError(t, runtime.Kill(t.Context(), name, syscall.SIGKILL))
-	assert.Equal(t, -1, <-task.ExitCode, "the end is seen, the code is not")
+	assert.Equal(t, -1, <-task.ExitCode, "the exit is detected, but the code is unavailable")
 
 	alive, err := runtime.Alive(name)
 	require.NoError(t, err)

@@ -15,29 +15,27 @@ import (
 	"antler/api/resources"
 )
 
-// OrphanGrace is how long a container that was found running may wait for its
-// spec when antlerd starts. Its owner needs the cluster's state for that, and
-// stopping a chunkserver because the quorum is slow would be a fault of ours.
-// A container whose spec was seen and is gone is stopped at once.
+// OrphanGrace is how long a container found at antlerd's startup may run without a spec. Its owner needs the cluster
+// state to write the spec, and a slow quorum must not cause a chunkserver to be stopped. A container whose spec
+// existed and was then removed is stopped immediately.
 const OrphanGrace = 60 * time.Second
 
-// Controller keeps one container for each ContainerSpec and reports it as a
-// ContainerStatus of the same name.
+// Controller runs one container for each ContainerSpec and reports it in the ContainerStatus of the same name.
 type Controller struct {
 	Runtime Runtime
-	// LogDir holds NAME.log.
+	// LogDir contains NAME.log for each container.
 	LogDir string
-	// Grace replaces OrphanGrace in tests.
+	// Grace overrides OrphanGrace in tests.
 	Grace time.Duration
 
 	keepers map[string]*supervised
-	// discovered: what was there before has a keeper.
+	// discovered is set once every pre-existing container has a supervisor.
 	discovered bool
 	changed    chan struct{}
 	running    sync.WaitGroup
 }
 
-// supervised is a keeper with the version of the spec it was last told.
+// supervised is a supervisor and the version of the spec that it last received.
 type supervised struct {
 	*keeper
 	version string
@@ -115,7 +113,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 	}
 }
 
-// discover finds what ran before antlerd did.
+// discover lists the containers that predate this antlerd process, and retries with backoff until it succeeds.
 func (c *Controller) discover(ctx context.Context, logger *zap.Logger, found chan<- []string) {
 	var pause backoff
 
@@ -141,8 +139,8 @@ func (c *Controller) discover(ctx context.Context, logger *zap.Logger, found cha
 	}
 }
 
-// find starts a keeper for a container that nobody has asked for yet: it is
-// reported, so that its owner sees what runs, and left alone.
+// superviseOrphan starts a supervisor for a container that has no spec yet. The supervisor reports the container's
+// status to its owner, and does not touch the container.
 func (c *Controller) find(ctx context.Context, name string, logger *zap.Logger) {
 	if _, known := c.keepers[name]; known {
 		return
@@ -152,7 +150,7 @@ func (c *Controller) find(ctx context.Context, name string, logger *zap.Logger) 
 	c.running.Go(func() { k.hold(ctx) })
 }
 
-// dismiss stops what nobody has asked for in time.
+// stopOrphans stops the containers that received no spec within the grace period.
 func (c *Controller) dismiss() {
 	for _, k := range c.keepers {
 		if k.version == "" {
@@ -175,7 +173,7 @@ func (c *Controller) notify() {
 	}
 }
 
-// distribute tells every keeper what is wanted of it.
+// distribute passes each supervisor its desired spec.
 func (c *Controller) distribute(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
 	specs, err := safe.ReaderListAll[*resources.ContainerSpec](ctx, r)
 	if err != nil {
@@ -199,13 +197,13 @@ func (c *Controller) distribute(ctx context.Context, r controller.Runtime, logge
 			k = c.keep(name, logger)
 		}
 
-		// An unchanged spec must not cut a back-off short.
+		// An unchanged spec must not cut a backoff short.
 		if version := spec.Metadata().Created().String() + "/" + spec.Metadata().Version().String(); k.version != version {
 			k.version = version
 			k.set(new(spec.TypedSpec().DeepCopy()))
 		}
 
-		// Not before it is told: one that is wanted no more is stopped.
+		// Run the supervisor only after set: without a spec it would stop the container.
 		if !begun {
 			c.running.Go(func() { k.run(ctx) })
 		}
@@ -221,10 +219,10 @@ func (c *Controller) distribute(ctx context.Context, r controller.Runtime, logge
 	return nil
 }
 
-// withdrawn is what a keeper was last told when its spec is gone.
+// withdrawn is the version of a supervisor whose spec was removed.
 const withdrawn = "withdrawn"
 
-// report writes every keeper's status and takes away those that are gone.
+// report writes every supervisor's status, and destroys the statuses of containers that are gone.
 func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 	for name, k := range c.keepers {
 		status, gone := k.report()
@@ -257,14 +255,14 @@ func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 
 		err = r.Destroy(ctx, status.Metadata())
 		if err != nil {
-			return fmt.Errorf("take back the status of container %q: %w", status.Metadata().ID(), err)
+			return fmt.Errorf("destroy the status of container %q: %w", status.Metadata().ID(), err)
 		}
 	}
 
 	return c.reportInventory(ctx, r)
 }
 
-// reportInventory comes after the statuses: what it speaks of is there.
+// reportInventory must run after the statuses are written, because a complete inventory implies that they exist.
 func (c *Controller) reportInventory(ctx context.Context, r controller.Runtime) error {
 	err := safe.WriterModify(ctx, r, resources.NewInventory(), func(res *resources.Inventory) error {
 		res.TypedSpec().Complete = c.discovered
@@ -272,7 +270,7 @@ func (c *Controller) reportInventory(ctx context.Context, r controller.Runtime) 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report what is known of the containers: %w", err)
+		return fmt.Errorf("report the container inventory: %w", err)
 	}
 
 	return nil

@@ -52,7 +52,7 @@ func TestControllerFollowsSpecs(t *testing.T) {
 		assert.Equal("/logs/chunkserver.log", s.TypedSpec().LogPath)
 	})
 
-	// The end of the process shows without any event from outside.
+	// The exit is reported without any external event.
 	fake.end("chunkserver", 5)
 	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
@@ -64,7 +64,7 @@ func TestControllerFollowsSpecs(t *testing.T) {
 	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, st, "chunkserver")
 	assert.Empty(t, fake.tasks)
 
-	// A spec that comes back is served again.
+	// A recreated spec starts the container again.
 	again := resources.NewContainerSpec("chunkserver")
 	*again.TypedSpec() = *daemon("a")
 	require.NoError(t, st.Create(ctx, again))
@@ -89,7 +89,7 @@ func TestControllerWaitsForTheOwnersOfWhatItFinds(t *testing.T) {
 	*spec.TypedSpec() = *daemon("a")
 	require.NoError(t, st.Create(ctx, spec))
 
-	// Nobody asks for the other one: it goes when its time is over.
+	// The other container gets no spec, and is removed after the grace period.
 	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, st, "old")
 	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.Equal(kept, s.TypedSpec().PID)
@@ -97,7 +97,7 @@ func TestControllerWaitsForTheOwnersOfWhatItFinds(t *testing.T) {
 	})
 }
 
-// What was there must have a status before anybody takes it for absent.
+// A pre-existing container must have a status before any controller may conclude that it is absent.
 func TestTheInventoryIsCompleteOnceAllHaveAStatus(t *testing.T) {
 	fake := newFakeRuntime()
 	fake.run("mfsmaster", *daemon("a"))

@@ -10,10 +10,12 @@ import (
 	"antler/api/resources"
 )
 
-// Digest tells specs apart that need different processes. It is the same in
-// every antlerd that knows the same fields, and fields that are not set don't
-// count: an upgrade that adds a field restarts nothing. Generation, and how a
-// process is stopped or supervised, are no part of what runs and left out.
+// Digest hashes the parts of a spec that determine the running process. It omits Generation and the settings for
+// stopping and supervision.
+//
+// The digest is stable across antlerd versions that know the same fields. Unset fields do not contribute, so an
+// upgrade that adds a field restarts nothing. The Go field names, including those of resources.ContainerMount, are
+// hashed as JSON keys: renaming one would restart the MooseFS processes.
 func Digest(spec resources.ContainerSpecSpec) string {
 	type file struct {
 		Content string

@@ -1,34 +1,27 @@
-// Package containers runs every MooseFS process as a task of containerd, in
-// containerd's namespace "antler", and keeps it as its ContainerSpec says.
+// Package containers runs every MooseFS process as a containerd task in the namespace "antler", and reconciles each
+// task with its ContainerSpec.
 //
-// The processes must outlive antlerd: a restart or an upgrade of antlerd may
-// break no mount, and must not stop a chunkserver or a serving master. So
-// antlerd is nobody's parent. containerd's shim is, and it outlives containerd
-// as well. What antlerd finds running when it starts, it adopts: a digest of the
-// spec is kept as a label of the container and says whether that process is
-// still what is wanted.
+// The processes must outlive antlerd: restarting or upgrading antlerd must not break a mount or stop a chunkserver or
+// the active master. Their parent is therefore containerd's shim, which also outlives containerd. At startup antlerd
+// adopts the running tasks. A container label holds the digest of the spec, which shows whether the process still
+// matches the desired spec.
 //
-// There are no images and no snapshots. A container is a read-only skeleton
-// directory with the host's /usr bound into it, an /etc written for it alone,
-// and the data paths its spec names. So what runs is what the host's package
-// manager (or image) brought, and the only writable place is the data path:
-// an emergency dump of mfsmaster to some other place ends with the container
-// and can't come back later as newer metadata.
+// There are no images and no snapshots. A container consists of a read-only skeleton directory, a bind mount of the
+// host's /usr, a private /etc, and the data paths in its spec. It therefore runs the binaries of the host's package
+// manager or image, and only its data paths are persistent and writable. If mfsmaster writes an emergency dump
+// anywhere else, the dump disappears with the container and cannot be mistaken for newer metadata later.
 //
-// Three rules hold whatever fails:
+// Three invariants hold under any failure:
 //
-//   - There are never two instances of one container. The cgroup
-//     /antler/NAME is checked to be empty before anything is started, so this
-//     holds even if containerd has lost its memory.
-//   - A stop always ends: StopSignal, then SIGKILL to the whole cgroup.
-//   - Kill needs nobody's help: it writes to the cgroup and to a pidfd that was
-//     opened when the task was started or adopted, and works while containerd
-//     hangs. The authority's lease depends on it.
+//   - A container never has two instances. Before each start, the cgroup /antler/NAME is verified to be empty, so this
+//     holds even if containerd has lost its state.
+//   - A stop always terminates: StopSignal first, then SIGKILL to the whole cgroup.
+//   - Kill does not depend on containerd. It uses the cgroup and a pidfd that was opened when the task was started or
+//     adopted, so it works while containerd hangs. The authority's lease relies on this for fencing.
 //
-// The end of a process is seen through its pidfd, within microseconds and also
-// while containerd is down. Whether a process that runs is of any use is not
-// judged here: a stopped (SIGSTOP) or deaf master is its prober's business.
+// A process's exit is detected through its pidfd, within microseconds and even while containerd is down. This package
+// does no health checks: detecting a stopped (SIGSTOP) or unresponsive master is the job of its prober.
 //
-// Controller is the supervisor, Runtime what it needs, Containerd the real
-// one. LogController bounds the log files; TailLog reads them.
+// Controller supervises the containers through a Runtime, which Containerd implements. LogController rotates the log
+// files, and TailLog reads them.
 package containers

@@ -11,8 +11,8 @@ import (
 	"antler/api/resources"
 )
 
-// defaultFiles are what every container has in /etc. MooseFS looks up its own
-// user, and root for the exports.
+// defaultFiles returns the files that every container has in /etc. MooseFS looks up its own user, and root for the
+// exports.
 func defaultFiles() map[string]resources.ContainerFile {
 	return map[string]resources.ContainerFile{
 		"passwd": {World: true, Content: fmt.Sprintf(
@@ -23,8 +23,8 @@ func defaultFiles() map[string]resources.ContainerFile {
 	}
 }
 
-// writeEtc writes a container's /etc anew. Nothing of an earlier one stays,
-// and nobody but the owners can read what is secret at any moment.
+// writeEtc recreates a container's /etc from scratch. Secret files are never readable by anyone but their owner, not
+// even briefly.
 func writeEtc(dir string, files map[string]resources.ContainerFile) error {
 	all := defaultFiles()
 	maps.Copy(all, files)
@@ -46,14 +46,14 @@ func writeEtc(dir string, files map[string]resources.ContainerFile) error {
 
 func writeFile(dir, name string, file resources.ContainerFile) error {
 	if !filepath.IsLocal(name) || strings.HasSuffix(name, "/") {
-		return fmt.Errorf("write %q below /etc of a container: the name leads elsewhere", name)
+		return fmt.Errorf("write %q to the container's /etc: not a relative file path within it", name)
 	}
 
 	path := filepath.Join(dir, name)
 
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err != nil {
-		return fmt.Errorf("make room for %s: %w", path, err)
+		return fmt.Errorf("create the directory for %s: %w", path, err)
 	}
 
 	mode := os.FileMode(0o600)
@@ -72,7 +72,7 @@ func writeFile(dir, name string, file resources.ContainerFile) error {
 
 	err = os.Chown(path, file.Owner, file.Owner)
 	if err != nil {
-		return fmt.Errorf("give %s to uid %d: %w", path, file.Owner, err)
+		return fmt.Errorf("chown %s to uid %d: %w", path, file.Owner, err)
 	}
 
 	return nil

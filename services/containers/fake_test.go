@@ -11,18 +11,17 @@ import (
 	"antler/api/resources"
 )
 
-// fakeRuntime is containerd without containerd. It counts what would be a
-// second instance.
+// fakeRuntime is an in-memory Runtime. It detects attempts to start a second instance.
 type fakeRuntime struct {
 	mu    sync.Mutex
 	next  int
 	tasks map[string]*fakeTask
-	// spares are the digests of what waits to start.
+	// spares holds the digest of each prepared spare.
 	spares map[string]string
 	down   bool
-	// slow is how long Find and Start take.
+	// latency is how long Find and Start take.
 	slow time.Duration
-	// events are the calls that changed something, and when.
+	// events records the calls that changed state, with their times.
 	events []string
 	twice  bool
 	begin  time.Time
@@ -187,7 +186,7 @@ func (f *fakeRuntime) Stop(_ context.Context, name string, signal syscall.Signal
 	return nil
 }
 
-// end lets a process end by itself.
+// exit simulates a process that exits on its own.
 func (f *fakeRuntime) end(name string, code int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -2,15 +2,15 @@ package containers
 
 import "sync"
 
-// instance is what runs, or ran last, under a name.
+// instance is the current or most recent container with a given name.
 type instance struct {
-	// id in containerd: one of the name's slots.
+	// id is the containerd ID: one of the name's slots.
 	id string
-	// process is nil where antlerd can't see it.
+	// process is nil if the process is not visible to antlerd.
 	process *process
 }
 
-// instances remembers them by name.
+// instances maps container names to instances.
 type instances struct {
 	mu     sync.Mutex
 	byName map[string]instance
@@ -38,7 +38,7 @@ func (i *instances) put(name string, latest instance) {
 	i.byName[name] = latest
 }
 
-// spares remembers the spare of each name.
+// spares maps container names to spares.
 type spares struct {
 	mu     sync.Mutex
 	byName map[string]*spare
@@ -51,7 +51,7 @@ func (s *spares) get(name string) *spare {
 	return s.byName[name]
 }
 
-// put replaces the spare; nil means that there is none.
+// put replaces the spare; nil clears it.
 func (s *spares) put(name string, latest *spare) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,21 +13,19 @@ import (
 	"antler/api/resources"
 )
 
-// defaultStopTimeout is for specs that name none.
+// defaultStopTimeout applies to specs without a StopTimeout.
 const defaultStopTimeout = 10 * time.Second
 
-// Calls to the runtime end by these. Making a container takes seconds under
-// emulation, and a minute where the processor has more to do; so does finding one, if
-// what is left of it has to be deleted. containerd doesn't clean up behind a call that
-// is given up, and the next one begins anew: so that isn't done lightly.
 const (
+	// callTimeout bounds a call to the runtime. Creating a container takes seconds under emulation, and a minute on a
+	// loaded CPU; so does finding one if its remains must be deleted. The timeout is generous because containerd does
+	// not clean up after a canceled call, and the retry starts from scratch.
 	callTimeout = 3 * time.Minute
-	// killTimeout is for what comes after an orderly stop's own time.
+	// killTimeout is the time allowed for a stop beyond the spec's graceful stop timeout.
 	killTimeout = 10 * time.Second
 )
 
-// keeper looks after one container in a goroutine of its own, so that a slow
-// stop of one holds up no other.
+// supervisor reconciles one container. Each runs in its own goroutine, so that a slow stop delays no other container.
 type keeper struct {
 	name    string
 	runtime Runtime
@@ -39,28 +37,27 @@ type keeper struct {
 
 	mu   sync.Mutex
 	want *resources.ContainerSpecSpec
-	// last is the latest spec that was wanted; it says how to stop.
+	// last is the most recent non-nil spec. It determines how the container is stopped.
 	last resources.ContainerSpecSpec
-	// told says that somebody has decided what is wanted.
+	// decided is set once set has been called.
 	told   bool
 	status resources.ContainerStatusSpec
-	// gone: nothing is wanted and nothing is left.
+	// gone is set once the container has no spec and is fully deleted.
 	gone bool
 
 	// Owned by run.
 	task  *Task
 	known bool
 	ended string
-	// since is when it last started or was stopped.
+	// since is when the container was last started or stopped.
 	since time.Time
-	// spare is the digest of what is kept ready, "" if nothing is.
+	// spare is the digest of the prepared spare, or "" if there is none.
 	spare string
-	// leftover: what was stopped is yet to be deleted.
+	// leftover is set while a stopped container has yet to be deleted.
 	leftover bool
-	// crash paces restarts of a process that ends, retry those of a runtime
-	// that fails.
+	// crash is the backoff for restarting a process that exited; retry is the backoff for failed runtime calls.
 	crash, retry backoff
-	// codes waits for those who wait for exit codes.
+	// codes tracks the goroutines that wait for exit codes.
 	codes sync.WaitGroup
 }
 
@@ -76,7 +73,7 @@ func newKeeper(name string, runtime Runtime, logPath string, logger *zap.Logger,
 	}
 }
 
-// set tells what should run; nil means nothing. It never blocks.
+// set replaces the desired spec; nil removes the container. It never blocks.
 func (k *keeper) set(want *resources.ContainerSpecSpec) {
 	k.mu.Lock()
 	k.want, k.told = want, true
@@ -125,14 +122,14 @@ func (k *keeper) update(change func(*resources.ContainerStatusSpec)) {
 	}
 }
 
-// call is for one to the runtime. It is busy from then on, to the end of the turn.
+// callContext returns the context for a runtime call, and marks the container busy until the end of the pass.
 func (k *keeper) call(ctx context.Context) (context.Context, context.CancelFunc) {
 	k.update(func(s *resources.ContainerStatusSpec) { s.Busy = true })
 
 	return context.WithTimeout(ctx, callTimeout)
 }
 
-// turned is the end of a turn, whose error is told with it.
+// endPass clears Busy and reports the pass's error in the same status update.
 func (k *keeper) turned(err error) {
 	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Busy = false
@@ -143,13 +140,12 @@ func (k *keeper) turned(err error) {
 	})
 }
 
-// run brings the container to what is wanted, again and again, until nothing
-// is wanted and nothing is left, or ctx ends. It leaves a running task alone
-// when ctx ends: tasks outlive antlerd.
+// run reconciles the container, retrying with backoff, until it has no spec and is deleted, or until ctx is done.
+// Cancellation leaves a running task alone: tasks outlive antlerd.
 func (k *keeper) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := k.look(ctx)
-		// It may have taken seconds: what is wanted is read afterwards.
+		// Read the spec afterwards, because ensureKnown may take seconds.
 		want := k.wanted()
 
 		if err == nil {
@@ -159,7 +155,7 @@ func (k *keeper) run(ctx context.Context) {
 		k.turned(err)
 
 		if err != nil {
-			k.logger.Warn("container is not as wanted", zap.Error(err))
+			k.logger.Warn("failed to reconcile container", zap.Error(err))
 			k.wait(ctx, k.retry.next())
 
 			continue
@@ -175,7 +171,7 @@ func (k *keeper) run(ctx context.Context) {
 	}
 }
 
-// finish ends the keeper unless something is wanted again by now.
+// finish marks the supervisor as gone, unless it has received a new spec in the meantime.
 func (k *keeper) finish() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -191,7 +187,7 @@ func (k *keeper) finish() bool {
 	return true
 }
 
-// wait returns when something happened, or after pause if there is one.
+// wait blocks until the spec changes, the task exits, ctx is done or pause elapses. A zero pause means no timeout.
 func (k *keeper) wait(ctx context.Context, pause time.Duration) {
 	var timer <-chan time.Time
 
@@ -216,16 +212,14 @@ func (k *keeper) wait(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// exited records the end of the task, and pauses before it may be restarted.
+// exited records the task's exit. If the task will be restarted, it waits for the crash backoff.
 func (k *keeper) exited(ctx context.Context) {
-	// The spec that ended: it runs again only if Restart says so, or when
-	// another takes its place.
+	// Remember which spec exited. The container runs again only if Restart is set or the spec is replaced.
 	k.ended = version(k.task.Digest, k.task.Generation)
 	pid, code := k.task.PID, k.task.ExitCode
 	k.task = nil
 
-	// The end is told at once, the code when it is known: somebody may wait for
-	// nothing but the end.
+	// Report the exit immediately and the exit code once it is known: the owner may be waiting only for the exit.
 	k.update(func(s *resources.ContainerStatusSpec) { s.Running, s.PID, s.Adopted, s.Ended = false, 0, false, true })
 
 	want := k.wanted()
@@ -242,13 +236,13 @@ func (k *keeper) exited(ctx context.Context) {
 	}
 
 	k.update(func(s *resources.ContainerStatusSpec) {
-		s.Error = fmt.Sprintf("process ended with code %d and is started again: see %s", s.ExitCode, k.logPath)
+		s.Error = fmt.Sprintf("process exited with code %d and is being restarted: see %s", s.ExitCode, k.logPath)
 	})
 	k.wait(ctx, k.crash.next())
 }
 
 func (k *keeper) exitedWith(pid, code int) {
-	k.logger.Info("process ended", zap.Int("pid", pid), zap.Int("code", code))
+	k.logger.Info("process exited", zap.Int("pid", pid), zap.Int("code", code))
 	k.update(func(s *resources.ContainerStatusSpec) { s.ExitCode = code })
 }
 
@@ -256,7 +250,7 @@ func version(digest string, generation uint64) string {
 	return fmt.Sprintf("%s/%d", digest, generation)
 }
 
-// converge takes every step that is due now.
+// reconcile performs every step that is currently due.
 func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec) error {
 	if want == nil {
 		return errors.Join(k.remove(ctx), k.delete(ctx), k.removeSpare(ctx))
@@ -303,7 +297,7 @@ func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec
 	return k.start(ctx, *want)
 }
 
-// stale says that a running task has to make way for what is wanted.
+// stale reports whether the running task must be replaced to match want.
 func stale(task *Task, want *resources.ContainerSpecSpec) bool {
 	if task.Generation != want.Generation {
 		return true
@@ -321,7 +315,7 @@ func (k *keeper) start(ctx context.Context, want resources.ContainerSpecSpec) er
 
 	task, err := k.runtime.Start(ctx, k.name, want)
 	if err != nil {
-		// It may have been started all the same: look before the next try.
+		// The task may have started despite the error, so look for it before the retry.
 		k.known = false
 
 		return fmt.Errorf("start container %q: %w", k.name, err)
@@ -338,7 +332,7 @@ func (k *keeper) start(ctx context.Context, want resources.ContainerSpecSpec) er
 }
 
 func (k *keeper) running(task *Task, adopted bool) {
-	// Another took the place of what was left.
+	// The new task has replaced the remains of the previous one.
 	k.task, k.since, k.ended, k.leftover = task, time.Now(), "", false
 	k.update(func(s *resources.ContainerStatusSpec) {
 		s.Running, s.PID, s.Adopted, s.Unknown, s.Error = true, task.PID, adopted, false, ""
@@ -346,8 +340,8 @@ func (k *keeper) running(task *Task, adopted bool) {
 	})
 }
 
-// remove ends the container in the way of the last spec that was wanted. What is
-// left of it has to be deleted, which takes longer and which nobody waits for.
+// stop stops the container as the most recent spec prescribes. Deleting its remains is a separate step, because that
+// takes longer and nothing waits for it.
 func (k *keeper) remove(ctx context.Context) error {
 	k.mu.Lock()
 	signal, timeout := stopping(k.last)
@@ -357,7 +351,7 @@ func (k *keeper) remove(ctx context.Context) error {
 		signal, timeout = syscall.SIGKILL, 0
 	}
 
-	// SIGKILL and the deletion get their time on top.
+	// Allow extra time for SIGKILL and the cleanup.
 	ctx, cancel := context.WithTimeout(ctx, timeout+killTimeout)
 	defer cancel()
 

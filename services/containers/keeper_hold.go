@@ -9,8 +9,8 @@ import (
 	"antler/api/resources"
 )
 
-// hold reports a container that was found running, and begins to act only when
-// it is told what is wanted.
+// observeThenRun adopts and reports a pre-existing container, and starts to reconcile it only once set has been
+// called.
 func (k *keeper) hold(ctx context.Context) {
 	for ctx.Err() == nil && k.holding() {
 		if !k.known {
@@ -23,7 +23,7 @@ func (k *keeper) hold(ctx context.Context) {
 				continue
 			}
 
-			// Nobody has missed what ended before antlerd started.
+			// A container that exited before antlerd started is reported as standby, not as a failure.
 			k.update(func(s *resources.ContainerStatusSpec) { s.Standby = !s.Running })
 		}
 
@@ -40,7 +40,7 @@ func (k *keeper) holding() bool {
 	return !k.told
 }
 
-// look at what runs, if that isn't known.
+// ensureKnown looks for a running task, unless the container's state is already known.
 func (k *keeper) look(ctx context.Context) error {
 	if k.known {
 		return nil
@@ -55,7 +55,7 @@ func (k *keeper) adopt(ctx context.Context) error {
 
 	task, err := k.runtime.Find(ctx, k.name)
 	if err != nil {
-		return fmt.Errorf("look for container %q: %w", k.name, err)
+		return fmt.Errorf("find container %q: %w", k.name, err)
 	}
 
 	k.known = true

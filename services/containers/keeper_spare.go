@@ -8,14 +8,13 @@ import (
 	"antler/api/resources"
 )
 
-// spareDelay is how long after a start or a stop the next spare is made: what
-// has just started, here or on another node, has better use for the processor. After
-// mfsmaster that is the chunkserver, which serves no client until it has listed its chunks:
-// beside the making of a container that took it 8 s under emulation.
+// spareDelay is the time between a start or stop and the creation of the next spare. It leaves the CPU to the process
+// that has just started, on this node or another. After mfsmaster that is the chunkserver, which serves no client
+// until it has listed its chunks: concurrently with a container's creation, that took 8 s under emulation.
 const spareDelay = 15 * time.Second
 
-// untilSpare is when the container's spare is due, or what is left of the last
-// one to be deleted; 0 if neither is.
+// untilSpare returns the time until the spare must be created or the previous container deleted, or 0 if neither is
+// pending.
 func (k *keeper) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
 	due := want != nil && want.Spare && k.spare != Digest(*want) && (k.task != nil || want.Stopped)
 	if !due && !k.leftover {
@@ -25,8 +24,8 @@ func (k *keeper) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
 	return max(spareDelay-time.Since(k.since), time.Millisecond)
 }
 
-// prepare deletes what is left of the last container and makes the spare, if one
-// is wanted, when that is due.
+// prepare deletes the remains of the previous container and creates the spare if the spec asks for one. It does
+// nothing until spareDelay has elapsed.
 func (k *keeper) prepare(ctx context.Context, want resources.ContainerSpecSpec) error {
 	if time.Since(k.since) < spareDelay {
 		return nil
@@ -75,7 +74,7 @@ func (k *keeper) removeSpare(ctx context.Context) error {
 	return nil
 }
 
-// delete what is left of the container that was removed.
+// delete deletes the remains of the stopped container.
 func (k *keeper) delete(ctx context.Context) error {
 	ctx, cancel := k.call(ctx)
 	defer cancel()

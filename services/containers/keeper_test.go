@@ -13,7 +13,7 @@ import (
 	"antler/api/resources"
 )
 
-// keep runs one keeper in a bubble of fake time.
+// withSupervisor runs one supervisor in a synctest bubble.
 func keep(t *testing.T, test func(k *keeper, runtime *fakeRuntime)) {
 	t.Helper()
 
@@ -49,8 +49,7 @@ func daemon(arg string) *resources.ContainerSpecSpec {
 	}
 }
 
-// Where something else has the processor, what is left of a start that was given up
-// takes a minute to delete.
+// On a loaded CPU, deleting the remains of a canceled start takes a minute.
 func TestKeeperHearsWhatIsWantedWhileItLooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runtime := newFakeRuntime()
@@ -69,11 +68,11 @@ func TestKeeperHearsWhatIsWantedWhileItLooks(t *testing.T) {
 
 		synctest.Wait()
 		k.set(daemon("a"))
-		assert.Equal(t, "it is being started", status(k).State(), "nothing has ended")
+		assert.Equal(t, "no process has exited", status(k).State(), "nothing has ended")
 		time.Sleep(runtime.slow)
 		synctest.Wait()
 		assert.True(t, status(k).Running)
-		assert.True(t, status(k).Adopted, "programs have files open there")
+		assert.True(t, status(k).Adopted, "a restart would break open files on the mount")
 
 		cancel()
 		<-done
@@ -89,7 +88,7 @@ func TestKeeperRestartsWithBackoff(t *testing.T) {
 		for range 8 {
 			runtime.end("chunkserver", 3)
 			synctest.Wait()
-			assert.False(t, status(k).Running, "the end shows at once")
+			assert.False(t, status(k).Running, "the exit is reported immediately")
 			assert.Equal(t, 3, status(k).ExitCode)
 			time.Sleep(backoffMax)
 			synctest.Wait()
@@ -118,7 +117,7 @@ func TestKeeperFollowsItsSpec(t *testing.T) {
 		synctest.Wait()
 		k.set(daemon("a"))
 		synctest.Wait()
-		assert.Equal(t, []string{"0s start chunkserver [a]"}, runtime.log(), "unchanged: kept")
+		assert.Equal(t, []string{"0s start chunkserver [a]"}, runtime.log(), "an unchanged spec causes no restart")
 
 		k.set(daemon("b"))
 		synctest.Wait()
@@ -128,7 +127,7 @@ func TestKeeperFollowsItsSpec(t *testing.T) {
 		patient.RestartOnChange = false
 		k.set(patient)
 		synctest.Wait()
-		assert.Empty(t, runtime.log(), "waits for the end of the old")
+		assert.Empty(t, runtime.log(), "the change waits for the old process to exit")
 
 		runtime.end("chunkserver", 0)
 		time.Sleep(time.Second)
@@ -139,7 +138,7 @@ func TestKeeperFollowsItsSpec(t *testing.T) {
 		forced.Generation = 1
 		k.set(&forced)
 		synctest.Wait()
-		assert.Len(t, runtime.log(), 2, "a new generation restarts in any case")
+		assert.Len(t, runtime.log(), 2, "a new generation always restarts")
 
 		k.set(nil)
 		synctest.Wait()
@@ -190,7 +189,7 @@ func TestKeeperTellsThatItIsBusy(t *testing.T) {
 		time.Sleep(backoffMax)
 		synctest.Wait()
 		assert.NotEmpty(t, status(k).Error)
-		assert.False(t, status(k).Busy, "it pauses before the next try")
+		assert.False(t, status(k).Busy, "not busy during the retry backoff")
 	})
 }
 
@@ -209,7 +208,7 @@ func TestKeeperConvergesWhenContainerdReturns(t *testing.T) {
 		assert.Empty(t, status(k).Error)
 		assert.Len(t, runtime.log(), 1)
 
-		// It ends while containerd is down, and is wanted no more.
+		// The process exits while containerd is down, and then its spec is removed.
 		runtime.setDown(true)
 		runtime.end("chunkserver", 1)
 		synctest.Wait()
@@ -240,7 +239,7 @@ func TestKeeperAdopts(t *testing.T) {
 				time.Sleep(time.Hour)
 				synctest.Wait()
 				assert.True(t, status(k).Adopted)
-				assert.Empty(t, runtime.log(), "nobody has said what is wanted")
+				assert.Empty(t, runtime.log(), "no action without a spec")
 
 				k.set(daemon("a"))
 				synctest.Wait()
@@ -254,8 +253,7 @@ func TestKeeperAdopts(t *testing.T) {
 	}
 }
 
-// What is only to be ready isn't started; when it is, the spare is taken, and
-// the next one is made when the start is over.
+// A stopped spec only prepares a spare. A start uses the spare, and the next spare is created after spareDelay.
 func TestKeeperKeepsASpare(t *testing.T) {
 	keep(t, func(k *keeper, runtime *fakeRuntime) {
 		want := daemon("a")
@@ -276,8 +274,8 @@ func TestKeeperKeepsASpare(t *testing.T) {
 		synctest.Wait()
 		assert.Equal(t, []string{"15s prepare chunkserver [a]"}, runtime.log())
 
-		// It ends, it is certain that nothing begins, and the next generation has its
-		// spare at once.
+		// After an exit, Standby confirms that no start is pending, and the next generation uses the spare
+		// immediately.
 		runtime.end("chunkserver", 1)
 		synctest.Wait()
 		assert.False(t, status(k).Standby)
@@ -296,7 +294,7 @@ func TestKeeperKeepsASpare(t *testing.T) {
 		synctest.Wait()
 		assert.Equal(t, []string{"16s start the spare of chunkserver [a]"}, runtime.log())
 
-		// Stopped again, it waits again.
+		// After another stop, a new spare is prepared.
 		k.set(want)
 		synctest.Wait()
 		assert.False(t, status(k).Running)

@@ -17,17 +17,15 @@ import (
 	"antler/api/resources"
 )
 
-// MaxLogSize bounds NAME.log, and NAME.log.1 beside it: /run is memory.
+// MaxLogSize limits the size of NAME.log and of NAME.log.1, because /run is backed by memory.
 const MaxLogSize = 1 << 20
 
-// logInterval is how often the sizes are looked at. What a process can write
-// in that time comes on top.
+// logInterval is how often the sizes are checked. A log can exceed the limit by what is written in one interval.
 const logInterval = 5 * time.Second
 
-// LogController bounds the containers' log files. The shim appends to the file
-// for as long as the process lives, so it can't be renamed away: its content
-// moves to NAME.log.1 and the file is emptied. A line that is written in
-// between is lost.
+// LogController rotates the containers' log files. The shim keeps a log open for the life of the process, so it cannot
+// be renamed. Instead its content is copied to NAME.log.1 and the file is truncated. Lines written between those two
+// steps are lost.
 type LogController struct {
 	Dir string
 }
@@ -62,7 +60,7 @@ func (c *LogController) Run(ctx context.Context, r controller.Runtime, logger *z
 
 		err := boundLogs(c.Dir, MaxLogSize)
 		if err != nil {
-			logger.Warn("bound the logs", zap.Error(err))
+			logger.Warn("failed to rotate container logs", zap.Error(err))
 		}
 	}
 }
@@ -94,7 +92,7 @@ func boundLog(path string, limit int64) error {
 	}
 	defer from.Close()
 
-	// The end is what somebody will want to read.
+	// Keep the most recent output.
 	_, err = from.Seek(info.Size()-limit, io.SeekStart)
 	if err != nil {
 		return err
@@ -110,12 +108,11 @@ func boundLog(path string, limit int64) error {
 	return errors.Join(err, to.Close(), from.Truncate(0))
 }
 
-// followInterval is how often a followed log is looked at for more.
+// followInterval is how often a followed log is polled.
 const followInterval = 250 * time.Millisecond
 
-// TailLog gives the last lines of a container's log to each, and goes on with
-// what is appended until ctx ends if follow is set. It ends with the error of
-// each, if there is one. A log that doesn't exist (yet) is empty.
+// TailLog calls each for the last lines of a container's log. With follow, it continues with appended lines until ctx
+// is done. It stops at the first error from each and returns it. A missing log counts as empty.
 func TailLog(ctx context.Context, dir, name string, lines int, follow bool, each func(line string) error) error {
 	tail, last, err := newTailer(dir, name, each)
 	if err != nil {
@@ -140,8 +137,8 @@ func TailLog(ctx context.Context, dir, name string, lines int, follow bool, each
 	return tail.follow(ctx)
 }
 
-// FollowLog returns what gives each line that is appended to a container's log from
-// now on to each, until its context ends.
+// FollowLog returns a function that calls each for every line appended to a container's log after FollowLog was
+// called, until its context is done.
 func FollowLog(dir, name string, each func(line string) error) (func(ctx context.Context) error, error) {
 	tail, _, err := newTailer(dir, name, each)
 	if err != nil {
@@ -151,16 +148,16 @@ func FollowLog(dir, name string, each func(line string) error) (func(ctx context
 	return tail.follow, nil
 }
 
-// tailer reads a log from where it last was.
+// tailer reads a log incrementally.
 type tailer struct {
 	path   string
 	each   func(string) error
 	offset int64
-	// rest is a line that has no end yet.
+	// partial is the last line, if it has no newline yet.
 	rest string
 }
 
-// newTailer returns one that begins at the log's end, and the lines before that.
+// newTailer returns a tailer positioned at the end of the log, and the existing lines.
 func newTailer(dir, name string, each func(string) error) (*tailer, []string, error) {
 	if name != filepath.Base(name) {
 		return nil, nil, fmt.Errorf("read the log of %q: no such container", name)
@@ -186,7 +183,7 @@ func newTailer(dir, name string, each func(string) error) (*tailer, []string, er
 	return t, all, nil
 }
 
-// follow the log until ctx ends.
+// follow polls the log until ctx is done.
 func (t *tailer) follow(ctx context.Context) error {
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
@@ -194,7 +191,7 @@ func (t *tailer) follow(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			// What was written last; nobody may be there to read it.
+			// Deliver the final lines. Ignore errors, because the reader may be gone.
 			_ = t.more()
 
 			return nil
@@ -225,7 +222,7 @@ func (t *tailer) more() error {
 	}
 
 	if info.Size() < t.offset {
-		// It was emptied: what follows is all new.
+		// The log was truncated: restart from the beginning.
 		t.offset, t.rest = 0, ""
 	}
 

@@ -11,24 +11,22 @@ import (
 	"antler/api/resources"
 )
 
-// Places on the host that containers are made of.
+// Paths are the host paths that containers are built from.
 type Places struct {
 	// RootFS is the read-only skeleton of mount points and usr-merge links.
 	RootFS string
-	// Usr is what becomes /usr: the host's, or an extension's own.
+	// Usr is mounted at /usr. It is the host's, or that of the Talos extension.
 	Usr string
 	// Run is the volatile directory: Run/containers/NAME/etc, Run/log/NAME.log.
 	Run string
-	// CgroupFS is where cgroup v2 is mounted, CgroupParent the group below it
-	// that holds one group for each container.
+	// CgroupFS is the cgroup v2 mount point. CgroupParent is the cgroup below it that has one child per container.
 	CgroupFS     string
 	CgroupParent string
-	// Bundles is where containerd keeps what its shims need, a directory for each
-	// container.
+	// Bundles is where containerd keeps its shims' state, in one directory per container.
 	Bundles string
 }
 
-// DefaultPlaces are those of the appliance image.
+// DefaultPaths returns the paths of the appliance image.
 func DefaultPlaces(run string) Places {
 	return Places{
 		RootFS:       "/usr/lib/antler/rootfs",
@@ -45,22 +43,21 @@ func (p Places) bundle(id string) string { return filepath.Join(p.Bundles, id) }
 
 func (p Places) log(name string) string { return filepath.Join(p.LogDir(), name+".log") }
 
-// LogDir holds the containers' log files.
+// LogDir returns the directory of the containers' log files.
 func (p Places) LogDir() string { return filepath.Join(p.Run, "log") }
 
 func (p Places) cgroup(id string) string {
 	return filepath.Join(p.CgroupFS, p.CgroupParent, id)
 }
 
-// baseCapabilities let a daemon that starts as root become its own user, and
-// read its configuration before that although it belongs to that user (so that
-// a reload can read it as well). They are gone with the change of user.
+// baseCapabilities let a daemon that starts as root read its configuration and then switch to its own user. The
+// configuration belongs to that user so that a reload can read it too. The switch drops the capabilities.
 var baseCapabilities = []string{"CAP_DAC_READ_SEARCH", "CAP_SETGID", "CAP_SETUID"}
 
-// fuseMajor, fuseMinor: /dev/fuse in the kernel's devices.txt.
+// The device numbers of /dev/fuse, from the kernel's devices.txt.
 const fuseMajor, fuseMinor = 10, 229
 
-// ociSpec returns the whole OCI configuration of a container.
+// ociSpec returns the complete OCI configuration of a container.
 func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places Places) *specs.Spec {
 	capabilities := slices.Concat(baseCapabilities, spec.Capabilities)
 	if spec.Fuse {
@@ -78,7 +75,7 @@ func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places 
 	out := &specs.Spec{
 		Version: "1.0.2",
 		Root:    &specs.Root{Path: places.RootFS, Readonly: true},
-		// The host's network namespace also means the host's UTS name.
+		// The container shares the host's network namespace, and therefore its UTS namespace too.
 		Process: &specs.Process{
 			Args: args,
 			Cwd:  "/",
@@ -112,10 +109,10 @@ func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places 
 	return out
 }
 
-// addFuse gives /dev/fuse, and a mount namespace in which a mount is passed on
-// to the host through the binds that are shared. A mount has the host's process ids:
-// the kernel tells it who asks by the id that the process has in the mount's own namespace,
-// and mfsmount looks in /proc there for the groups that the process is in besides its first.
+// addFuse adds /dev/fuse, and lets mounts propagate to the host through the shared bind mounts.
+//
+// A FUSE container stays in the host's PID namespace. The kernel identifies the caller of a request by its PID in the
+// mount's namespace, and mfsmount looks that PID up in /proc to find the caller's supplementary groups.
 func addFuse(out *specs.Spec) {
 	mode, major, minor := os.FileMode(fuseMode), int64(fuseMajor), int64(fuseMinor)
 
@@ -129,9 +126,8 @@ func addFuse(out *specs.Spec) {
 
 const fuseMode = 0o600
 
-// ociMounts lists the mounts in order: the empty tmpfs under /var/lib/antler
-// comes before the binds into it, since the skeleton itself is read-only and
-// can't be given more mount points.
+// ociMounts returns the mounts in order. The empty tmpfs at /var/lib/antler precedes the bind mounts below it, because
+// mount points cannot be created in the read-only skeleton.
 func ociMounts(id string, spec resources.ContainerSpecSpec, places Places) []specs.Mount {
 	hidden := []string{"nosuid", "nodev", "noexec"}
 

@@ -34,7 +34,7 @@ func TestSpecGivesNoMoreThanAsked(t *testing.T) {
 	assert.Contains(t, oci.Linux.Namespaces, specs.LinuxNamespace{Type: specs.PIDNamespace})
 	assert.Equal(t, map[string]string{"cpu.weight": "100"}, oci.Linux.Resources.Unified)
 
-	// Whatever is bound from the host is read-only but the data path.
+	// Every bind mount except the data path is read-only.
 	var writable []string
 
 	for _, m := range oci.Mounts {
@@ -54,7 +54,7 @@ func TestSpecForFuse(t *testing.T) {
 	assert.Contains(t, oci.Process.Capabilities.Effective, "CAP_SYS_ADMIN")
 	assert.Equal(t, "rshared", oci.Linux.RootfsPropagation)
 	assert.Equal(t, "/dev/fuse", oci.Linux.Devices[0].Path)
-	assert.NotContains(t, oci.Linux.Namespaces, specs.LinuxNamespace{Type: specs.PIDNamespace}, "it could not see whose requests it serves")
+	assert.NotContains(t, oci.Linux.Namespaces, specs.LinuxNamespace{Type: specs.PIDNamespace}, "mfsmount must see the callers' PIDs")
 
 	last := oci.Mounts[len(oci.Mounts)-1]
 	assert.Equal(t, specs.Mount{
@@ -72,7 +72,7 @@ func TestDigestSeesWhatRuns(t *testing.T) {
 	secret.Files["f"] = resources.ContainerFile{Content: "y"}
 	assert.NotEqual(t, Digest(base), Digest(secret))
 
-	// A fixed value: an upgrade of antlerd must restart nothing.
+	// Never update this value: an upgrade of antlerd must restart nothing.
 	assert.Equal(t, "25f511018852c3151d440aca1be63ce930312c616f510904f5c0793834e03f11", Digest(base))
 }
 

@@ -14,19 +14,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is a handle on the first process of a container. It is a pidfd, which
-// names that process and never a later one with the same number.
+// process is a handle on a container's first process. It uses a pidfd, so it is safe against PID reuse.
 type process struct {
 	pid int
 	fd  *os.File
-	// done is closed when the process has ended.
+	// done is closed when the process has exited.
 	done chan struct{}
 }
 
-// errNoProcess: the process is gone, or the number belongs to another.
+// errNoProcess means that the process has exited or that its PID belongs to another process.
 var errNoProcess = errors.New("no such process in the container")
 
-// openProcess takes hold of pid, if it is in the cgroup of the container.
+// openProcess opens a handle on pid, provided that it is in the container's cgroup.
 func openProcess(pid int, group string) (*process, error) {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
@@ -39,8 +38,8 @@ func openProcess(pid int, group string) (*process, error) {
 
 	p := &process{pid: pid, fd: os.NewFile(uintptr(fd), "pidfd:"+strconv.Itoa(pid)), done: make(chan struct{})}
 
-	// After the handle is open, the number can't change hands unseen: if the
-	// process in our cgroup has this number now, the handle is that process.
+	// Check the cgroup after opening the pidfd, so that PID reuse cannot go unnoticed: if the PID is in the
+	// container's cgroup now, the pidfd refers to that process.
 	inside, err := inCgroup(pid, group)
 	if err != nil || !inside {
 		p.fd.Close()
@@ -53,7 +52,7 @@ func openProcess(pid int, group string) (*process, error) {
 	return p, nil
 }
 
-// watch waits for the end: a pidfd becomes readable then.
+// watch waits for the process to exit, which makes the pidfd readable.
 func (p *process) watch() {
 	defer close(p.done)
 
@@ -79,7 +78,7 @@ func (p *process) alive() bool {
 	}
 }
 
-// signal sends signal; a process that is gone is no error.
+// signal sends a signal. It succeeds if the process has already exited.
 func (p *process) signal(signal syscall.Signal) error {
 	conn, err := p.fd.SyscallConn()
 	if err != nil {
@@ -101,8 +100,7 @@ func (p *process) signal(signal syscall.Signal) error {
 	return nil
 }
 
-// inCgroup says whether pid is in the container's own group (and not in a group
-// whose name only begins like it).
+// inCgroup reports whether pid is in exactly this cgroup; a common name prefix does not match.
 func inCgroup(pid int, group string) (bool, error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cgroup")
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
@@ -123,7 +121,7 @@ func inCgroup(pid int, group string) (bool, error) {
 	return false, nil
 }
 
-// populated says whether any process is in the cgroup.
+// populated reports whether the cgroup contains any process.
 func populated(group string) (bool, error) {
 	text, err := os.ReadFile(filepath.Join(group, "cgroup.events"))
 	if errors.Is(err, os.ErrNotExist) {
@@ -131,14 +129,14 @@ func populated(group string) (bool, error) {
 	}
 
 	if err != nil {
-		return false, fmt.Errorf("look into cgroup %s: %w", group, err)
+		return false, fmt.Errorf("read the state of cgroup %s: %w", group, err)
 	}
 
 	return strings.Contains(string(text), "populated 1"), nil
 }
 
-// killCgroup sends SIGKILL to everything in the cgroup, in one step and
-// whatever forks meanwhile. A group that isn't there holds nobody.
+// killCgroup sends SIGKILL to every process in the cgroup atomically, even if they fork concurrently. A missing cgroup
+// counts as empty.
 func killCgroup(group string) error {
 	err := os.WriteFile(filepath.Join(group, "cgroup.kill"), []byte("1"), 0)
 	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) {
@@ -148,9 +146,9 @@ func killCgroup(group string) error {
 	return nil
 }
 
-// endsWithin waits for the end of the process.
-func (p *process) endsWithin(ctx context.Context, limit time.Duration) bool {
-	timer := time.NewTimer(limit)
+// waitExit waits up to timeout and reports whether the process has exited.
+func (p *process) endsWithin(ctx context.Context, timeout time.Duration) bool {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 
 	select {

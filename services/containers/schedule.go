@@ -16,9 +16,8 @@ import (
 	"antler/api/resources"
 )
 
-// cpuWeight is a nice value as the weight of a control group (100 is the usual
-// one): the kernel gives each step of nice 1.25 times the share of the last, and
-// counts nice among the processes of one group only.
+// cpuWeight converts a nice value to a cgroup CPU weight (default 100). The kernel scales the CPU share by 1.25 per
+// nice level, but compares nice values only within one cgroup.
 func cpuWeight(nice int) int {
 	const least, most = 1, 10000
 
@@ -27,9 +26,8 @@ func cpuWeight(nice int) int {
 	return int(min(max(weight, least), most))
 }
 
-// schedule sets how the kernel schedules a container that doesn't run yet: its
-// program inherits that. Where antlerd doesn't see the process (Talos) it stays
-// as it is.
+// schedule sets the nice value and timer slack of a container that has not started yet; its program inherits them. It
+// does nothing if the process is not visible to antlerd (Talos).
 func schedule(pid int, spec resources.ContainerSpecSpec) error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if errors.Is(err, os.ErrNotExist) {
@@ -43,7 +41,7 @@ func schedule(pid int, spec resources.ContainerSpecSpec) error {
 	slack := strconv.FormatInt(cmp.Or(spec.TimerSlack, resources.DefaultTimerSlack).Nanoseconds(), 10)
 
 	for _, thread := range threads {
-		// runc's threads come and go; the one that becomes the program stays.
+		// runc's threads may exit at any time. The one that execs the program does not.
 		tid, err := strconv.Atoi(thread.Name())
 		if err != nil {
 			continue
@@ -63,8 +61,7 @@ func schedule(pid int, spec resources.ContainerSpecSpec) error {
 	return nil
 }
 
-// warm reads a program once, so that its first start finds it in memory. It is
-// only ever a help.
+// prefetch reads a program into the page cache to speed up its first start. It is best effort.
 func (p Places) warm(program string) {
 	inside, found := strings.CutPrefix(program, "/usr/")
 	if !found {

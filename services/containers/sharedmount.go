@@ -11,19 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A FUSE mount made inside a container reaches the host only through a mount
-// that both share. So there is one at the mount point, marked shared. The mount inside
-// goes on top of the container's copy and the kernel repeats it here. Sharing the
-// mount point and not its parent keeps everything else in the parent out of the
-// container.
+// A FUSE mount made in a container reaches the host only through a shared mount. antlerd therefore creates a shared
+// mount at the mount point. The FUSE mount is stacked on the container's copy of it, and the kernel propagates it to
+// the host. Sharing the mount point rather than its parent keeps the rest of the parent out of the container.
 //
-// What is shared is an empty file system that is read-only, and the directory below it
-// is sealed: a program that comes before MooseFS does, or when its mount has died, gets
-// an error, and never writes to the local disk what would be hidden a moment later.
+// The shared mount is an empty read-only file system, and the directory under it is immutable. A program that writes
+// there before MooseFS is mounted, or after the mount has died, gets an error. It never writes data to the local disk
+// that the next mount would hide.
 
-// shareMountpoint makes path ready to receive a FUSE mount from a container. A
-// mount that a dead process left there (everything on it fails with "transport
-// endpoint is not connected") is taken away first.
+// shareMountpoint prepares path to receive a FUSE mount from a container. It first removes any stale mount of a dead
+// process, on which every operation fails with "transport endpoint is not connected".
 func shareMountpoint(path string) error {
 	err := unmountFuse(path)
 	if err != nil {
@@ -32,7 +29,7 @@ func shareMountpoint(path string) error {
 
 	err = os.MkdirAll(path, 0o755)
 	if err != nil {
-		return fmt.Errorf("make mount point: %w", err)
+		return fmt.Errorf("create mount point: %w", err)
 	}
 
 	mounted, err := mountsAt(path)
@@ -45,7 +42,7 @@ func shareMountpoint(path string) error {
 
 		err = unix.Mount("antler", path, "tmpfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=4k,mode=755")
 		if err != nil {
-			return fmt.Errorf("keep %s from being written to: %w", path, err)
+			return fmt.Errorf("mount a read-only placeholder at %s: %w", path, err)
 		}
 	}
 
@@ -60,10 +57,9 @@ func shareMountpoint(path string) error {
 // immutable is FS_IMMUTABLE_FL of linux/fs.h.
 const immutable = 0x00000010
 
-// seal makes a directory one that nothing can be put into, not even by root (chattr(1),
-// attribute i), or takes that back. It outlives a restart of the node, after which pods may
-// be quicker than antlerd. A file system that has no such attributes, or can't be written to,
-// is no error: what is mounted on the directory still keeps writers out.
+// setImmutable sets or clears a directory's immutable flag (chattr(1), attribute i), which prevents even root from
+// creating files in it. The flag survives a reboot, after which pods may start before antlerd. A read-only file
+// system, or one without such flags, is not an error: the placeholder mount still blocks writes.
 func seal(path string, sealed bool) {
 	dir, err := os.Open(path)
 	if err != nil {
@@ -77,10 +73,8 @@ func seal(path string, sealed bool) {
 	}
 }
 
-// UnshareMountpoint takes back what was made of path for a container that is gone:
-// the mount that was shared, and the directory. A FUSE mount that is still there is an
-// error, and so is a directory with anything in it. A path that isn't there is
-// none.
+// UnshareMountpoint removes the shared mount and the directory at path after their container is gone. It fails if a
+// FUSE mount is still there or the directory is not empty. It succeeds if path does not exist.
 func UnshareMountpoint(path string) error {
 	for range maxStacked {
 		mounted, err := mountsAt(path)
@@ -93,7 +87,7 @@ func UnshareMountpoint(path string) error {
 		}
 
 		if top := mounted[len(mounted)-1]; strings.HasPrefix(top, "fuse") {
-			return fmt.Errorf("%s is still mounted at %s: try again when its container has ended", top, path)
+			return fmt.Errorf("%s is still mounted at %s: retry after its container has exited", top, path)
 		}
 
 		err = unix.Unmount(path, unix.UMOUNT_NOFOLLOW)
@@ -112,11 +106,10 @@ func UnshareMountpoint(path string) error {
 	return nil
 }
 
-// maxStacked bounds the mounts taken off one path: more means that somebody
-// puts them back.
+// maxStacked limits how many mounts are removed from one path. More than that means that something is remounting them.
 const maxStacked = 32
 
-// unmountFuse takes FUSE mounts off path, in use or not.
+// unmountFuse detaches the FUSE mounts at path, even if they are in use.
 func unmountFuse(path string) error {
 	for range maxStacked {
 		mounted, err := mountsAt(path)
@@ -130,11 +123,11 @@ func unmountFuse(path string) error {
 
 		err = unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 		if err != nil && !errors.Is(err, unix.EINVAL) {
-			return fmt.Errorf("unmount what is left at %s: %w", path, err)
+			return fmt.Errorf("unmount stale FUSE mount at %s: %w", path, err)
 		}
 	}
 
-	return fmt.Errorf("unmount what is left at %s: after %d there are still more", path, maxStacked)
+	return fmt.Errorf("unmount stale FUSE mounts at %s: more remain after %d attempts", path, maxStacked)
 }
 
 // mountsAt returns the types of the file systems mounted at path, the topmost
@@ -142,7 +135,7 @@ func unmountFuse(path string) error {
 func mountsAt(path string) ([]string, error) {
 	file, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
-		return nil, fmt.Errorf("read the mounts: %w", err)
+		return nil, fmt.Errorf("read the mount table: %w", err)
 	}
 	defer file.Close()
 

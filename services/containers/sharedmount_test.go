@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inOwnMounts runs the test in another process, whose mounts nobody else sees. It
-// returns false in this one.
+// inMountNamespace reruns the test in a child process with a private mount namespace. It returns true in the child and
+// false in the parent.
 func inOwnMounts(t *testing.T) bool {
 	t.Helper()
 
@@ -56,13 +56,13 @@ func TestMountpointIsTakenBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, mounted, 1)
 
-	// What a program has open there keeps it.
+	// An open file prevents the removal.
 	file, err := os.Open(path)
 	require.NoError(t, err)
 	require.ErrorIs(t, UnshareMountpoint(path), unix.EBUSY)
 	require.NoError(t, file.Close())
 
-	// So does what somebody had written to the local disk.
+	// So does a file that was written to the local disk.
 	require.NoFileExists(t, local)
 	require.ErrorIs(t, UnshareMountpoint(path), unix.ENOTEMPTY)
 	require.FileExists(t, local)
@@ -79,7 +79,7 @@ func TestMountpointIsTakenBack(t *testing.T) {
 	require.Empty(t, mounted)
 }
 
-// Before MooseFS is mounted, and after a restart of the node before antlerd runs.
+// Writes must fail before MooseFS is mounted, and after a reboot before antlerd runs.
 func TestNothingIsWrittenBelowAMountpoint(t *testing.T) {
 	if !inOwnMounts(t) {
 		return
@@ -93,7 +93,7 @@ func TestNothingIsWrittenBelowAMountpoint(t *testing.T) {
 	require.NoError(t, unix.Unmount(path, 0))
 
 	if err := os.Mkdir(filepath.Join(path, "d"), 0o755); err == nil {
-		t.Skipf("the file system at %s has no attributes of files", path)
+		t.Skipf("the file system at %s does not support the immutable flag", path)
 	} else {
 		require.ErrorIs(t, err, unix.EPERM)
 	}
@@ -103,8 +103,7 @@ func TestNothingIsWrittenBelowAMountpoint(t *testing.T) {
 	require.NoDirExists(t, path)
 }
 
-// A FUSE file system that is still there is an error, and stays: whoever unmounted
-// it here would let a program that uses it out of sight.
+// A remaining FUSE mount is an error and stays mounted: unmounting it here would hide a program that still uses it.
 func TestMountedFuseIsNotTakenBack(t *testing.T) {
 	if !inOwnMounts(t) {
 		return

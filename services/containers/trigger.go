@@ -10,35 +10,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A spare waits in a shell for a line on a pipe, and then becomes the program:
-// of all that a start takes, only an exec is left. runc's own way to hold a
-// container back needs one more start of runc to let it go, half a second on
-// the smallest machines.
+// A spare is a shell that blocks until it reads a line from its start pipe, and then execs the program. Starting it
+// therefore costs only an exec. runc's own create/start split needs another invocation of runc, which takes half a
+// second on the smallest machines.
 const (
 	shell    = "/usr/bin/sh"
 	pipeName = "start"
 	waitLine = `read -r _ <"$0" && exec "$@"`
 )
 
-// waiting are the arguments of a spare that becomes the program; pipe is where
-// it finds its pipe.
+// spareArgs returns the command line of a spare that waits on pipe and then execs args.
 func waiting(pipe string, args []string) []string {
 	return append([]string{shell, "-c", waitLine, pipe}, args...)
 }
 
 func (p Places) pipe(id string) string { return filepath.Join(p.etc(id), pipeName) }
 
-// makePipe is the first step of a spare; it can be seen below /etc in there.
+// makePipe creates a spare's start pipe, which appears in the container's /etc. It must exist before the spare runs.
 func (p Places) makePipe(id string) error {
 	err := unix.Mkfifo(p.pipe(id), 0o600)
 	if err != nil {
-		return fmt.Errorf("make the pipe that a spare waits for: %w", err)
+		return fmt.Errorf("create the spare's start pipe: %w", err)
 	}
 
 	return nil
 }
 
-// pull the trigger: the spare becomes the program. It fails if nothing waits.
+// triggerSpare makes the spare exec its program. It fails if no spare is waiting.
 func (p Places) pull(id string) error {
 	pipe, err := p.openPipe(id)
 	if err != nil {
@@ -50,9 +48,8 @@ func (p Places) pull(id string) error {
 	return errors.Join(err, pipe.Close())
 }
 
-// dismiss makes what waits end, and reports whether anything did. Only the
-// kernel knows after antlerd was restarted: a label could not be changed in the
-// same moment as the trigger is pulled.
+// cancelSpare makes a waiting spare exit, and reports whether there was one. After a restart of antlerd, only the pipe
+// shows whether a container is still a spare: a label cannot be updated atomically with the trigger.
 func (p Places) dismiss(id string) (bool, error) {
 	pipe, err := p.openPipe(id)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENXIO) {
@@ -63,15 +60,15 @@ func (p Places) dismiss(id string) (bool, error) {
 		return false, err
 	}
 
-	// The shell reads the end of the pipe and no line, and goes.
+	// The shell reads EOF instead of a line, and exits.
 	return true, pipe.Close()
 }
 
-// openPipe without waiting; the error is ENXIO if nobody waits at the other end.
+// openPipe opens the start pipe without blocking. It returns ENXIO if the pipe has no reader.
 func (p Places) openPipe(id string) (*os.File, error) {
 	pipe, err := os.OpenFile(p.pipe(id), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("open the pipe that a spare waits for: %w", err)
+		return nil, fmt.Errorf("open the spare's start pipe: %w", err)
 	}
 
 	return pipe, nil

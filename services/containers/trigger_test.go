@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// standBy starts what a spare runs, and returns when it waits.
+// startSpareShell starts the shell command of a spare.
 func standBy(t *testing.T, places Places, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
 
@@ -35,7 +35,7 @@ func TestSpareBecomesItsProgram(t *testing.T) {
 	require.NoError(t, waits.Wait())
 	assert.Equal(t, "two words $0\n", output.String())
 
-	// It waits no more, and a program that runs is not dismissed.
+	// The spare no longer waits, and a started program is not canceled.
 	require.Error(t, places.pull("spare"))
 
 	dismissed, err := places.dismiss("spare")
