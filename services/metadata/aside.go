@@ -17,18 +17,17 @@ import (
 	"antler/services/mfs/files"
 )
 
-// Aside saves the metadata of a replica that is not mounted: the side of a split
-// brain that is to be given up, which DRBD won't let anybody mount, or one that
-// the cluster can't serve from. It reads the disk beneath DRBD, and changes nothing
-// there.
+// ReplicaExporter exports the metadata of an unmounted replica: the side of a split brain that will be discarded,
+// which DRBD does not allow to be mounted, or a replica that the cluster cannot serve from. It reads DRBD's backing
+// device and never writes to it.
 type Aside struct {
-	// Device is the disk beneath DRBD.
+	// Device is DRBD's backing device.
 	Device string
-	// Data is the data directory as seen from the root of the file system on it.
+	// Data is the data directory, relative to the root of the device's file system.
 	Data string
-	// Scratch is a directory for the work, which is emptied first.
+	// Scratch is the working directory. It is emptied first.
 	Scratch string
-	// Backups is where the copy goes.
+	// Backups is the directory that receives the export.
 	Backups string
 	// Node is this node's name.
 	Node string
@@ -37,18 +36,18 @@ type Aside struct {
 }
 
 const (
-	// spareRoom is what stays free on the node's own disk: the memory of the quorum is there.
+	// reservedSpace is kept free on the node's state disk, which also holds the Raft store.
 	spareRoom = 256 << 20
-	// asideCopies are there at the same time: that of the disk and what is taken out of it, then that and what is kept.
+	// exportCopies is how many copies exist at once: first the disk image and the extracted files, then the extracted
+	// files and the export.
 	asideCopies = 2
 )
 
-// Save returns where the copy is, and how far it goes. The same content is saved
-// once.
+// Save exports the metadata, and returns the export's location and version. It is idempotent: identical content is
+// saved only once.
 //
-// What was acknowledged last is in the file system's journal, and only there. So
-// the disk is copied, the journal of the copy is replayed, and the metadata is read
-// from that.
+// The most recently acknowledged writes exist only in the file system's journal. Save therefore copies the disk,
+// replays the journal in the copy, and reads the metadata from the copy.
 func (a *Aside) Save(ctx context.Context) (files.Source, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -92,7 +91,7 @@ func (a *Aside) save(ctx context.Context) (files.Source, error) {
 		return files.Source{}, err
 	}
 
-	// What it can't find it only mentions: what came of it is looked at.
+	// debugfs does not fail on missing files, so the extracted data is validated below.
 	err = command(ctx, "debugfs", "-R", fmt.Sprintf("rdump %s %s", a.Data, a.Scratch), image)
 	if err == nil {
 		err = os.Remove(image)
@@ -117,8 +116,8 @@ func (a *Aside) save(ctx context.Context) (files.Source, error) {
 	return files.Paths{Node: a.Node, Data: data}.PreserveReplica(ctx, a.Backups)
 }
 
-// replayFileSystem of a file system in a file. Exit codes from e2fsck(8): 1 errors
-// corrected.
+// replayFileSystem replays the journal of a file system image. Exit code 1 means that errors were corrected: see
+// e2fsck(8).
 func replayFileSystem(ctx context.Context, image string) error {
 	output, err := exec.CommandContext(ctx, "e2fsck", "-y", "-E", "journal_only", image).CombinedOutput()
 
@@ -130,11 +129,10 @@ func replayFileSystem(ctx context.Context, image string) error {
 	return fmt.Errorf("replay the journal of the copy: %w: %s", err, bytes.TrimSpace(output))
 }
 
-// copyBlock is a multiple of every disk's block.
+// copyBlock is a multiple of every disk's block size.
 const copyBlock = 1 << 20
 
-// copyDisk makes a sparse copy. It reads past the kernel's cache, which knows
-// nothing of what DRBD has written.
+// copyDisk makes a sparse copy. It bypasses the page cache, which does not reflect DRBD's writes.
 func copyDisk(ctx context.Context, device, image string) error {
 	from, err := openDirect(device)
 	if err != nil {
@@ -155,7 +153,7 @@ func copyDisk(ctx context.Context, device, image string) error {
 	return errors.Join(err, to.Close())
 }
 
-// openDirect opens a device so that it is read itself; a file has no other reader.
+// openDirect opens a device with O_DIRECT. A regular file is opened normally, because nothing bypasses its cache.
 func openDirect(path string) (*os.File, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -170,9 +168,9 @@ func openDirect(path string) (*os.File, error) {
 	return os.OpenFile(path, flags, 0)
 }
 
-// copySparse copies blocks that aren't zero, as long as they fit into room.
+// copySparse copies the nonzero blocks, and fails if they exceed budget bytes.
 func copySparse(ctx context.Context, from io.Reader, to *os.File, room int64) error {
-	// A direct read wants memory that begins with a page.
+	// O_DIRECT needs a page-aligned buffer.
 	block, err := unix.Mmap(-1, 0, copyBlock, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return err
@@ -191,7 +189,7 @@ func copySparse(ctx context.Context, from io.Reader, to *os.File, room int64) er
 		if n > 0 && !bytes.Equal(block[:n], zeros[:n]) {
 			room -= int64(n)
 			if room < 0 {
-				return errors.New("there is no room for a copy of it on the node's own disk: make some below " + filepath.Dir(to.Name()))
+				return errors.New("not enough space for a copy on the node's state disk: free some space in " + filepath.Dir(to.Name()))
 			}
 
 			_, writeErr := to.WriteAt(block[:n], at)

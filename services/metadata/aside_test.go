@@ -18,8 +18,8 @@ import (
 	"antler/services/mfs/files"
 )
 
-// replicaDisk makes a file system with metadata up to the version in a file, marked
-// as a power cut leaves it.
+// replicaDisk creates a file system image with metadata up to version. It needs journal recovery, as after a power
+// cut.
 func replicaDisk(t *testing.T, version uint64, missing ...uint64) string {
 	t.Helper()
 
@@ -51,13 +51,13 @@ func replicaDisk(t *testing.T, version uint64, missing ...uint64) string {
 	return disk
 }
 
-// lastChange is when the metadata on it was last written to.
+// lastChange is the modification time of the image's metadata files.
 func lastChange() time.Time { return time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC) }
 
 func run(t *testing.T, command ...string) {
 	t.Helper()
 
-	// Debian keeps these away from the PATH of most people.
+	// On Debian, /usr/sbin is not on an ordinary user's PATH.
 	path, err := exec.LookPath(command[0])
 	if err != nil {
 		path = "/usr/sbin/" + command[0]
@@ -92,7 +92,7 @@ func TestAsideSavesWhatIsOnADisk(t *testing.T) {
 
 		saved, err := files.ReadSource(source.Path)
 		require.NoError(t, err)
-		require.Equal(t, lastChange(), saved.Time.UTC(), "how old it is is seen in the copy, too")
+		require.Equal(t, lastChange(), saved.Time.UTC(), "the export preserves the modification time")
 
 		entries, err := os.ReadDir(a.Backups)
 		require.NoError(t, err)
@@ -101,10 +101,10 @@ func TestAsideSavesWhatIsOnADisk(t *testing.T) {
 
 	after, err := os.ReadFile(disk)
 	require.NoError(t, err)
-	require.True(t, bytes.Equal(before, after), "the disk itself stays as it is")
+	require.True(t, bytes.Equal(before, after), "the disk is not modified")
 }
 
-// What comes after what is missing may be the only copy of it, and is about to be given up.
+// The changes after a gap may exist nowhere else, and the replica is about to be discarded.
 func TestAsideSavesAllWhereSomethingIsMissing(t *testing.T) {
 	a := newAside(t, replicaDisk(t, 21, 15))
 
@@ -158,11 +158,11 @@ func TestAsideLeavesRoom(t *testing.T) {
 	}
 
 	got, err := copied(t.Context(), copyBlock+copyBlock/2)
-	require.NoError(t, err, "zeros need no room")
+	require.NoError(t, err, "zero blocks use no space")
 	require.True(t, bytes.Equal(content, got))
 
 	_, err = copied(t.Context(), copyBlock)
-	require.ErrorContains(t, err, "there is no room")
+	require.ErrorContains(t, err, "not enough space")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -9,21 +9,20 @@ import (
 	"antler/services/mfs/files"
 )
 
-// Backups of the metadata that this node makes.
+// Backups creates and finds this node's metadata backups.
 type Backups interface {
-	// Newest says when the last one was made; zero if there is none.
+	// Newest returns the time of the latest backup, or the zero time if there is none.
 	Newest() (time.Time, error)
-	// Make one that reaches the version, and remove those that are too old. It
-	// may take long to return after ctx has ended, but holds nothing of the
-	// replica open then.
+	// Make creates a backup that reaches at least version, and removes expired ones. It may return long after ctx is
+	// done, but then has no file on the replica open.
 	Make(ctx context.Context, version uint64) (files.Source, error)
 }
 
-// HostBackups are in a directory of this node.
+// HostBackups implements Backups with a directory on this node.
 type HostBackups struct {
 	Config config.Backup
 	Places files.Paths
-	// Master is the one on this node.
+	// Master is the master on this node.
 	Master Prober
 	Now    func() time.Time
 }
@@ -47,7 +46,7 @@ func (b HostBackups) Newest() (time.Time, error) {
 	return b.files().Newest()
 }
 
-// ensureOwn makes the default directory. Any other one is a person's, who may
+// ensureDefaultDir creates the default backup directory. It never creates a configured one, because the operator may
 // have forgotten to mount it.
 func (b HostBackups) ensureOwn() error {
 	if b.Config.Dir() != config.DefaultBackupDir {

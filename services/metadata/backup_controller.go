@@ -16,24 +16,21 @@ import (
 )
 
 const (
-	// backupSettle is how long a node serves before it makes a backup: clients
-	// that waited for it come first.
+	// backupInitialDelay is how long a node is active before its first backup, so that waiting clients are served
+	// first.
 	backupSettle = 30 * time.Second
-	// backupRetry is the pause after one that failed, if the next isn't due
-	// before.
+	// backupRetry is the delay after a failed backup, unless the next one is due sooner.
 	backupRetry = 5 * time.Minute
-	// backupPatience is what one may take. MooseFS itself saves as much in each
-	// hour.
+	// backupTimeout limits one backup. MooseFS itself saves the same amount of data every hour.
 	backupPatience = 30 * time.Minute
-	// backupHangs is when one that was told to end has not.
+	// backupHungAfter is when a backup that ignores its timeout is reported as hung.
 	backupHangs = backupPatience + time.Minute
 )
 
-// BackupController has backups made, each Every after the last, where the master
-// serves and nowhere else.
+// BackupController makes a backup every Every, on the active node only.
 type BackupController struct {
 	Backups Backups
-	// Export copies one that was made into a volume; nil where none is named.
+	// Export copies a finished backup into a volume. It is nil if no volume is configured.
 	Export func(context.Context, files.Source) error
 	Every  time.Duration
 	Events events.Emitter
@@ -94,10 +91,10 @@ type backups struct {
 	logger *zap.Logger
 	timer  *time.Timer
 	done   chan made
-	// stop ends the attempt that is under way since begun; nil if there is none.
+	// stop cancels the running backup, which began at startedAt. It is nil if none is running.
 	stop  context.CancelFunc
 	begun time.Time
-	// exported and stopExport are done and stop of an export.
+	// exported and stopExport are the equivalents of done and stop for an export.
 	exported   chan error
 	stopExport context.CancelFunc
 
@@ -106,17 +103,16 @@ type backups struct {
 	status  resources.BackupStatusSpec
 }
 
-// made is what an attempt came to.
+// backupResult is the outcome of one attempt.
 type made struct {
 	source files.Source
 	begun  time.Time
-	// given up because the master doesn't serve here any more.
+	// canceled is set if the attempt was canceled because this node is no longer active.
 	givenUp bool
 	err     error
 }
 
-// step begins what is due, and ends what this node must not do any more. There is no
-// master where none serves.
+// step starts a backup if one is due. master is nil if this node is not active, which cancels any running work.
 func (b *backups) step(ctx context.Context, master *resources.MasterStatusSpec) {
 	if master == nil {
 		// The replica is about to be unmounted.
@@ -137,7 +133,7 @@ func (b *backups) step(ctx context.Context, master *resources.MasterStatusSpec) 
 
 	switch {
 	case b.stop != nil && now.Sub(b.begun) >= backupHangs:
-		b.fail(fmt.Errorf("the one that was begun at %s does not come to an end: is its directory on something that hangs?", b.begun.UTC().Format(time.RFC3339)))
+		b.fail(fmt.Errorf("the backup started at %s is hung: check that the backup directory's storage responds", b.begun.UTC().Format(time.RFC3339)))
 	case b.stop != nil:
 		b.timer.Reset(b.begun.Add(backupHangs).Sub(now))
 	case now.Before(b.status.Next):
@@ -147,7 +143,7 @@ func (b *backups) step(ctx context.Context, master *resources.MasterStatusSpec) 
 	}
 }
 
-// schedule the first backup of a node that begins to serve.
+// schedule sets the time of the first backup after this node becomes active.
 func (b *backups) schedule() {
 	newest, err := b.Backups.Newest()
 
@@ -160,7 +156,7 @@ func (b *backups) schedule() {
 		return
 	}
 
-	// One from the future was made by a clock that was wrong.
+	// Ignore a backup dated in the future: it was made with a wrong clock.
 	if due := newest.Add(b.Every); !newest.IsZero() && due.After(b.status.Next) && !newest.After(b.Now()) {
 		b.status.Next = due
 	}
@@ -187,7 +183,7 @@ func (b *backups) cancel() {
 	}
 }
 
-// over notes what came of an attempt.
+// finish records the result of an attempt.
 func (b *backups) over(ctx context.Context, result made) {
 	b.stop()
 	b.stop = nil
@@ -195,7 +191,7 @@ func (b *backups) over(ctx context.Context, result made) {
 	switch {
 	case result.err == nil:
 		b.status.Last, b.status.Next, b.status.Error = result.begun, result.begun.Add(b.Every), ""
-		b.Events.Emit(events.MetadataBackedUp, b.epoch, fmt.Sprintf("%s reaches version %d", result.source.Name, result.source.Version))
+		b.Events.Emit(events.MetadataBackedUp, b.epoch, fmt.Sprintf("backup %s reaches version %d", result.source.Name, result.source.Version))
 		b.export(ctx, result.source)
 	case result.givenUp:
 		b.status.Next = b.Now().Add(backupSettle)
@@ -205,14 +201,14 @@ func (b *backups) over(ctx context.Context, result made) {
 	}
 }
 
-// fail notes why there is no backup. The event is told once, until one succeeds.
+// fail records why a backup failed. It emits the event only once until a backup succeeds.
 func (b *backups) fail(err error) {
 	if b.status.Error == "" {
 		b.Events.Emit(events.MetadataBackupFailed, b.epoch, err.Error())
 	}
 
 	if b.status.Error != err.Error() {
-		b.logger.Warn("the metadata was not backed up", zap.Error(err))
+		b.logger.Warn("failed to back up the metadata", zap.Error(err))
 	}
 
 	b.status.Error = err.Error()
@@ -225,7 +221,7 @@ func (b *backups) report(ctx context.Context, r controller.Runtime) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report the backups: %w", err)
+		return fmt.Errorf("report backup status: %w", err)
 	}
 
 	return nil

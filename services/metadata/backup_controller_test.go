@@ -25,7 +25,7 @@ import (
 	"antler/services/mfs/files"
 )
 
-// fakeBackups notes when they are made, and fails or hangs as told.
+// fakeBackups records when backups are made, and fails or hangs on request.
 type fakeBackups struct {
 	mu     sync.Mutex
 	start  time.Time
@@ -33,9 +33,9 @@ type fakeBackups struct {
 	err    error
 	hang   bool
 	log    []string
-	// noVolume: what was made can't be exported.
+	// noVolume makes exports fail.
 	noVolume atomic.Bool
-	// stuck holds an export up until it is closed, whatever its context says.
+	// stuck blocks an export until it is closed, regardless of the export's context.
 	stuck chan struct{}
 }
 
@@ -53,7 +53,7 @@ func (f *fakeBackups) Make(ctx context.Context, version uint64) (files.Source, e
 
 	if f.hang {
 		<-ctx.Done()
-		f.note("ended: %v", ctx.Err())
+		f.note("returned: %v", ctx.Err())
 
 		return files.Source{}, ctx.Err()
 	}
@@ -87,7 +87,7 @@ func (f *fakeBackups) Emit(kind events.Kind, epoch uint64, message string) {
 	f.note("%s@%d: %s", kind, epoch, message)
 }
 
-// backupTest is the controller on a node whose master can be changed.
+// backupTest runs the controller with a master status that the test controls.
 type backupTest struct {
 	*testing.T
 
@@ -137,7 +137,7 @@ func (b *backupTest) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// happened returns what was noted since it was last asked.
+// takeLog returns and clears the recorded calls and events.
 func (b *backupTest) happened() []string {
 	b.fake.mu.Lock()
 	defer b.fake.mu.Unlock()
@@ -161,27 +161,27 @@ func TestBackupsAreMadeWhereTheMasterServes(t *testing.T) {
 	onBackups(t, func(b *backupTest) {
 		b.master(resources.MasterPhaseStarting, 0)
 		b.pass(3 * time.Hour)
-		require.Empty(b, b.happened(), "nothing serves here")
+		require.Empty(b, b.happened(), "this node is not active")
 
 		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle - time.Second)
 		b.master(resources.MasterPhaseServing, 8)
-		require.Empty(b, b.happened(), "clients come first")
+		require.Empty(b, b.happened(), "no backup during the initial delay")
 
 		b.pass(time.Second)
-		require.Equal(b, []string{"3h0m30s make 8", "3h0m30s metadata.backed-up@5: n1/backup-x reaches version 8"}, b.happened())
+		require.Equal(b, []string{"3h0m30s make 8", "3h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 8"}, b.happened())
 
 		b.master(resources.MasterPhaseServing, 9)
 		b.pass(59 * time.Minute)
 		require.Empty(b, b.happened())
 
 		b.pass(time.Minute)
-		require.Equal(b, []string{"4h0m30s make 9", "4h0m30s metadata.backed-up@5: n1/backup-x reaches version 9"}, b.happened())
+		require.Equal(b, []string{"4h0m30s make 9", "4h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 9"}, b.happened())
 		require.Equal(b, resources.BackupStatusSpec{Last: b.fake.start.Add(4*time.Hour + 30*time.Second), Next: b.fake.start.Add(5*time.Hour + 30*time.Second)}, b.status())
 
 		b.master(resources.MasterPhaseStopping, 9)
 		b.pass(5 * time.Hour)
-		require.Empty(b, b.happened(), "another node's business now")
+		require.Empty(b, b.happened(), "this node is no longer active")
 		require.Zero(b, b.status().Next)
 	})
 }
@@ -191,9 +191,9 @@ func TestBackupsGoOnWhereTheLastRunEnded(t *testing.T) {
 		age  time.Duration
 		want string
 	}{
-		"one is due in a while":         {20 * time.Minute, "40m0s make 7"},
-		"one is overdue":                {5 * time.Hour, "30s make 7"},
-		"one from a clock that was off": {-24 * time.Hour, "30s make 7"},
+		"not yet due":         {20 * time.Minute, "40m0s make 7"},
+		"overdue":             {5 * time.Hour, "30s make 7"},
+		"dated in the future": {-24 * time.Hour, "30s make 7"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBackups(t, func(b *backupTest) {
@@ -216,12 +216,12 @@ func TestABackupThatFailsIsAProblemUntilOneSucceeds(t *testing.T) {
 		require.Zero(b, b.status().Last)
 
 		b.pass(backupRetry)
-		require.Equal(b, []string{"5m30s make 7"}, b.happened(), "the event is told once")
+		require.Equal(b, []string{"5m30s make 7"}, b.happened(), "the event is emitted once")
 
 		b.fake.fails(nil)
 
 		b.pass(backupRetry)
-		require.Equal(b, []string{"10m30s make 7", "10m30s metadata.backed-up@5: n1/backup-x reaches version 7"}, b.happened())
+		require.Equal(b, []string{"10m30s make 7", "10m30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.happened())
 		require.Empty(b, b.status().Error)
 	})
 }
@@ -231,7 +231,7 @@ func TestABackupThatIsNotExportedIsOneAllTheSame(t *testing.T) {
 		b.fake.noVolume.Store(true)
 		b.master(resources.MasterPhaseServing, 7)
 		b.pass(time.Hour)
-		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: n1/backup-x reaches version 7"}, b.happened())
+		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.happened())
 		require.Equal(b, "there is no such volume", b.status().ExportError)
 
 		b.fake.noVolume.Store(false)
@@ -247,7 +247,7 @@ func TestAnExportThatHangsHoldsNoBackupUp(t *testing.T) {
 
 		b.master(resources.MasterPhaseServing, 7)
 		b.pass(time.Hour + backupSettle)
-		require.Contains(b, b.happened(), "1h0m30s metadata.backed-up@5: n1/backup-x reaches version 7")
+		require.Contains(b, b.happened(), "1h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 7")
 		require.Contains(b, b.status().ExportError, "still being written")
 		require.Empty(b, b.status().Error)
 	})
@@ -261,11 +261,11 @@ func TestABackupEndsWithTheMaster(t *testing.T) {
 		require.Equal(b, []string{"30s make 7"}, b.happened())
 
 		b.master(resources.MasterPhaseStopping, 7)
-		require.Equal(b, []string{"1m30s ended: context canceled"}, b.happened())
-		require.Equal(b, resources.BackupStatusSpec{}, b.status(), "nobody failed")
+		require.Equal(b, []string{"1m30s returned: context canceled"}, b.happened())
+		require.Equal(b, resources.BackupStatusSpec{}, b.status(), "cancellation is not a failure")
 
 		b.master(resources.MasterPhaseServing, 7)
 		b.pass(backupSettle + backupPatience)
-		require.Equal(b, []string{"2m0s make 7", "32m0s ended: context deadline exceeded", "32m0s metadata.backup-failed@5: context deadline exceeded"}, b.happened())
+		require.Equal(b, []string{"2m0s make 7", "32m0s returned: context deadline exceeded", "32m0s metadata.backup-failed@5: context deadline exceeded"}, b.happened())
 	})
 }

@@ -10,15 +10,16 @@ import (
 	"antler/services/mfs/files"
 )
 
-// export begins to copy a backup into the volume. The next backup doesn't wait for that: without chunkservers it takes a
-// day, and nothing ends it. Nor is it any sooner where that fails: those in the directory would soon all be of the same hour.
+// export starts copying a backup into the volume. The next backup does not wait for it, because without chunkservers
+// the copy blocks for a day and cannot be interrupted. Nor does a failed export bring the next backup forward: the
+// retained backups would soon all be from the same hour.
 func (b *backups) export(ctx context.Context, source files.Source) {
 	if b.Export == nil || !b.serving {
 		return
 	}
 
 	if b.stopExport != nil {
-		b.status.ExportError = "an earlier one is still being written there: are chunkservers missing?"
+		b.status.ExportError = "an earlier backup is still being written to the volume: check for missing chunkservers"
 
 		return
 	}
@@ -35,13 +36,13 @@ func (b *backups) export(ctx context.Context, source files.Source) {
 	}()
 }
 
-// exportOver notes what came of it.
+// finishExport records the result of an export.
 func (b *backups) exportOver(err error) {
 	b.stopExport()
 	b.stopExport, b.status.ExportError = nil, ""
 
 	if err != nil && !errors.Is(err, context.Canceled) {
 		b.status.ExportError = err.Error()
-		b.logger.Warn("the backup was not copied into its volume", zap.Error(err))
+		b.logger.Warn("failed to copy the backup to its volume", zap.Error(err))
 	}
 }

@@ -1,19 +1,15 @@
-// Package metadata looks after mfsmaster on this node: the file system on the
-// replica, recovery, start, health and stop.
+// Package metadata manages mfsmaster on this node: the replica's file system, recovery, start, health checks and stop.
 //
-// SpecController decides from the authority and the replica whether it should
-// run. MasterController takes over in order (format once, fsck, mount, look at
-// what would be loaded, start with `mfsmaster -a`, ask it something) and gives
-// up in reverse. KillController does one thing: when the lease is lost it sends
-// SIGKILL, whatever the other one is busy with.
+// SpecController decides from the authority and the replica whether mfsmaster should run. MasterController performs
+// the takeover in order (format once, fsck, mount, check the stored metadata, start with `mfsmaster -a`, probe) and
+// steps down in reverse order. KillController fences mfsmaster: it sends SIGKILL when the lease is lost, even while
+// MasterController is blocked. BackupController makes periodic backups on the active node.
 //
-// The master is judged by its own protocol. One that runs and doesn't answer is
-// killed and started again in place, where that is quicker than moving; after
-// MaxRestarts in a row this node says that it can't serve. A restart goes the
-// way of a takeover from where the directory is prepared, and not before the end of
-// the last process is certain: it may have been killed in the middle of a line.
+// Health is probed over MooseFS's own protocol. An unresponsive master is killed and restarted in place, which is
+// faster than a failover. After MaxRestarts consecutive restarts, this node reports that it cannot serve. A restart
+// repeats the takeover from the preparation of the data directory, because the previous process may have been killed
+// in the middle of a changelog line. It begins only once that process has certainly exited.
 //
-// mfsmaster goes on serving when it can't write its changelog any more. So the
-// file system is watched as well: read-only, full or failing ends the master
-// at once.
+// mfsmaster keeps serving when it can no longer write its changelog. The file system is therefore monitored too, and
+// the master is killed immediately if it is read-only, full or failing (see also FailureController).
 package metadata

@@ -10,16 +10,16 @@ import (
 	"antler/api/constants"
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/host/wait"
 )
 
-// FailureController kills mfsmaster the moment the kernel finds an error on the replica's
-// file system. Nothing is written there any more then, and mfsmaster, which doesn't look, would
-// go on acknowledging. What comes after that is the MasterController's, which looks at the disk
-// now and then anyway.
+// FailureController kills mfsmaster as soon as the kernel detects an error on the replica's file system. The file
+// system then accepts no more writes, but mfsmaster does not check and would keep acknowledging changes.
+// MasterController, which also polls the file system, handles everything after the kill.
 type FailureController struct {
 	Killer Killer
 	Events events.Emitter
-	// Watch the file system of a path: ext4.Watch, but in tests.
+	// Watch watches the file system at path for errors. It is ext4.Watch, except in tests.
 	Watch func(ctx context.Context, path string) (<-chan struct{}, error)
 }
 
@@ -44,7 +44,7 @@ func (c *FailureController) Run(ctx context.Context, r controller.Runtime, logge
 		case <-ctx.Done():
 			return nil
 		case <-w.told():
-			// The kernel says it once, and nothing is served from it until it was repaired.
+			// The kernel reports the error once, and the file system is not served again until it is repaired.
 			w.failed = nil
 
 			c.kill(ctx, w.epoch, logger)
@@ -68,22 +68,23 @@ func (c *FailureController) Run(ctx context.Context, r controller.Runtime, logge
 	}
 }
 
-// kill mfsmaster, whose changelog can't be written any more.
+// kill kills mfsmaster, which can no longer write its changelog. It retries until it succeeds or ctx is done.
 func (c *FailureController) kill(ctx context.Context, epoch uint64, logger *zap.Logger) {
 	for ctx.Err() == nil {
 		err := c.Killer.Kill(ctx, Container, syscall.SIGKILL)
 		if err == nil {
-			c.Events.Emit(events.MetadataMasterKilled, epoch, "the kernel found an error on the replica's file system: mfsmaster is killed")
+			c.Events.Emit(events.MetadataMasterKilled, epoch, "killed mfsmaster: the kernel detected an error on the replica's file system")
 
 			return
 		}
 
-		logger.Warn("kill mfsmaster after an error of the replica's file system", zap.Error(err))
-		pause(ctx, killPoll)
+		logger.Warn("failed to kill mfsmaster after an error on the replica's file system", zap.Error(err))
+
+		_ = wait.Sleep(ctx, killPoll)
 	}
 }
 
-// watch of a mounted file system; nil where there is none.
+// watch is an error watch on the mounted file system. A nil *watch means that it is not mounted.
 type watch struct {
 	failed <-chan struct{}
 	cancel context.CancelFunc
@@ -95,7 +96,7 @@ func (c *FailureController) begin(ctx context.Context, epoch uint64, logger *zap
 
 	failed, err := c.Watch(ctx, constants.MetadataPath)
 	if err != nil {
-		logger.Warn("an error of the replica's file system will be noticed up to a second late", zap.Error(err))
+		logger.Warn("failed to watch the replica's file system; errors will be detected up to a second late", zap.Error(err))
 	}
 
 	return &watch{failed, cancel, epoch}

@@ -32,7 +32,7 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 		Killer: v, Events: v,
 		Watch: func(ctx context.Context, path string) (<-chan struct{}, error) {
 			if path != constants.MetadataPath {
-				return nil, errors.New("another path")
+				return nil, errors.New("unexpected path")
 			}
 
 			watched <- ctx
@@ -63,7 +63,7 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	// Each wait ends with ctx, upon which the controller does.
+	// Every wait ends with ctx, which also stops the controller.
 	wait := func(what <-chan struct{}, why string) {
 		select {
 		case <-what:
@@ -76,7 +76,7 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 		case watching := <-watched:
 			return watching.Done()
 		case <-ctx.Done():
-			require.Fail(t, "timeout", "nobody watches")
+			require.Fail(t, "timeout", "the file system is not watched")
 
 			return nil
 		}
@@ -87,11 +87,11 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 	over := watches()
 
 	mounted(false)
-	wait(over, "what is unmounted is watched no more")
+	wait(over, "the watch was not canceled after the unmount")
 	mounted(true)
 
 	watches()
-	failed <- struct{}{} // the kernel says it once, and the first kill is refused
+	failed <- struct{}{} // the kernel reports once, and the first kill fails
 
-	wait(v.killed, "mfsmaster lives")
+	wait(v.killed, "mfsmaster was not killed")
 }

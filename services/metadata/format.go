@@ -9,9 +9,9 @@ import (
 	"os"
 )
 
-// What a power cut leaves of mkfs is neither blank nor a file system. So from before mkfs until after it the replica's last
-// block, which is no part of the file system, says that this is ours and worth nothing. It is on the replica because the
-// other node may be the one that goes on.
+// A power cut during mkfs leaves a device that is neither blank nor a file system. For the duration of mkfs, the
+// replica's last block, which lies outside the file system, therefore holds a marker: the content is Antler's and can
+// be overwritten. The marker is on the replica because the other node may be the one that resumes the format.
 const (
 	formattingMark = "antler: the file system is being made\n"
 	markBlock      = 4096
@@ -21,7 +21,7 @@ const (
 func (HostDisk) HasFileSystem(device string) (bool, error) {
 	file, err := os.Open(device)
 	if err != nil {
-		return false, fmt.Errorf("look for a file system: %w", err)
+		return false, fmt.Errorf("probe for a file system: %w", err)
 	}
 	defer file.Close()
 
@@ -33,15 +33,14 @@ func (HostDisk) HasFileSystem(device string) (bool, error) {
 	}
 
 	if err != nil {
-		return false, fmt.Errorf("look for a file system on %s: %w", device, err)
+		return false, fmt.Errorf("probe %s for a file system: %w", device, err)
 	}
 
 	return super.ext4 && !unfinished, nil
 }
 
-// Format implements Disk. The journal is small, since each commit of it is
-// replicated and a takeover replays it; inode tables are written at once, for
-// the same reason.
+// Format implements Disk. The ext4 journal is small, because every commit is replicated and a takeover replays it. The
+// inode tables are initialized immediately for the same reason.
 func (HostDisk) Format(ctx context.Context, device string) error {
 	file, err := os.OpenFile(device, os.O_RDWR|os.O_SYNC, 0)
 	if err != nil {
@@ -74,7 +73,7 @@ func (HostDisk) Format(ctx context.Context, device string) error {
 	return nil
 }
 
-// readMark returns where the formattingMark belongs, in bytes, and whether it is there.
+// readMark returns the byte offset of formattingMark, and whether it is present.
 func readMark(device *os.File) (at int64, there bool, err error) {
 	size, err := device.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -88,8 +87,8 @@ func readMark(device *os.File) (at int64, there bool, err error) {
 	return at, string(found) == formattingMark, err
 }
 
-// beginsBlank is the last look before a file system is made: a replica has been
-// blank from its creation until then, so anything at its beginning is data.
+// checkBlank is the final check before mkfs. A replica is blank from its creation until it is formatted, so any
+// nonzero byte at its start is data.
 func beginsBlank(device *os.File) error {
 	content := make([]byte, 1<<20)
 
@@ -99,7 +98,7 @@ func beginsBlank(device *os.File) error {
 	}
 
 	if len(bytes.Trim(content[:n], "\x00")) > 0 {
-		return errors.New("it holds something that is no file system of ours, so nothing is written to it: if it is not needed, take the replica's disk out of service and blank it")
+		return errors.New("the device contains data that is not an Antler file system, so it was not modified: if the data is not needed, take the replica's disk out of service and wipe it")
 	}
 
 	return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// blankReplica is a file for the real mkfs, which is not on everybody's PATH.
+// blankReplica creates a blank file for the real mkfs, and adds /usr/sbin to PATH to find it.
 func blankReplica(t *testing.T) string {
 	t.Helper()
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
@@ -74,7 +74,7 @@ func TestAFileSystemThatHasLostItsSuperblockIsNotFormatted(t *testing.T) {
 
 	before, err := os.Stat(device)
 	require.NoError(t, err)
-	require.ErrorContains(t, HostDisk{}.Format(t.Context(), device), "nothing is written to it")
+	require.ErrorContains(t, HostDisk{}.Format(t.Context(), device), "so it was not modified")
 
 	after, err := os.Stat(device)
 	require.NoError(t, err)

@@ -11,10 +11,11 @@ import (
 	"antler/api/config"
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/host/wait"
 )
 
-// giveUp does the next step towards a stopped master and an unmounted file
-// system. It always ends: a clean stop has its time, then comes SIGKILL.
+// stepDown performs the next step toward a stopped master and an unmounted file system. It always terminates: a clean
+// stop has a timeout, after which the master gets SIGKILL.
 func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	m.status.Answering, m.status.Formatted = false, false
 
@@ -31,7 +32,7 @@ func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (ti
 
 	if m.ending {
 		m.ending = false
-		m.emit(events.MetadataMasterStopped, "mfsmaster has ended")
+		m.emit(events.MetadataMasterStopped, "mfsmaster has exited")
 	}
 
 	if !m.status.Mounted {
@@ -40,7 +41,7 @@ func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (ti
 		return 0, m.standBy(ctx)
 	}
 
-	// The quorum may choose the next holder meanwhile.
+	// The quorum may already choose the next holder during this phase.
 	if m.status.Phase != resources.MasterPhaseFailed {
 		err := m.enter(ctx, resources.MasterPhaseUnmounting)
 		if err != nil {
@@ -53,29 +54,29 @@ func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (ti
 
 	err = m.Disk.Unmount(unmount)
 	if err != nil {
-		return 0, fmt.Errorf("give up: %w", err)
+		return 0, fmt.Errorf("step down: %w", err)
 	}
 
 	m.status.Mounted = false
-	m.emit(events.MetadataUnmounted, "the replica's file system is unmounted")
+	m.emit(events.MetadataUnmounted, "unmounted the replica's file system")
 	m.stopped()
 
 	return 0, m.standBy(ctx)
 }
 
 func (m *master) stopped() {
-	// What has failed in this epoch stays failed until the next.
+	// A failure persists until the next epoch.
 	if m.status.Phase != resources.MasterPhaseFailed {
 		m.status.Phase, m.status.Error = resources.MasterPhaseStopped, ""
 	}
 }
 
-// stop ends the container and waits for it. In a switchover the metadata is saved
-// while the master still serves, so that the next one has little to replay, and
-// no request is left half done: first none comes in any more, then the address
-// goes, and then the master. A client whose connection is closed
-// tries again at once and then only every two seconds; one that hears nothing
-// sends its request again to who answers next.
+// stop stops the container and waits for it to exit.
+//
+// In a switchover, the master first saves its metadata while it still serves, so that the next master has little to
+// replay. To leave no request half done, antlerd then blocks new requests, removes the floating address, and stops the
+// master, in that order. A client whose connection is closed retries once immediately and then only every two seconds.
+// A client that gets no reply instead retransmits its request to the next master.
 func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Duration, error) {
 	if mode == resources.StopClean && m.running.Running && m.status.Phase == resources.MasterPhaseServing {
 		err := m.save(ctx)
@@ -126,12 +127,12 @@ func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Durati
 		return killPoll, nil
 	}
 
-	// The container's status wakes us.
+	// A change of the container status triggers the next pass sooner.
 	return time.Second, nil
 }
 
-// runs reports whether mfsmaster runs. Of one that was sent SIGKILL the kernel knows
-// the end before the container's status does, and clients wait for what comes next.
+// isRunning reports whether mfsmaster is running. After SIGKILL it asks the kernel, which knows of the exit before the
+// container status does, because clients are waiting for the next step.
 func (m *master) runs() (bool, error) {
 	if !m.running.Running || m.running.PID != m.killed {
 		return m.running.Running, nil
@@ -139,38 +140,37 @@ func (m *master) runs() (bool, error) {
 
 	alive, err := m.Killer.Alive(Container)
 	if err != nil {
-		return true, fmt.Errorf("look whether mfsmaster is gone: %w", err)
+		return true, fmt.Errorf("check whether mfsmaster has exited: %w", err)
 	}
 
 	return alive, nil
 }
 
-// The address is gone a moment after this node said that it stops.
+// The floating address is removed shortly after this node reports that it is stopping.
 const (
 	reachablePatience = time.Second
 	reachablePoll     = 10 * time.Millisecond
 )
 
-// save has the master save its metadata before it stops, so that the next one
-// has next to nothing to replay. It serves on meanwhile, and if it can't save, or not
-// in time, the changelog holds everything.
+// save makes the master dump its metadata before it stops, so that the next master has almost nothing to replay. The
+// master keeps serving meanwhile. A failure or timeout is harmless, because the changelog has every change.
 func (m *master) save(ctx context.Context) error {
 	err := m.enter(ctx, resources.MasterPhaseSaving)
 	if err != nil {
 		return err
 	}
 
-	m.emit(events.MetadataSaving, "mfsmaster saves its metadata")
+	m.emit(events.MetadataSaving, "mfsmaster is saving its metadata")
 
 	save, cancel := context.WithTimeout(ctx, m.Timing.StopDeadline)
 	defer cancel()
 
-	save, hurry := m.unhurried(save, m.HurriedSave)
-	defer hurry()
+	save, release := m.withShutdownGrace(save, m.HurriedSave)
+	defer release()
 
 	err = m.Prober.Save(save)
 	if err != nil {
-		m.logger.Warn("the metadata was not saved before the switchover", zap.Error(err))
+		m.logger.Warn("failed to save the metadata before the switchover", zap.Error(err))
 
 		return nil
 	}
@@ -180,25 +180,25 @@ func (m *master) save(ctx context.Context) error {
 	return nil
 }
 
-// settle gives clients that saving has held up a while before they are held up again, but
-// where this node has to stop within seconds.
+// settle lets clients that were delayed by the save make progress before they are blocked again. A fast shutdown cuts
+// it short.
 func (m *master) settle(ctx context.Context) {
-	ctx, cancel := m.unhurried(ctx, 0)
+	ctx, cancel := m.withShutdownGrace(ctx, 0)
 	defer cancel()
 
-	pause(ctx, m.Timing.SettleTime)
+	_ = wait.Sleep(ctx, m.Timing.SettleTime)
 }
 
-// unhurried returns a context that ends when the hurry has lasted for grace. That may begin
-// at any time: a switchover can be under way when the node is told to go down.
-func (m *master) unhurried(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+// withShutdownGrace returns a context that is canceled once a fast shutdown has lasted for grace. The shutdown can
+// begin at any time, including during a switchover.
+func (m *master) withShutdownGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 
 	go func() {
 		select {
 		case <-ctx.Done():
 		case <-m.Hurry:
-			pause(ctx, grace)
+			_ = wait.Sleep(ctx, grace)
 			cancel()
 		}
 	}()
@@ -206,38 +206,27 @@ func (m *master) unhurried(ctx context.Context, grace time.Duration) (context.Co
 	return ctx, cancel
 }
 
-// drain lets what was asked be answered, and nothing more be asked. Who was to serve next may be gone by
-// then: this master goes on in that case, and lets clients in again when it is asked the next time.
+// drain blocks new requests and gives those in flight time to complete. If the switchover target fails meanwhile, this
+// master keeps serving, and admit reopens the gate after the next probe.
 func (m *master) drain(ctx context.Context) {
 	m.holding, m.stuck = true, false
 
 	err := m.Door.DropAll()
 	if err != nil {
-		m.logger.Warn("requests may be left without an answer", zap.Error(err))
+		m.logger.Warn("failed to close the client gate; requests may go unanswered", zap.Error(err))
 	}
 
-	pause(ctx, m.Timing.DrainTime)
+	_ = wait.Sleep(ctx, m.Timing.DrainTime)
 }
 
-func pause(ctx context.Context, duration time.Duration) {
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}
-
-// flushes reports whether everything acknowledged is in the changelog on both
-// replicas. Then SIGKILL is as good as an orderly end, which takes mfsmaster
-// some seconds more.
+// syncsChangelog reports whether every acknowledged change is in the changelog on both replicas. If so, SIGKILL is as
+// safe as a graceful stop, which takes mfsmaster several seconds longer.
 func (m *master) flushes() bool {
 	return m.config.Cluster.Storage.Durability != config.DurabilityLoseSecondsOnPowerCut
 }
 
-// unwant takes the wish for a running container back: its process is stopped. The
-// container's status names the generation when that is done.
+// requestStop writes a stopped ContainerSpec with a new generation. The container status reports that generation once
+// the process has stopped.
 func (m *master) unwant(ctx context.Context) error {
 	m.wanted = false
 	m.generation++
@@ -245,10 +234,10 @@ func (m *master) unwant(ctx context.Context) error {
 	return m.writeSpec(ctx, true)
 }
 
-// standBy has a container made that waits to be started.
+// standBy requests a spare container that is ready to start.
 func (m *master) standBy(ctx context.Context) error { return m.writeSpec(ctx, true) }
 
-// writeSpec says what the container should be.
+// writeSpec writes the desired ContainerSpec.
 func (m *master) writeSpec(ctx context.Context, stopped bool) error {
 	spec := masterSpec(m.config, m.generation)
 	spec.Stopped = stopped
@@ -259,7 +248,7 @@ func (m *master) writeSpec(ctx context.Context, stopped bool) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("ask for mfsmaster's container: %w", err)
+		return fmt.Errorf("write the mfsmaster container spec: %w", err)
 	}
 
 	return nil

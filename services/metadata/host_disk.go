@@ -18,38 +18,38 @@ import (
 	"antler/services/mfs/files"
 )
 
-// HostDisk is Disk with the tools and system calls of this host.
+// HostDisk implements Disk with this host's tools and system calls.
 type HostDisk struct{}
 
-// marked reports whether the kernel has seen a fault of the file system.
+// hasErrors reports whether the kernel has marked the file system as having errors.
 func marked(device string) (bool, error) {
 	file, err := os.Open(device)
 	if err != nil {
-		return false, fmt.Errorf("look at the file system: %w", err)
+		return false, fmt.Errorf("read the superblock: %w", err)
 	}
 	defer file.Close()
 
 	super, err := readSuperblock(file)
 	if err != nil {
-		return false, fmt.Errorf("look at the file system on %s: %w", device, err)
+		return false, fmt.Errorf("read the superblock of %s: %w", device, err)
 	}
 
 	return super.faulty, nil
 }
 
-// mountOptions: a failing device must stop the master, not turn read-only
-// beneath it; nobody needs access times.
+// A failing device must stop the master, not turn read-only under it unnoticed: see Healthy and FailureController.
+// Access times are not needed.
 const (
 	mountFlags   = unix.MS_NOATIME | unix.MS_NODEV | unix.MS_NOSUID | unix.MS_NOEXEC
 	mountOptions = "errors=remount-ro"
 )
 
-// Mount implements Disk. The kernel replays the journal; a file system that it
-// marked faulty goes through e2fsck first.
+// Mount implements Disk. The kernel replays the journal. If the file system is marked as having errors, e2fsck runs
+// first.
 func (d HostDisk) Mount(ctx context.Context, device string) error {
 	err := os.MkdirAll(constants.MetadataPath, 0o755)
 	if err != nil {
-		return fmt.Errorf("make the mount point: %w", err)
+		return fmt.Errorf("create the mount point: %w", err)
 	}
 
 	err = check(ctx, device)
@@ -65,10 +65,9 @@ func (d HostDisk) Mount(ctx context.Context, device string) error {
 	return nil
 }
 
-// check runs e2fsck -p where the kernel has marked the file system as faulty. A
-// journal that has to be replayed is no fault, and mounting replays it: without a
-// reason the program is not worth the time it takes to start. Exit codes from
-// e2fsck(8): 1 errors corrected.
+// fsck runs e2fsck -p if the kernel has marked the file system as having errors. Otherwise e2fsck is not worth its
+// startup time: a journal that needs replay is not an error, and mounting replays it. Exit code 1 means that errors
+// were corrected: see e2fsck(8).
 func check(ctx context.Context, device string) error {
 	faulty, err := marked(device)
 	if err != nil || !faulty {
@@ -82,11 +81,10 @@ func check(ctx context.Context, device string) error {
 		return nil
 	}
 
-	return fmt.Errorf("check %s: %w: %s: it needs a person: `e2fsck %s`", device, err, bytes.TrimSpace(output), device)
+	return fmt.Errorf("check %s: %w: %s: repair it manually with `e2fsck %s`", device, err, bytes.TrimSpace(output), device)
 }
 
-// Mounted implements Disk. It reads nothing from the disk, so frozen I/O doesn't
-// hold it up.
+// Mounted implements Disk. It does not read from the disk, so suspended I/O does not block it.
 func (HostDisk) Mounted() (bool, error) {
 	var parent, mount unix.Stat_t
 
@@ -100,7 +98,7 @@ func (HostDisk) Mounted() (bool, error) {
 	}
 
 	if err != nil {
-		return false, fmt.Errorf("look for the mount: %w", err)
+		return false, fmt.Errorf("check whether the replica is mounted: %w", err)
 	}
 
 	return mount.Dev != parent.Dev, nil
@@ -110,16 +108,15 @@ func (HostDisk) Mounted() (bool, error) {
 func (HostDisk) Prepare(empty bool) error {
 	err := os.Mkdir(DataPath, 0o750)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make the data directory: %w", err)
+		return fmt.Errorf("create the data directory: %w", err)
 	}
 
 	err = os.Chown(DataPath, constants.MFSUser, constants.MFSUser)
 	if err != nil {
-		return fmt.Errorf("give the data directory to mfs: %w", err)
+		return fmt.Errorf("chown the data directory to mfs: %w", err)
 	}
 
-	// The lock is the process's, and that is gone: after a power cut or a kill
-	// only its file is left.
+	// The lock died with its process. After a power cut or a kill, only the file remains.
 	err = os.Remove(inData(".mfsmaster.lock"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the stale lock: %w", err)
@@ -130,7 +127,7 @@ func (HostDisk) Prepare(empty bool) error {
 		return err
 	}
 
-	// What a power cut has left in the changelog's journal only.
+	// Recover the changes that a power cut left only in the changelog journal.
 	err = files.ReplayJournal(DataPath)
 	if err != nil {
 		return err
@@ -166,10 +163,10 @@ func (HostDisk) Mend() (string, error) {
 		return "", err
 	}
 
-	return fmt.Sprintf("mfsmaster could not start from the metadata that it had saved: %d changes of sessions that are not in it were made into changes of nothing", n), nil
+	return fmt.Sprintf("mfsmaster could not load its own saved metadata: replaced %d changes to sessions that are missing from it with no-ops", n), nil
 }
 
-// firstMetadata writes the empty metadata, unless any is there.
+// writeEmptyMetadata writes the empty metadata, unless a metadata file exists.
 func firstMetadata() error {
 	there, err := filepath.Glob(inData("metadata*"))
 	if err != nil || len(there) > 0 {
@@ -185,12 +182,12 @@ func firstMetadata() error {
 
 	err = os.Chown(temporary, constants.MFSUser, constants.MFSUser)
 	if err != nil {
-		return fmt.Errorf("give the empty metadata to mfs: %w", err)
+		return fmt.Errorf("chown the empty metadata to mfs: %w", err)
 	}
 
 	err = os.Rename(temporary, inData("metadata.mfs"))
 	if err != nil {
-		return fmt.Errorf("put the empty metadata in place: %w", err)
+		return fmt.Errorf("install the empty metadata: %w", err)
 	}
 
 	unix.Sync()
@@ -199,18 +196,20 @@ func firstMetadata() error {
 }
 
 // Stored implements Disk.
-func (HostDisk) Stored(every bool) (files.Stored, error) { return files.ReadStored(DataPath, every) }
+func (HostDisk) Stored(fullScan bool) (files.Stored, error) {
+	return files.ReadStored(DataPath, fullScan)
+}
 
 // LastTime implements Disk.
 func (HostDisk) LastTime() (time.Time, error) { return files.LastTime(DataPath) }
 
-// Healthy implements Disk. It reads no file, so frozen I/O doesn't hold it up.
+// Healthy implements Disk. It reads no file, so suspended I/O does not block it.
 func (HostDisk) Healthy() (free uint64, err error) {
 	var stat unix.Statfs_t
 
 	err = unix.Statfs(constants.MetadataPath, &stat)
 	if err != nil {
-		return 0, fmt.Errorf("look at the replica's file system: %w", err)
+		return 0, fmt.Errorf("stat the replica's file system: %w", err)
 	}
 
 	failed, err := ext4.Errors(constants.MetadataPath)
@@ -219,7 +218,7 @@ func (HostDisk) Healthy() (free uint64, err error) {
 	}
 
 	if failed > 0 || stat.Flags&unix.ST_RDONLY != 0 {
-		return 0, errors.New("the replica's file system takes no more writes after an error: mfsmaster could not write its changelog")
+		return 0, errors.New("the replica's file system is read-only after an error, so mfsmaster cannot write its changelog")
 	}
 
 	return stat.Bavail * uint64(stat.Bsize), nil
@@ -231,8 +230,7 @@ func (HostDisk) NextDump() uint64 { return files.NextDump(DataPath) }
 // MakeRoom implements Disk.
 func (HostDisk) MakeRoom(running bool) (string, error) { return files.Prune(DataPath, running) }
 
-// unmountRetry is how often unmounting is tried: for a moment after the kill
-// the process still holds its files.
+// unmountRetry is the delay between unmount attempts. A killed process keeps its files open for a moment.
 const unmountRetry = 20 * time.Millisecond
 
 // Unmount implements Disk.
@@ -252,7 +250,7 @@ func (HostDisk) Unmount(ctx context.Context) error {
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("unmount %s: it is in use: %w", constants.MetadataPath, ctx.Err())
+			return fmt.Errorf("unmount %s: still in use: %w", constants.MetadataPath, ctx.Err())
 		case <-ticker.C:
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"antler/services/mfs/files"
 )
 
-// makeJournal makes the changelog's where the replica can write through its disks' caches. Elsewhere the
-// kernel writes, and flushes after that: DRBD answers such a flush before the other replica has done it. So there
-// must be none, though the node that served before may have made one.
+// ensureJournal creates the changelog journal if the replica can write through its disks' caches. Otherwise the kernel
+// issues a write followed by a flush, and DRBD completes such a flush before the peer has. The journal is unsafe in
+// that case, so it is retired, even if the previous active node created it.
 func makeJournal() error {
 	if !writesThrough(DataPath) {
 		return files.RetireJournal(DataPath)
@@ -25,14 +25,14 @@ func makeJournal() error {
 
 	err = os.Chown(inData(files.Journal), constants.MFSUser, constants.MFSUser)
 	if err != nil {
-		return fmt.Errorf("give the changelog's journal to mfs: %w", err)
+		return fmt.Errorf("chown the changelog journal to mfs: %w", err)
 	}
 
 	return nil
 }
 
-// writesThrough looks at the queue of the device below a directory: sysfs-block in the kernel's ABI. What
-// can't be seen is taken for the slower kind.
+// writesThrough reports whether the device under dir supports FUA or has a write-through cache (sysfs-block in the
+// kernel's ABI). If that cannot be determined, it returns false, which selects the slower path.
 func writesThrough(dir string) bool {
 	var stat unix.Stat_t
 

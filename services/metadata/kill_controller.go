@@ -15,21 +15,20 @@ import (
 	"antler/api/resources"
 )
 
-// Killer ends a container's process at once, without anybody's help.
+// Killer signals a container's process immediately, without depending on containerd.
 type Killer interface {
 	Kill(ctx context.Context, name string, signal syscall.Signal) error
 	// Alive reports whether any process of the container is left.
 	Alive(name string) (bool, error)
 }
 
-// KillController kills mfsmaster the moment the lease is lost.
+// KillController fences mfsmaster: it sends SIGKILL as soon as the lease is lost.
 type KillController struct {
 	Killer Killer
 	Events events.Emitter
 }
 
-// A process that was killed is gone in no time, or hangs in the kernel: then the
-// fence resets the node.
+// A killed process either exits almost immediately or hangs in the kernel. In the latter case the node self-fences.
 const (
 	killPoll     = 5 * time.Millisecond
 	killPatience = 5 * time.Second
@@ -48,9 +47,9 @@ func (*KillController) Outputs() []controller.Output { return nil }
 
 // Run implements controller.Controller.
 func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
-	// An earlier run of antlerd may have left a master, and no lease.
-	// Or a spare: until containerd has been asked, the two look alike.
-	might, told := true, "this node has no lease: what was left in mfsmaster's container is ended"
+	// An earlier antlerd process may have left a master running without a lease. It may also have left a spare, which
+	// is indistinguishable until containerd has been queried.
+	might, told := true, "this node has no lease: killed the processes left in the mfsmaster container"
 
 	for {
 		select {
@@ -68,7 +67,7 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 			continue
 		}
 
-		// Once per loss is enough: nothing is started without a lease.
+		// One kill per lease loss is enough, because nothing is started without a lease.
 		before := might
 		might = who.MayServe()
 
@@ -79,13 +78,13 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 			}
 		}
 
-		told = "the lease is lost: mfsmaster is gone"
+		told = "lease lost: killed mfsmaster"
 
 		r.ResetRestartBackoff()
 	}
 }
 
-// kill the master if there is one, and tell when it is gone.
+// kill kills the master if there is one, and emits an event once it has exited.
 func (c *KillController) kill(ctx context.Context, epoch uint64, told string) error {
 	alive, err := c.Killer.Alive(Container)
 	if err == nil && !alive {
@@ -109,12 +108,12 @@ func (c *KillController) kill(ctx context.Context, epoch uint64, told string) er
 
 		alive, err = c.Killer.Alive(Container)
 		if err != nil {
-			return fmt.Errorf("look whether mfsmaster is gone: %w", err)
+			return fmt.Errorf("check whether mfsmaster has exited: %w", err)
 		}
 	}
 
 	if alive {
-		return fmt.Errorf("mfsmaster hangs in the kernel %s after SIGKILL", killPatience)
+		return fmt.Errorf("mfsmaster still hangs in the kernel %s after SIGKILL", killPatience)
 	}
 
 	c.Events.Emit(events.MetadataMasterKilled, epoch, told)

@@ -20,7 +20,7 @@ import (
 	"antler/services/metadata"
 )
 
-// victim is an mfsmaster that lives until it is killed.
+// fakeKiller simulates an mfsmaster that runs until it is killed.
 type victim struct {
 	mu       sync.Mutex
 	refusals int
@@ -60,10 +60,10 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 		statuses []resources.AuthorityStatusSpec
 		refusals int
 	}{
-		"the lease is lost":                  {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
-		"the last run's lease ends":          {[]resources.AuthorityStatusSpec{{Starting: true}, {}}, 0},
-		"it was over when antlerd started":   {[]resources.AuthorityStatusSpec{{}}, 0},
-		"the kill has to be tried once more": {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
+		"lease lost":                           {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
+		"previous antlerd's lease expires":     {[]resources.AuthorityStatusSpec{{Starting: true}, {}}, 0},
+		"lease expired before antlerd started": {[]resources.AuthorityStatusSpec{{}}, 0},
+		"failed kill is retried":               {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := &victim{refusals: tc.refusals, killed: make(chan struct{})}
@@ -103,7 +103,7 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 			select {
 			case <-v.killed:
 			case <-ctx.Done():
-				require.Fail(t, "it still lives")
+				require.Fail(t, "mfsmaster was not killed")
 			}
 		})
 	}

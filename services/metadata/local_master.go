@@ -11,34 +11,35 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// LocalMaster is the Prober of the master on this node, whether or not the floating
-// address is here already. It is used by one goroutine.
+// LocalMaster is the Prober for the master on this node. It does not depend on the floating address. It is not safe
+// for concurrent use.
 type LocalMaster struct {
 	line line
 	now  func() time.Time
 
-	// chunkservers that were connected when last counted, at countedAt: that is
-	// a second question, and asked less often once they have had the time to connect.
+	// chunkservers is the number of connected chunkservers at countedAt. Counting takes a second request, so it is
+	// done less often once they have had time to connect.
 	chunkservers int
 	countedAt    time.Time
-	// connected to the master for the time that made counts, at begun.
+	// connections is the client's connection count, which last changed at connectedAt.
 	made  int
 	begun time.Time
-	// starts: it did not listen when last asked.
+	// starting is set if the master refused the previous connection.
 	starts bool
 }
 
-// line is a protocol.Line, but in tests.
+// masterClient is implemented by protocol.PersistentClient, and by fakes in tests.
 type line interface {
 	Info(ctx context.Context) (protocol.Info, error)
-	// Chunkservers asks over a connection of its own: clients make some, too. And until one has ended, or
-	// for a second, mfsmaster 4.57.5 crashes at a request that has to wait for a chunk (lwchunkshashtail in matoclserv.c).
+	// Chunkservers uses a separate connection, as clients do too. That matters: until one connection has closed, or
+	// for one second, mfsmaster 4.57.5 crashes on a request that must wait for a chunk (lwchunkshashtail in
+	// matoclserv.c).
 	Chunkservers(ctx context.Context) ([]protocol.Chunkserver, error)
-	// Connections is how many were made for Info.
+	// Connections returns how many connections were opened for Info.
 	Connections() int
 }
 
-// NewLocalMaster returns one that has not asked yet.
+// NewLocalMaster returns a LocalMaster that connects on first use.
 func NewLocalMaster() *LocalMaster {
 	return &LocalMaster{line: &protocol.PersistentClient{Client: localClient()}, now: time.Now}
 }
@@ -49,8 +50,8 @@ func localClient() protocol.Client {
 
 func localPort(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
-// countInterval is how old the number of chunkservers may be once settling has passed
-// with one master.
+// Chunkservers are counted on every probe for settlingPeriod after connecting to a master, and then once per
+// countInterval.
 const (
 	countInterval = 5 * time.Second
 	settling      = 15 * time.Second
@@ -72,7 +73,7 @@ func (m *LocalMaster) Probe(ctx context.Context) (Info, error) {
 		m.made, m.begun = made, now
 	}
 
-	// One that answers for the first time has none, and clients wait for the answer.
+	// A master that responds for the first time has no chunkservers yet, and clients are waiting for this result.
 	if !m.starts {
 		err = m.count(ctx, now)
 		if err != nil {
@@ -89,8 +90,8 @@ func (m *LocalMaster) Probe(ctx context.Context) (Info, error) {
 	}, nil
 }
 
-// count counts the chunkservers, unless it was done just now. Without an answer the last
-// number stays: none is not what was counted.
+// count counts the chunkservers, unless the count is recent. On an error it keeps the previous count, because no
+// response does not mean zero.
 func (m *LocalMaster) count(ctx context.Context, now time.Time) error {
 	if now.Sub(m.countedAt) <= countInterval && now.Sub(m.begun) > settling {
 		return nil
@@ -106,7 +107,7 @@ func (m *LocalMaster) count(ctx context.Context, now time.Time) error {
 	m.chunkservers = 0
 
 	for _, c := range list {
-		// One that is about to say what it has room for gets no chunks yet.
+		// A chunkserver that has not reported its capacity yet receives no chunks.
 		if c.Connected && c.Total > 0 {
 			m.chunkservers++
 		}

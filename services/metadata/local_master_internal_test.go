@@ -12,7 +12,7 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// fakeLine answers what it is told to, and counts the second question.
+// fakeClient returns canned responses, and counts the calls of Chunkservers.
 type fakeLine struct {
 	err, listErr error
 	list         []protocol.Chunkserver
@@ -33,7 +33,7 @@ func (l *fakeLine) Chunkservers(context.Context) ([]protocol.Chunkserver, error)
 func (l *fakeLine) Connections() int { return l.connections }
 
 func ready(n int) []protocol.Chunkserver {
-	// One that has gone, and one that has not yet said what it has room for.
+	// One is disconnected, and one has not reported its capacity yet.
 	list := []protocol.Chunkserver{{Total: 5}, {Connected: true}}
 	for range n {
 		list = append(list, protocol.Chunkserver{Connected: true, Total: 5})
@@ -58,7 +58,7 @@ func TestLocalMaster(t *testing.T) {
 
 	require.Equal(t, Info{Version: "4.57.5", MetaVersion: 9, MetadataID: 7, TotalSpace: 10, FreeSpace: 4, Chunks: 3, Chunkservers: 2}, probe())
 
-	// While they connect it is counted with each answer, and then no more often than need be.
+	// Chunkservers are counted on every probe during the settling period, and less often afterwards.
 	l.list = ready(3)
 	clock = clock.Add(settling)
 	require.Equal(t, 3, probe().Chunkservers)
@@ -68,22 +68,22 @@ func TestLocalMaster(t *testing.T) {
 	require.Equal(t, 3, probe().Chunkservers)
 	require.Equal(t, 2, l.counted)
 
-	// Without an answer the last number stays.
+	// A failed count keeps the previous number.
 	clock = clock.Add(2 * countInterval)
-	l.listErr = errors.New("no answer")
+	l.listErr = errors.New("no response")
 	_, err := m.Probe(t.Context())
 	require.Error(t, err)
-	require.Equal(t, 3, probe().Chunkservers, "it isn't asked again at once")
+	require.Equal(t, 3, probe().Chunkservers, "the count is not retried immediately")
 	require.Equal(t, 3, l.counted)
 
-	// Another connection may be to another master.
+	// A new connection may lead to a different master.
 	l.listErr, l.connections = nil, 2
 	clock = clock.Add(time.Second)
 	require.Equal(t, 3, probe().Chunkservers)
 	require.Equal(t, 4, l.counted)
 }
 
-// A master that starts has no chunkservers, and is not kept waiting by the question.
+// A starting master has no chunkservers, so its first response is not delayed by counting them.
 func TestLocalMasterThatStarts(t *testing.T) {
 	l := &fakeLine{err: syscall.ECONNREFUSED, list: ready(2)}
 	m := &LocalMaster{line: l, now: time.Now, chunkservers: 3}
@@ -94,7 +94,7 @@ func TestLocalMasterThatStarts(t *testing.T) {
 	l.err, l.connections = nil, 1
 	info, err := m.Probe(t.Context())
 	require.NoError(t, err)
-	require.Zero(t, info.Chunkservers, "those of the last master don't count")
+	require.Zero(t, info.Chunkservers, "the previous master's chunkservers do not count")
 	require.Zero(t, l.counted)
 
 	info, err = m.Probe(t.Context())

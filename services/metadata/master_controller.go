@@ -18,30 +18,30 @@ import (
 	"antler/services/timing"
 )
 
-// Info is what a master answers about itself.
+// Info is a master's response to a probe.
 type Info struct {
 	Version                       string
 	MetaVersion, MetadataID       uint64
 	TotalSpace, FreeSpace, Chunks uint64
-	// Chunkservers that are connected.
+	// Chunkservers is the number of connected chunkservers.
 	Chunkservers int
 }
 
-// Prober speaks to the master on this node over its own protocol.
+// Prober talks to the master on this node over the MooseFS protocol.
 type Prober interface {
-	// Probe asks it something, and returns soon after ctx has ended.
+	// Probe queries the master. It returns promptly once ctx is done.
 	Probe(ctx context.Context) (Info, error)
-	// Save has it save all metadata, while it goes on serving.
+	// Save makes the master dump its metadata while it keeps serving.
 	Save(ctx context.Context) error
 }
 
-// Door is between the clients and the master on this node.
+// ClientGate filters the traffic from clients to the master on this node.
 type Door interface {
-	// Allow lets requests in.
+	// Allow admits connections and requests.
 	Allow() error
-	// DropRequests lets clients connect, and no request in.
+	// DropRequests lets clients connect, but drops their requests.
 	DropRequests() error
-	// DropAll keeps them out, while answers still leave.
+	// DropAll drops all traffic from clients. Replies are still sent.
 	DropAll() error
 }
 
@@ -49,64 +49,63 @@ type Door interface {
 type Disk interface {
 	// HasFileSystem reports whether the device holds the file system.
 	HasFileSystem(device string) (bool, error)
-	// Format makes it. It is called with the quorum's consent only.
+	// Format creates the file system. It is called only with the quorum's consent.
 	Format(ctx context.Context, device string) error
-	// Mount checks, repairs what a crash left, and mounts at config.MetadataPath.
+	// Mount checks the file system, repairs crash damage, and mounts it at constants.MetadataPath.
 	Mount(ctx context.Context, device string) error
-	// Mounted reports whether it is.
+	// Mounted reports whether the file system is mounted.
 	Mounted() (bool, error)
-	// Prepare makes the data directory, with the empty metadata if it is new, and
-	// removes what a killed mfsmaster left half written. None may run.
+	// Prepare creates the data directory and removes partial writes of a killed mfsmaster. With empty, it also creates
+	// the empty metadata if there is none. mfsmaster must not be running.
 	Prepare(empty bool) error
-	// Mend changes what mfsmaster left in a way that it can't start from, and tells
-	// what; "" if there is nothing that is known to be so. It is called only after a
-	// start that failed.
+	// Repair fixes known defects that keep mfsmaster from loading its own files. It returns a description of the
+	// repair, or "" if it found no such defect. It is called only after a failed start.
 	Mend() (string, error)
-	// Install puts metadata that a restore has staged into the data directory. It
-	// is called by a person's word only, which was given in that epoch, and puts aside what is there.
+	// Install moves the current content of the data directory aside and installs the metadata that a restore has
+	// staged. It is called only at an operator's request, made in the given epoch.
 	Install(want files.Stored, epoch uint64) error
-	// Stored is what a start would load: see files.ReadStored.
-	Stored(every bool) (files.Stored, error)
-	// LastTime is the latest time in the last changes, by the clock of who served then.
+	// Stored returns what mfsmaster would load: see files.ReadStored.
+	Stored(fullScan bool) (files.Stored, error)
+	// LastTime returns the latest timestamp in the most recent changes, by the clock of the node that was active then.
 	LastTime() (time.Time, error)
-	// Healthy returns how many bytes are free, or why no master must go on there.
+	// Healthy returns the free space in bytes, or an error if mfsmaster must not keep running on the file system.
 	Healthy() (free uint64, err error)
-	// NextDump is how many of them mfsmaster is about to take for all metadata. It waits for a
-	// disk that is frozen.
+	// NextDump returns how much of the free space mfsmaster's next metadata dump needs. It blocks while I/O is
+	// suspended.
 	NextDump() uint64
-	// MakeRoom removes what can be done without, and says what; "" if there is nothing. With an
-	// mfsmaster running that is less.
+	// Prune removes expendable files and describes them, or returns "" if there are none. It removes fewer while
+	// mfsmaster is running.
 	MakeRoom(running bool) (string, error)
-	// Unmount ends when it is unmounted or ctx does.
+	// Unmount retries until the file system is unmounted or ctx is done.
 	Unmount(ctx context.Context) error
 }
 
-// MaxRestarts in place in a row; then this node says that it can't serve.
+// MaxRestarts is the number of consecutive in-place restarts after which this node reports that it cannot serve.
 const MaxRestarts = 5
 
-// steadyAfter is for how long a master has to serve to end such a row: an epoch may last for years. kubelet forgets a
-// container's crashes after the same time.
+// restartResetAfter is how long a master must serve to reset the count of consecutive restarts. Without a reset they
+// would accumulate, because an epoch can last for years. kubelet resets a container's crash backoff after the same
+// time.
 const steadyAfter = 10 * time.Minute
 
-// slowPatience is for how long a master may answer nothing while it is at work,
-// waits for its disk or for a processor: killing it would only add a restart to
-// the wait. An SD card that erases a block takes a second or two.
+// slowMasterTimeout is how long a master may be unresponsive while it is working, or waiting for its disk or a CPU.
+// Killing it sooner would only add a restart to the delay. An SD card takes a second or two to erase a block.
 const slowPatience = 10 * time.Second
 
-// startingProbe is the pause before something is looked at again that clients wait for.
+// fastPoll is the polling interval for conditions that clients are waiting on.
 const startingProbe = 50 * time.Millisecond
 
-// startingWait is for how long the answer of a master that starts is waited for at a
-// time: then it is looked whether it still runs and is still wanted.
+// startupProbeTimeout limits each wait for a starting master's response. Between waits, the controller checks that the
+// master is still running and still wanted.
 const startingWait = 200 * time.Millisecond
 
-// holdingProbe is how often the chunkservers are counted for which clients wait.
+// admissionPoll is how often chunkservers are counted while client requests are blocked.
 const holdingProbe = 100 * time.Millisecond
 
-// loadingLook is how often a master that loads is looked at.
+// loadCheckInterval is how often a master that is loading its metadata is checked for progress.
 const loadingLook = time.Second
 
-// MasterController makes mfsmaster on this node what MasterSpec says.
+// MasterController reconciles mfsmaster on this node with MasterSpec.
 type MasterController struct {
 	Disk   Disk
 	Prober Prober
@@ -114,19 +113,20 @@ type MasterController struct {
 	Events events.Emitter
 	Timing timing.Timing
 	Now    func() time.Time
-	// Door keeps clients' requests from the master.
+	// Gate blocks client requests to the master.
 	Door Door
-	// Reachable reports whether clients can still reach this node's master: a
-	// floating address is here.
+	// Reachable reports whether clients can still reach this node's master, that is, whether it has a floating
+	// address.
 	Reachable func() bool
-	// Heard is told of times that were before on this clock or on another's.
-	Heard func(whose string, at time.Time)
-	// Relieve resets this node, if another one can serve.
-	Relieve func(why string) error
-	// Activity tells one that hangs from one that is slow.
+	// ObserveTime reports a past timestamp from this node's clock or another's, so that a lagging clock can be
+	// advanced.
+	Heard func(source string, at time.Time)
+	// SelfFence resets this node, provided that another node can serve.
+	Relieve func(reason string) error
+	// Activity samples a process, to distinguish a hung master from a slow one.
 	Activity func(pid int) process.Activity
-	// Hurry is closed when this node has to stop within seconds; nil where it never has.
-	// HurriedSave is what saving may still take then.
+	// FastShutdown is closed when this node must stop within seconds. It is nil on platforms without such a limit.
+	// FastShutdownSaveTimeout is how long saving the metadata may take from then on.
 	Hurry       <-chan struct{}
 	HurriedSave time.Duration
 }
@@ -183,7 +183,7 @@ func (c *MasterController) Run(ctx context.Context, r controller.Runtime, logger
 	}
 }
 
-// master is what the controller remembers between passes.
+// master holds the controller's state between reconcile passes.
 type master struct {
 	*MasterController
 
@@ -193,56 +193,53 @@ type master struct {
 
 	status  resources.MasterStatusSpec
 	patient patient
-	// wanted is set while a ContainerSpec of generation stands.
+	// wanted is set while the ContainerSpec of this generation requests a running container.
 	wanted     bool
 	generation uint64
 	started    time.Time
 	failures   int
-	// mountedHere: this run of antlerd mounted the file system, so nothing that
-	// ran before can be on it.
+	// mountedHere is set if this antlerd process mounted the file system, so no earlier mfsmaster can be using it.
 	mountedHere bool
-	// inventory is what is known of the containers.
+	// inventory reports whether all pre-existing containers have been discovered.
 	inventory resources.InventorySpec
-	// endingSince is when it began to wait for the end of the last mfsmaster.
+	// exitWaitSince is when the wait for the previous mfsmaster's exit began.
 	endingSince time.Time
-	// running is the container as last reported, killed the process that was
-	// sent SIGKILL.
+	// container is the latest container status. killedPID is the process that was sent SIGKILL.
 	running resources.ContainerStatusSpec
 	killed  int
-	// silentSince is when the first of the failures was, silent the process as it
-	// was then, activity as it was at the last.
+	// unresponsiveSince is the time of the first of the consecutive probe failures. firstActivity and lastActivity are
+	// the process samples from the first and the latest failure.
 	silentSince      time.Time
 	silent, activity process.Activity
-	// lookedAt is when activity was taken of a master that starts.
+	// sampledAt is when lastActivity was sampled for a starting master.
 	lookedAt time.Time
-	// ending: mfsmaster ran when it began to stop, at stoppingSince, and has not ended.
+	// awaitingStop is set from the start of a stop, at stoppingSince, until mfsmaster has exited.
 	ending        bool
 	stoppingSince time.Time
-	// announced is the process whose start was told.
+	// announcedPID is the process for which the start event was emitted.
 	announced int
-	// holding: clients' requests are kept out since the master was started or a switchover began, which
-	// answered for the first time at answeredAt. See admit. stuck: the door can't be
-	// opened, and the log says so.
+	// gated is set while client requests are blocked after a start or the beginning of a switchover: see admit.
+	// gateErrorLogged is set once a failure to open the gate has been logged. answeredAt is when the master first
+	// responded.
 	holding, stuck bool
 	answeredAt     time.Time
-	// inARow is how many restarts there were since a master was steady.
+	// consecutiveRestarts counts the restarts since a master last served for restartResetAfter.
 	inARow int
-	// stumbled: the last start ended before the master answered.
+	// startFailed is set if the previous mfsmaster exited before its first response.
 	stumbled bool
-	// frozen: the replica's I/O waits for the quorum's word. A master that waits
-	// for its disk can't answer, and killing it would change nothing.
+	// suspended is set while the replica's I/O is suspended pending the quorum's fencing decision. A master that is
+	// blocked on its disk cannot respond, and killing it would not help.
 	frozen bool
-	// nextDump is what Disk.NextDump said last.
+	// nextDump is the latest result of Disk.NextDump.
 	nextDump uint64
-	// room is sent to when what is under way to make some has ended; see makeRoom. low: there is little, and
-	// tidied is how much was free when some was made last.
+	// pruneDone receives the result of the running prune: see startPrune. lowSpace is set while free space is low, and
+	// freeAtLastPrune is the free space when pruneIfLow last started a prune.
 	room   <-chan room
 	low    bool
 	tidied uint64
 }
 
-// pass does what is next and says when to come again (0: when something
-// changes).
+// reconcile performs the next step and returns the delay until the next pass. Zero means when an input changes.
 func (m *master) pass(ctx context.Context) (time.Duration, error) {
 	spec, err := m.read(ctx)
 	if err != nil {
@@ -275,7 +272,7 @@ func (m *master) pass(ctx context.Context) (time.Duration, error) {
 	}
 
 	if err != nil {
-		m.logger.Warn("master", zap.Error(err))
+		m.logger.Warn("failed to reconcile mfsmaster", zap.Error(err))
 		m.status.Error = err.Error()
 		again = time.Second
 	}
@@ -283,7 +280,7 @@ func (m *master) pass(ctx context.Context) (time.Duration, error) {
 	return again, m.report(ctx)
 }
 
-// read the inputs; no spec means that nothing is known yet.
+// readInputs loads the controller's inputs. It returns a nil spec if none has been decided yet.
 func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, m.runtime, resources.NodeConfigID)
 	if err != nil {
@@ -292,8 +289,8 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 
 	m.config = cfg.TypedSpec().Config
 
-	// It is written after the container's status, and so read before it: one that is complete
-	// by now says that what ran before is in the status that follows.
+	// The inventory is written after the container status, so read it first: if it is complete, the status read below
+	// includes any pre-existing container.
 	inventory, err := resources.Spec[*resources.Inventory](ctx, m.runtime, resources.InventoryID)
 	if err != nil {
 		return nil, err
@@ -325,7 +322,7 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 	return resources.Spec[*resources.MasterSpec](ctx, m.runtime, resources.MasterSpecID)
 }
 
-// report the status, and to the replica what is made of it.
+// report publishes the master's status, and its use of the device for the replica controller.
 func (m *master) report(ctx context.Context) error {
 	err := safe.WriterModify(ctx, m.runtime, resources.NewDeviceUse(), func(res *resources.DeviceUse) error {
 		res.TypedSpec().Mounted = m.status.Mounted
@@ -334,7 +331,7 @@ func (m *master) report(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report the use of the replica: %w", err)
+		return fmt.Errorf("report device use: %w", err)
 	}
 
 	return m.reportStatus(ctx)
@@ -347,14 +344,13 @@ func (m *master) reportStatus(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report master: %w", err)
+		return fmt.Errorf("report master status: %w", err)
 	}
 
 	return nil
 }
 
-// enter a phase, visible to others at once, since the step that follows may
-// take long.
+// enter sets the phase and publishes it immediately, because the next step may take long.
 func (m *master) enter(ctx context.Context, phase resources.MasterPhase) error {
 	m.status.Phase = phase
 
@@ -365,7 +361,7 @@ func (m *master) emit(kind events.Kind, format string, args ...any) {
 	m.Events.Emit(kind, m.status.Epoch, fmt.Sprintf(format, args...))
 }
 
-// kill sends SIGKILL; afterwards the process can tell nobody anything.
+// kill sends SIGKILL. Afterwards the process cannot acknowledge anything.
 func (m *master) kill(ctx context.Context) error {
 	err := m.Killer.Kill(ctx, Container, syscall.SIGKILL)
 	if err != nil {
@@ -377,7 +373,7 @@ func (m *master) kill(ctx context.Context) error {
 	return nil
 }
 
-// fail says that this node can't serve in this epoch.
+// fail reports that this node cannot serve in this epoch.
 func (m *master) fail(err error) {
 	m.status.Phase, m.status.Answering, m.status.Error = resources.MasterPhaseFailed, false, err.Error()
 	m.emit(events.MetadataFailed, "%v", err)

@@ -30,48 +30,48 @@ import (
 	"antler/services/timing"
 )
 
-// machine is everything around the controller, and remembers what was done.
+// fakeNode implements all of MasterController's dependencies, and records the calls.
 type machine struct {
 	mu         sync.Mutex
 	filesystem bool
 	mounted    bool
 	stored     files.Stored
 	sick       error
-	// filled is how much of 1 GiB is in use, and expendable how much of that can go, if it is older
-	// also while mfsmaster runs; dump is what that is about to take.
+	// used is the used part of 1 GiB. Prune can free prunable bytes of it, but while mfsmaster runs only if
+	// prunableWhileRunning is set. dump is the size of the next dump.
 	filled, expendable, dump uint64
 	older                    bool
-	// hangs: what reads or writes on the replica doesn't come back while it is open.
+	// pruneBlock, if set, blocks Prune until it is closed.
 	hangs  chan struct{}
 	silent bool
-	// mended is what was wrong with the metadata.
+	// repaired is the result of Repair.
 	mended string
-	// noCopy: a restore has staged nothing here.
+	// noCopy means that no restore is staged on this node.
 	noCopy bool
-	// alive: a process of mfsmaster is there.
+	// alive means that an mfsmaster process exists.
 	alive        bool
 	chunkservers int
 	space        uint64
-	// jammed is why the door can't be opened.
+	// gateErr is the result of Allow.
 	jammed error
-	// unheard: containerd tells of no end.
+	// exitUnreported means that containerd does not report the exit after a kill.
 	unheard bool
-	// reachable: the floating address is still here.
+	// reachable means that this node still has the floating address.
 	reachable bool
-	// hurried: a minute passes whenever the controller looks.
+	// fastClock advances the clock by a minute on every reading.
 	hurried bool
-	// slow: it is at work though it is silent.
+	// slow means that the master makes progress although it does not respond.
 	slow  bool
 	lossy bool
-	// hurry is closed when the node goes down, and is killed soon. Until then clients have all
-	// the time, and saving never ends.
+	// fastShutdown is closed when the node begins a fast shutdown. If it is set, the settle time is an hour and Save
+	// blocks until it is canceled.
 	hurry chan struct{}
-	// afterRestart of antlerd: what runs is not known yet.
+	// afterRestart means that antlerd has just restarted and the container inventory is incomplete.
 	afterRestart bool
-	// ahead is by how much its clock is later.
+	// ahead is the clock's offset.
 	ahead  time.Duration
 	looked uint64
-	// passes of the controller.
+	// passes counts the controller's reconcile passes.
 	passes  int
 	done    []string
 	version uint64
@@ -99,15 +99,15 @@ func (m *machine) was(what string) bool {
 	return false
 }
 
-// only returns which of these were done, in order.
-func (m *machine) only(these ...string) []string {
+// only returns the recorded calls that are among names, in order.
+func (m *machine) only(names ...string) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	var out []string
 
 	for _, done := range m.done {
-		if slices.Contains(these, done) {
+		if slices.Contains(names, done) {
 			out = append(out, done)
 		}
 	}
@@ -163,7 +163,7 @@ func (m *machine) Prepare(empty bool) error {
 }
 
 func (m *machine) Mend() (string, error) {
-	m.did("mend")
+	m.did("repair")
 
 	return m.mended, nil
 }
@@ -172,7 +172,7 @@ func (m *machine) Install(want files.Stored, _ uint64) error {
 	m.did(fmt.Sprintf("install %d", want.Version))
 
 	if m.noCopy {
-		return errors.New("there is no copy")
+		return errors.New("no staged copy")
 	}
 
 	m.set(func() { m.stored = want })
@@ -218,8 +218,8 @@ func (m *machine) MakeRoom(running bool) (string, error) {
 	return "a copy", nil
 }
 
-func (m *machine) heard(whose string, at time.Time) {
-	m.did(fmt.Sprintf("heard of %s: %d", whose, at.Unix()))
+func (m *machine) heard(source string, at time.Time) {
+	m.did(fmt.Sprintf("observed %s: %d", source, at.Unix()))
 }
 
 func (m *machine) Healthy() (uint64, error) {
@@ -241,7 +241,7 @@ func (m *machine) Probe(context.Context) (metadata.Info, error) {
 	defer m.mu.Unlock()
 
 	if m.silent {
-		return metadata.Info{}, errors.New("no answer")
+		return metadata.Info{}, errors.New("no response")
 	}
 
 	return metadata.Info{Version: "4.57.5", MetaVersion: m.version, MetadataID: 7, Chunkservers: m.chunkservers, TotalSpace: m.space}, nil
@@ -260,7 +260,7 @@ func (m *machine) Save(ctx context.Context) error {
 }
 
 func (m *machine) Allow() error {
-	m.did("open")
+	m.did("allow")
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,13 +269,13 @@ func (m *machine) Allow() error {
 }
 
 func (m *machine) DropRequests() error {
-	m.did("hold")
+	m.did("drop requests")
 
 	return nil
 }
 
 func (m *machine) DropAll() error {
-	m.did("close")
+	m.did("drop all")
 
 	return nil
 }
@@ -328,7 +328,7 @@ func (m *machine) Kill(context.Context, string, syscall.Signal) error {
 
 func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { m.did(string(kind)) }
 
-// running reports the container as the containers service would.
+// setRunning reports the container's state as the containers service would.
 func (m *machine) running(running bool) error {
 	return m.report(func(s *resources.ContainerStatusSpec, asked uint64) {
 		s.Running, s.PID, s.Digest = running, 100, "d"
@@ -339,7 +339,7 @@ func (m *machine) running(running bool) error {
 	})
 }
 
-// report changes the container's status; asked is the generation of its spec.
+// report updates the container status. generation is that of the container spec.
 func (m *machine) report(change func(s *resources.ContainerStatusSpec, asked uint64)) error {
 	spec, err := m.state.Get(m.ctx, resources.NewContainerSpec(metadata.Container).Metadata())
 
@@ -396,7 +396,7 @@ func start(t *testing.T, m *machine) {
 
 	require.NoError(t, r.RegisterController(&metadata.MasterController{
 		Disk: m, Prober: m, Killer: m, Events: m, Timing: timing, Now: m.now, Activity: m.activity, Heard: m.heard,
-		Relieve: func(why string) error { m.did("relieve: " + why); return nil },
+		Relieve: func(why string) error { m.did("self-fence: " + why); return nil },
 		Reachable: func() bool {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -444,8 +444,7 @@ func (m *machine) becomes(t *testing.T, check func(*resources.MasterStatusSpec, 
 	})
 }
 
-// started waits until the container of the generation is asked for, and reports
-// it as running.
+// runContainer waits until the container of this generation is requested, and reports it as running.
 func (m *machine) started(t *testing.T, generation uint64) {
 	t.Helper()
 
@@ -462,8 +461,7 @@ func (m *machine) askedFor(t *testing.T, generation uint64) {
 	})
 }
 
-// busy reports that containerd is at work for the container, or no longer, and waits
-// until that is seen.
+// setBusy reports whether a containerd call is in progress, and waits until the controller has seen that.
 func (m *machine) busy(t *testing.T, busy bool) {
 	t.Helper()
 
@@ -471,8 +469,7 @@ func (m *machine) busy(t *testing.T, busy bool) {
 	m.looksAgain(t)
 }
 
-// looksAgain waits until the controller has read everything anew: a pass may have
-// begun before.
+// awaitPass waits for a complete reconcile pass. It counts two, because one may already be in progress.
 func (m *machine) looksAgain(t *testing.T) {
 	t.Helper()
 
@@ -488,7 +485,7 @@ func (m *machine) looksAgain(t *testing.T) {
 	}, 10*time.Second, time.Millisecond)
 }
 
-// standsBy waits until the container is asked to stop, and reports that it has.
+// stopContainer waits until the container is requested to stop, and reports it as stopped.
 func (m *machine) standsBy(t *testing.T, generation uint64) {
 	t.Helper()
 
@@ -513,7 +510,7 @@ func serve(t *testing.T, m *machine, spec resources.MasterSpecSpec) {
 	})
 }
 
-// looks waits until the process was looked at so often.
+// awaitSamples waits until the process's activity has been sampled the given number of times.
 func (m *machine) looks(t *testing.T, times uint64) {
 	t.Helper()
 
@@ -561,8 +558,8 @@ func TestRestoreOnABlankReplica(t *testing.T) {
 	require.Equal(t, []string{"format", "mount", "install 40"}, m.only("format", "mount", "install 40"))
 }
 
-// The copy is on one node only: another one that is granted an epoch before it is
-// installed must not keep that.
+// Only one node has the staged copy. Another node that is granted an epoch before the copy is installed must step
+// down.
 func TestRestoreWithoutACopyGivesUp(t *testing.T) {
 	m := &machine{filesystem: true, noCopy: true}
 	start(t, m)
@@ -570,7 +567,7 @@ func TestRestoreWithoutACopyGivesUp(t *testing.T) {
 
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseFailed, s.Phase)
-		a.Equal("there is no copy", s.Error)
+		a.Equal("no staged copy", s.Error)
 		a.False(s.Formatted)
 	})
 }
@@ -582,7 +579,7 @@ func TestWithoutConsentNothingIsFormatted(t *testing.T) {
 
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseFailed, s.Phase)
-		a.Contains(s.Error, "holds no file system")
+		a.Contains(s.Error, "has no file system")
 	})
 	require.False(t, m.was("format"))
 }
@@ -613,7 +610,7 @@ func TestMasterThatLoadedOlderMetadataIsKilled(t *testing.T) {
 	require.True(t, m.was("kill"))
 }
 
-// On a busy machine it takes long to find it.
+// On a busy machine, discovering the container takes long.
 func TestAMasterThatRunsIsAdoptedHoweverLateItIsFound(t *testing.T) {
 	m := aged()
 	m.mounted, m.afterRestart = true, true
@@ -633,7 +630,7 @@ func TestAMasterThatRunsIsAdoptedHoweverLateItIsFound(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	// A look at all this starts nothing.
+	// A reconcile pass in this state starts nothing.
 	m.want(t, resources.MasterSpecSpec{Run: true, Device: "/dev/drbd0", Epoch: 4, MinMetaVersion: 50, MetadataID: 7})
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(uint64(4), s.Epoch) })
 
@@ -655,7 +652,7 @@ func TestAMasterThatRunsIsAdoptedHoweverLateItIsFound(t *testing.T) {
 	})
 }
 
-// A node boots: containerd is slower than DRBD.
+// At boot, containerd starts later than DRBD.
 func TestNothingThatRanBeforeIsWaitedForOnWhatWasMountedHere(t *testing.T) {
 	m := aged()
 	m.afterRestart = true
@@ -681,8 +678,8 @@ func TestMasterThatDoesNotAnswerIsKilledAndStartedAgain(t *testing.T) {
 	})
 }
 
-// What was killed may have left half a line, to which the next one would append. And
-// its directory is no place to tidy while anything may still write there.
+// A killed master may leave a torn line, to which the next one would append. The data directory must not be prepared
+// while any process can still write to it.
 func TestRestartInPlacePreparesWhenNobodyIsAliveAnyMore(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -729,11 +726,10 @@ func TestOnlyRestartsInARowMakeANodeGiveUp(t *testing.T) {
 	}
 }
 
-// What mfsmaster stumbles over in its own metadata is mended, and only then looked for: it
-// takes as long as reading all changes.
+// The repair runs only after a failed start, because it reads every change.
 func TestWhatAStartEndedAtIsMended(t *testing.T) {
 	m := aged()
-	m.silent, m.mended = true, "it had left out a session"
+	m.silent, m.mended = true, "a session was missing"
 
 	start(t, m)
 	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -741,7 +737,7 @@ func TestWhatAStartEndedAtIsMended(t *testing.T) {
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseStarting, s.Phase)
 	})
-	require.False(t, m.was("mend"))
+	require.False(t, m.was("repair"))
 
 	require.NoError(t, m.running(false))
 	m.standsBy(t, 2)
@@ -750,9 +746,9 @@ func TestWhatAStartEndedAtIsMended(t *testing.T) {
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseServing, s.Phase)
 	})
-	require.Equal(t, []string{"prepare", "prepare", "mend", "metadata.mended"}, m.only("prepare", "mend", "metadata.mended"))
+	require.Equal(t, []string{"prepare", "prepare", "repair", "metadata.mended"}, m.only("prepare", "repair", "metadata.mended"))
 
-	// One that has served was not kept from starting.
+	// The exit of a master that has served is not a failed start.
 	require.NoError(t, m.running(false))
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal(2, s.Restarts) })
 	m.standsBy(t, 4)
@@ -760,10 +756,10 @@ func TestWhatAStartEndedAtIsMended(t *testing.T) {
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseServing, s.Phase)
 	})
-	require.Len(t, m.only("mend"), 1)
+	require.Len(t, m.only("repair"), 1)
 }
 
-// Versions that are gone are not served by a restart either.
+// An in-place restart also refuses metadata that is older than the version record.
 func TestRestartInPlaceKeepsTheGuard(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", MinMetaVersion: 50})
@@ -777,11 +773,11 @@ func TestRestartInPlaceKeepsTheGuard(t *testing.T) {
 	})
 }
 
-// Ended half way, it would only be begun anew, and take as long again.
+// An interrupted container creation would start from scratch and take just as long.
 func TestAContainerThatIsBeingMadeIsWaitedFor(t *testing.T) {
 	for name, stage := range map[string]func(t *testing.T, m *machine){
 		"did not start": func(t *testing.T, m *machine) { m.askedFor(t, 1) },
-		"has not ended": func(t *testing.T, m *machine) {
+		"did not exit": func(t *testing.T, m *machine) {
 			m.started(t, 1)
 			m.set(func() { m.alive = true })
 			require.NoError(t, m.running(false))
@@ -806,12 +802,12 @@ func TestAContainerThatIsBeingMadeIsWaitedFor(t *testing.T) {
 			m.busy(t, false)
 			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Contains(s.Error, name) })
 
-			// But not without end: another node may do better.
+			// The wait has a timeout, because another node may do better.
 			m.busy(t, true)
 			m.set(func() { m.ahead += time.Hour })
 			m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 				a.Equal(resources.MasterPhaseFailed, s.Phase)
-				a.Contains(s.Error, "containerd has not made")
+				a.Contains(s.Error, "containerd did not create")
 			})
 		})
 	}
@@ -827,12 +823,12 @@ func TestAContainerThatIsNeverMadeGivesUp(t *testing.T) {
 	m.set(func() { m.ahead += time.Hour })
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseFailed, s.Phase)
-		a.Contains(s.Error, "containerd has not made")
+		a.Contains(s.Error, "containerd did not create")
 		a.Zero(s.Restarts)
 	})
 }
 
-// What its container took is no time of its own.
+// The time spent creating the container does not count toward the startup timeout.
 func TestMasterThatStartsLateHasItsWholeTime(t *testing.T) {
 	m := aged()
 	m.silent = true
@@ -853,8 +849,7 @@ func TestMasterThatStartsLateHasItsWholeTime(t *testing.T) {
 	})
 }
 
-// A process that hangs in the kernel ends some day, or this node says that it can't
-// serve.
+// If a process that hangs in the kernel never exits, this node reports that it cannot serve.
 func TestRestartInPlaceIsNotWaitedForWithoutEnd(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -863,12 +858,12 @@ func TestRestartInPlaceIsNotWaitedForWithoutEnd(t *testing.T) {
 	require.NoError(t, m.running(false))
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseFailed, s.Phase)
-		a.Contains(s.Error, "the last mfsmaster has not ended")
+		a.Contains(s.Error, "the previous mfsmaster did not exit")
 	})
 	require.Equal(t, []string{"prepare"}, m.only("prepare"))
 }
 
-// With a disk that answers nothing it can't even end, and the other replica waits.
+// With an unresponsive disk the master cannot even exit, which blocks the failover to the other replica.
 func TestANodeWhoseMasterHangsInTheKernelIsRelieved(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -876,11 +871,11 @@ func TestANodeWhoseMasterHangsInTheKernelIsRelieved(t *testing.T) {
 	m.set(func() { m.silent, m.alive, m.unheard = true, true, true })
 	require.Eventually(t, func() bool { return m.was("kill") }, 10*time.Second, time.Millisecond)
 	m.looksAgain(t)
-	require.Empty(t, m.only("relieve: mfsmaster (process 100) hangs in the kernel 5s after SIGKILL, its state is S"))
+	require.Empty(t, m.only("self-fence: mfsmaster (PID 100) still hangs in the kernel 5s after SIGKILL, in state S"))
 
 	m.set(func() { m.ahead += 6 * time.Second })
 	require.Eventually(t, func() bool {
-		return m.was("relieve: mfsmaster (process 100) hangs in the kernel 5s after SIGKILL, its state is S")
+		return m.was("self-fence: mfsmaster (PID 100) still hangs in the kernel 5s after SIGKILL, in state S")
 	}, 10*time.Second, time.Millisecond)
 }
 
@@ -924,11 +919,11 @@ func TestMasterThatStartsAndDoesNothingIsStartedAgain(t *testing.T) {
 	require.True(t, m.was("kill"))
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(1, s.Restarts)
-		a.Contains(s.Error, "did not answer within 30s")
+		a.Contains(s.Error, "did not respond within 30s")
 	})
 }
 
-// Begun anew it would take as long again; another node may do better.
+// A restart would take just as long, and another node may do better.
 func TestMasterThatIsAtWorkWithoutEndGivesUp(t *testing.T) {
 	m := starting(t, true)
 
@@ -937,11 +932,11 @@ func TestMasterThatIsAtWorkWithoutEndGivesUp(t *testing.T) {
 	require.True(t, m.was("kill"))
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseFailed, s.Phase)
-		a.Contains(s.Error, "at work for 15m")
+		a.Contains(s.Error, "still busy 15m")
 	})
 }
 
-// starting is a master that runs and has not answered yet.
+// startingNode returns a node whose master is running but has not responded yet.
 func starting(t *testing.T, slow bool) *machine {
 	t.Helper()
 
@@ -974,12 +969,12 @@ func TestTheClockIsHeldAgainstTheMetadataBeforeAStart(t *testing.T) {
 	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
 	m.askedFor(t, 1)
 
-	const heard = "heard of the last change of the metadata: 1000"
+	const observed = "observed the last metadata change: 1000"
 
-	require.Equal(t, []string{heard, "hold"}, m.only(heard, "hold"))
+	require.Equal(t, []string{observed, "drop requests"}, m.only(observed, "drop requests"))
 }
 
-// The next dump comes between two looks. What is kept of earlier ones makes room for it.
+// The next dump can happen between two checks. Pruning earlier dumps frees the space for it.
 func TestMasterHasRoomForTheNextDump(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -992,7 +987,7 @@ func TestMasterHasRoomForTheNextDump(t *testing.T) {
 	require.False(t, m.was("kill"))
 }
 
-// A week of changelogs may be more than fits, and nobody has to be told of that.
+// A week of changelogs may not fit, which must not require an operator.
 func TestMasterMakesRoomBeforeAnybodyHasTo(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -1005,7 +1000,7 @@ func TestMasterMakesRoomBeforeAnybodyHasTo(t *testing.T) {
 	require.False(t, m.was("kill"))
 }
 
-// Its disk may hang just then, and mfsmaster with it.
+// The disk may hang during the prune, and mfsmaster with it.
 func TestMasterIsLookedAfterWhileRoomIsMade(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -1021,7 +1016,7 @@ func TestMasterIsLookedAfterWhileRoomIsMade(t *testing.T) {
 	m.standsBy(t, 2)
 	require.True(t, m.was("kill"))
 
-	// Nothing is prepared beside that.
+	// The data directory is not prepared concurrently with the prune.
 	m.looksAgain(t)
 	require.Len(t, m.only("prepare"), 1)
 
@@ -1030,7 +1025,7 @@ func TestMasterIsLookedAfterWhileRoomIsMade(t *testing.T) {
 	m.started(t, 3)
 }
 
-// What nothing needs goes by itself.
+// Expendable files are removed automatically.
 func TestMasterMakesRoomOnAFullFileSystem(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -1044,7 +1039,7 @@ func TestMasterMakesRoomOnAFullFileSystem(t *testing.T) {
 	require.True(t, m.was("kill"))
 }
 
-// The other replica is as full, and nobody could make room where nothing is mounted.
+// The other replica is equally full, and an operator can free space only while the file system is mounted.
 func TestMasterWaitsForRoomOnAFullFileSystem(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -1054,7 +1049,7 @@ func TestMasterWaitsForRoomOnAFullFileSystem(t *testing.T) {
 		a.Equal(resources.MasterPhaseFull, s.Phase)
 		a.True(s.Mounted)
 		a.False(s.Answering)
-		a.Contains(s.Error, "is full (7 MiB are left beside the next dump of the metadata)")
+		a.Contains(s.Error, "is full (7 MiB free after the next metadata dump)")
 		a.Contains(s.Error, "remove /var/lib/antler/meta/replica/saved-*")
 	})
 	require.True(t, m.was("kill"))
@@ -1087,42 +1082,42 @@ func TestLeaseLostKillsAndUnmounts(t *testing.T) {
 	})
 }
 
-// What is written while one chunkserver is there has one copy, and is acknowledged.
+// With one chunkserver connected, writes would be acknowledged with a single copy.
 func TestClientsAreLetInWhenThereIsRoomForCopies(t *testing.T) {
 	m := aged()
 	m.chunkservers = 1
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
-	require.Equal(t, []string{"prepare", "hold"}, m.only("prepare", "hold", "open"))
+	require.Equal(t, []string{"prepare", "drop requests"}, m.only("prepare", "drop requests", "allow"))
 
 	m.set(func() { m.chunkservers = 2 })
-	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.was("allow") }, 5*time.Second, time.Millisecond)
 	m.looksAgain(t)
-	require.Equal(t, []string{"hold", "open"}, m.only("hold", "open"), "once is enough")
+	require.Equal(t, []string{"drop requests", "allow"}, m.only("drop requests", "allow"), "the gate is opened once")
 
-	// One that goes later is MooseFS's business.
+	// MooseFS itself handles a chunkserver that disconnects later.
 	m.set(func() { m.chunkservers = 0 })
 	m.looksAgain(t)
-	require.Equal(t, []string{"hold", "open"}, m.only("hold", "open"))
+	require.Equal(t, []string{"drop requests", "allow"}, m.only("drop requests", "allow"))
 }
 
-// It would tell all but root that there is none.
+// Until it has totaled the space, the master reports "no space" to every user but root.
 func TestClientsWaitUntilAMasterThatDoesNotFlushHasCountedItsSpace(t *testing.T) {
 	m := aged()
 	m.lossy, m.chunkservers = true, 2
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
-	require.False(t, m.was("open"))
+	require.False(t, m.was("allow"))
 
 	m.set(func() { m.space = 1 << 30 })
-	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.was("allow") }, 5*time.Second, time.Millisecond)
 }
 
 func TestADoorThatIsStuckIsTriedAgain(t *testing.T) {
 	m := aged()
 	m.jammed = errors.New("no nftables")
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
-	require.Eventually(t, func() bool { return len(m.only("open")) > 2 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(m.only("allow")) > 2 }, 5*time.Second, time.Millisecond)
 	require.False(t, m.was("metadata.clients-admitted"))
 
 	m.set(func() { m.jammed = nil })
@@ -1133,13 +1128,13 @@ func TestClientsDoNotWaitWithoutEndForChunkservers(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
 	m.looksAgain(t)
-	require.False(t, m.was("open"))
+	require.False(t, m.was("allow"))
 
 	m.set(func() { m.ahead += timing.Default().ChunkserverWait })
-	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.was("allow") }, 5*time.Second, time.Millisecond)
 }
 
-// Clients wait for the next holder, and the kernel knows of the end first.
+// Clients are waiting for the next holder, and the kernel knows of the exit before containerd does.
 func TestContainerdsWordForAnEndIsNotWaitedFor(t *testing.T) {
 	m := aged()
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -1148,7 +1143,7 @@ func TestContainerdsWordForAnEndIsNotWaitedFor(t *testing.T) {
 	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopKill})
 	require.Eventually(t, func() bool { return m.was("kill") }, 5*time.Second, time.Millisecond)
 	m.looksAgain(t)
-	require.False(t, m.was("unmount"), "it may still write")
+	require.False(t, m.was("unmount"), "the process may still write")
 
 	m.set(func() { m.alive = false })
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
@@ -1170,24 +1165,24 @@ func TestSwitchoverLeavesNoRequestHalfDone(t *testing.T) {
 		a.Equal(resources.MasterPhaseStopped, s.Phase)
 		a.False(s.Mounted)
 	})
-	require.Equal(t, []string{"save", "close", "kill", "unmount"}, m.only("save", "close", "kill", "unmount"))
+	require.Equal(t, []string{"save", "drop all", "kill", "unmount"}, m.only("save", "drop all", "kill", "unmount"))
 	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Stopped)
 	})
 }
 
-// The target has died meanwhile. Whatever the last steps were, what serves on must be there for clients.
+// The switchover target has failed. A master that keeps serving must be reachable, whichever steps were already taken.
 func TestASwitchoverThatIsCalledOffLetsClientsInAgain(t *testing.T) {
 	m := aged()
 	m.reachable = true
 	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
-	require.Eventually(t, func() bool { return m.was("open") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.was("allow") }, 5*time.Second, time.Millisecond)
 
 	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
-	require.Eventually(t, func() bool { return m.was("close") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.was("drop all") }, 5*time.Second, time.Millisecond)
 
 	m.want(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
-	require.Eventually(t, func() bool { return m.only("open", "close")[len(m.only("open", "close"))-1] == "open" }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.only("allow", "drop all")[len(m.only("allow", "drop all"))-1] == "allow" }, 5*time.Second, time.Millisecond)
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseServing, s.Phase)
 	})
@@ -1202,15 +1197,14 @@ func TestANodeThatIsKilledSoonWaitsForNothingThatTheNextOneCanDoWithout(t *testi
 	m.want(t, resources.MasterSpecSpec{Epoch: 2, Stop: resources.StopClean})
 	require.Eventually(t, func() bool { return m.was("save") }, 5*time.Second, time.Millisecond)
 
-	close(m.hurry) // in the middle of it
+	close(m.hurry) // during the save
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseStopped, s.Phase)
 	})
-	require.Equal(t, []string{"save", "close", "kill", "unmount"}, m.only("save", "close", "kill", "unmount"))
+	require.Equal(t, []string{"save", "drop all", "kill", "unmount"}, m.only("save", "drop all", "kill", "unmount"))
 }
 
-// Where mfsmaster writes its changelog in the background, only its own end
-// writes all of it.
+// If mfsmaster writes its changelog in the background, only a graceful stop writes all of it.
 func TestSwitchoverWithoutFlushesStopsInOrder(t *testing.T) {
 	m := aged()
 	m.lossy = true
@@ -1220,7 +1214,7 @@ func TestSwitchoverWithoutFlushesStopsInOrder(t *testing.T) {
 	rtestutils.AssertResource(m.ctx, t, m.state, metadata.Container, func(r *resources.ContainerSpec, a *assert.Assertions) {
 		a.True(r.TypedSpec().Stopped)
 	})
-	require.False(t, m.was("unmount"), "mfsmaster still saves its metadata")
+	require.False(t, m.was("unmount"), "mfsmaster is still saving its metadata")
 
 	require.NoError(t, m.running(false))
 	m.becomes(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {

@@ -8,18 +8,18 @@ import (
 	"antler/services/mfs/files"
 )
 
-// mayStart says why stored must not be started against the quorum's record, or
-// nil. Older metadata makes mfsmaster delete the chunks it doesn't know.
+// checkStartable returns an error if the stored metadata must not be started, given the quorum's version record. With
+// older metadata, mfsmaster would delete the chunks that it does not know.
 func mayStart(stored files.Stored, spec resources.MasterSpecSpec) error {
 	switch {
 	case stored.Version == 0 && !stored.New:
-		return errors.New("there is no metadata that could be loaded: `antlerctl metadata sources` shows what other places hold")
+		return errors.New("there is no metadata to load: run `antlerctl metadata sources` to list other copies")
 	case stored.Problem != "":
-		return fmt.Errorf("mfsmaster can't start from the metadata here: %s: `antlerctl metadata sources` shows what other places hold", stored.Problem)
+		return fmt.Errorf("mfsmaster cannot load the metadata on this replica: %s: run `antlerctl metadata sources` to list other copies", stored.Problem)
 	case spec.MetadataID != 0 && stored.ID != 0 && stored.ID != spec.MetadataID:
-		return fmt.Errorf("the metadata here is another file system's (id %016X, the cluster served %016X): it is not started: `antlerctl metadata sources` shows what other places hold", stored.ID, spec.MetadataID)
+		return fmt.Errorf("the metadata on this replica belongs to another file system (ID %016X, the cluster has served %016X), so mfsmaster is not started: run `antlerctl metadata sources` to list other copies", stored.ID, spec.MetadataID)
 	case stored.Version < spec.MinMetaVersion:
-		return fmt.Errorf("the metadata here ends at version %d, the cluster has served version %d: starting it would destroy newer data: `antlerctl metadata sources` shows what other places hold", stored.Version, spec.MinMetaVersion)
+		return fmt.Errorf("the metadata on this replica ends at version %d, but the cluster has served version %d, so starting it would destroy newer data: run `antlerctl metadata sources` to list other copies", stored.Version, spec.MinMetaVersion)
 	}
 
 	return nil

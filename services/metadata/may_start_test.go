@@ -15,25 +15,25 @@ func TestMayStart(t *testing.T) {
 		spec   resources.MasterSpecSpec
 		want   string
 	}{
-		"the first start":     {stored: files.Stored{New: true}},
-		"as far as served":    {stored: files.Stored{Version: 50, ID: 7}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}},
-		"further than served": {stored: files.Stored{Version: 51, ID: 7}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}},
-		"no complete file yet names an id": {
+		"first start":             {stored: files.Stored{New: true}},
+		"at the served version":   {stored: files.Stored{Version: 50, ID: 7}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}},
+		"past the served version": {stored: files.Stored{Version: 51, ID: 7}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}},
+		"no complete file has an ID yet": {
 			stored: files.Stored{New: true, Version: 50}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7},
 		},
-		"nothing there": {want: "no metadata"},
+		"no metadata": {want: "no metadata"},
 		"older than served": {
 			stored: files.Stored{Version: 49, ID: 7}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "ends at version 49",
 		},
-		"empty where something was served": {
+		"empty although data was served": {
 			stored: files.Stored{New: true}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "ends at version 0",
 		},
 		"changes are missing": {
 			stored: files.Stored{Version: 60, ID: 7, Problem: "the changes 60 to 69 are missing"},
-			spec:   resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "the changes 60 to 69 are missing: `antlerctl metadata sources`",
+			spec:   resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "the changes 60 to 69 are missing: run `antlerctl metadata sources`",
 		},
-		"another file system's": {
-			stored: files.Stored{Version: 90, ID: 8}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "another file system's",
+		"different file system": {
+			stored: files.Stored{Version: 90, ID: 8}, spec: resources.MasterSpecSpec{MinMetaVersion: 50, MetadataID: 7}, want: "belongs to another file system",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// patient goes on waiting for an answer that is late, where a new question would stand
-// behind all that clients have asked meanwhile: a master whose disk is slow would never
-// be heard.
+// pendingProbe keeps a probe in flight across timeouts. A new probe would queue behind all client requests received in
+// the meantime, so a master with a slow disk would never be seen to respond.
 type patient struct {
-	// pid is the process that was asked: what it says is not the next one's word.
+	// pid is the probed process. Its response must not be attributed to its successor.
 	pid     int
 	pending <-chan answer
 	cancel  context.CancelFunc
@@ -23,8 +22,8 @@ type answer struct {
 	err  error
 }
 
-// probe asks the process, or waits on: the end of ctx ends the wait, and not the
-// question.
+// probe starts a probe of the process, or keeps waiting for the one in flight. Canceling ctx ends the wait but not the
+// probe.
 func (p *patient) probe(ctx context.Context, prober Prober, pid int) (Info, error) {
 	if p.pid != pid {
 		p.forget()
@@ -41,7 +40,7 @@ func (p *patient) probe(ctx context.Context, prober Prober, pid int) (Info, erro
 
 		return a.info, a.err
 	case <-ctx.Done():
-		return Info{}, fmt.Errorf("no answer yet: %w", ctx.Err())
+		return Info{}, fmt.Errorf("no response yet: %w", ctx.Err())
 	}
 }
 
@@ -58,10 +57,10 @@ func (p *patient) ask(ctx context.Context, prober Prober) {
 	}()
 }
 
-// whenListening asks a master that isn't listening yet until it is.
+// retryingProber retries a probe while the master refuses connections.
 type whenListening struct{ Prober }
 
-// listeningPoll is how often it is tried.
+// connectRetryInterval is the delay between those retries.
 const listeningPoll = 20 * time.Millisecond
 
 // Probe implements Prober.
@@ -83,7 +82,7 @@ func (w whenListening) Probe(ctx context.Context) (Info, error) {
 	}
 }
 
-// forget what was asked. When it returns nobody uses the prober.
+// discard cancels the probe in flight. Once it returns, the prober is no longer in use.
 func (p *patient) forget() {
 	if p.pending == nil {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// late is a master that answers when it is let.
+// slowProber responds only when the test sends a result.
 type late struct {
 	Prober
 
@@ -31,7 +31,7 @@ func (l *late) Probe(ctx context.Context) (Info, error) {
 	}
 }
 
-// soon is a context that has no time left for an answer.
+// canceledContext returns a context that is already canceled.
 func soon(t *testing.T) context.Context {
 	t.Helper()
 
@@ -62,10 +62,10 @@ func TestALateAnswerIsWaitedFor(t *testing.T) {
 
 	_, err = p.probe(t.Context(), l, 10)
 	require.ErrorContains(t, err, "connection reset")
-	require.Equal(t, 2, l.asked, "the next question is a new one")
+	require.Equal(t, 2, l.asked, "a new probe starts after a result")
 }
 
-// The last master's word would speak for data that the next one doesn't have.
+// The previous master's response would vouch for data that its successor does not have.
 func TestALateAnswerIsNotTheNextOnes(t *testing.T) {
 	l := &late{answers: make(chan error, 1)}
 
@@ -74,9 +74,9 @@ func TestALateAnswerIsNotTheNextOnes(t *testing.T) {
 	_, err := p.probe(soon(t), l, 10)
 	require.Error(t, err)
 
-	l.answers <- errors.New("the word of process 10")
+	l.answers <- errors.New("response from process 10")
 
-	// It has spoken, and nobody listened.
+	// The response has arrived, but has not been read.
 	a := <-p.pending
 	said := make(chan answer, 1)
 	said <- a
@@ -91,7 +91,7 @@ func TestALateAnswerIsNotTheNextOnes(t *testing.T) {
 	require.Equal(t, 2, l.asked)
 }
 
-// deaf is a master that listens after so many tries.
+// refusingProber refuses a number of connections before it responds.
 type deaf struct {
 	Prober
 
@@ -118,7 +118,7 @@ func TestAMasterThatStartsIsAskedUntilItListens(t *testing.T) {
 		require.EqualValues(t, 7, info.Chunks)
 		require.Equal(t, 10*listeningPoll, time.Since(begun))
 
-		// What it says then is what counts.
+		// Any other error is returned without a retry.
 		_, err = whenListening{&deaf{tries: 1, then: errors.New("version unknown")}}.Probe(t.Context())
 		require.ErrorContains(t, err, "version unknown")
 

@@ -17,30 +17,30 @@ import (
 	"antler/services/mfs/files"
 )
 
-// rebuildContainer is the name of the container in which mfsmaster only loads metadata.
+// rebuildContainer is the name of the container in which mfsmaster loads metadata without serving it.
 const rebuildContainer = "mfsmaster-restore"
 
-// Rebuilder has mfsmaster load what a restore has staged and write it anew, in a container of
-// its own that serves nobody and sees nothing else. So what it can't load is found out before
-// anything was touched.
+// Rebuilder runs mfsmaster to load the metadata that a restore has staged and to write a fresh dump. It uses a
+// separate container that serves no clients and sees no other data. Metadata that cannot be loaded is thus detected
+// before anything is modified.
 type Rebuilder struct {
 	State  state.State
 	Config *config.Config
-	// Stage is where the metadata is.
+	// Stage is the directory of the staged metadata.
 	Stage string
-	// Own gives a directory, and what is in it, to mfsmaster's user.
+	// Chown recursively makes mfsmaster's user the owner of a directory.
 	Own func(dir string) error
-	// Deadline for mfsmaster, which may have much to load.
+	// Timeout limits each run of mfsmaster, which may have a lot to load.
 	Deadline time.Duration
 	Now      func() time.Time
 }
 
-// Rebuild ends without an error when whole metadata of that version is staged.
+// Rebuild returns nil once a complete dump with the version and ID of want is staged.
 func (r *Rebuilder) Rebuild(ctx context.Context, want files.Stored) error {
 	for {
 		said, err := r.load(ctx)
 		if err != nil {
-			return fmt.Errorf("have mfsmaster load the copy: %w", err)
+			return fmt.Errorf("load the copy with mfsmaster: %w", err)
 		}
 
 		made, err := files.FinishRebuild(r.Stage)
@@ -51,22 +51,22 @@ func (r *Rebuilder) Rebuild(ctx context.Context, want files.Stored) error {
 		case made.Version == want.Version && made.ID == want.ID:
 			return nil
 		case made.Version > 0:
-			return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, and not version %d of %016X", made.Version, made.ID, want.Version, want.ID)
+			return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, instead of version %d of %016X", made.Version, made.ID, want.Version, want.ID)
 		}
 
-		// What would be done after a start that failed: see Disk.
+		// Apply the same repair as after a failed start (see Disk.Repair), and retry.
 		mended, err := files.IdleUnknownSessions(r.Stage)
 		if err != nil {
-			return fmt.Errorf("mend the copy: %w", err)
+			return fmt.Errorf("repair the copy: %w", err)
 		}
 
 		if mended == 0 {
-			return fmt.Errorf("mfsmaster can't load the copy: %s", said)
+			return fmt.Errorf("mfsmaster cannot load the copy: %s", said)
 		}
 	}
 }
 
-// load runs mfsmaster, and returns what it said last.
+// load runs mfsmaster and returns the last lines of its log.
 func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 	err = r.Own(r.Stage)
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Deadline)
 	defer cancel()
 
-	// One that antlerd left when it was restarted is another.
+	// A unique generation distinguishes this container from one left over from before a restart of antlerd.
 	generation := uint64(r.Now().UnixNano())
 	spec := resources.NewContainerSpec(rebuildContainer)
 	*spec.TypedSpec() = rebuildSpec(r.Config, r.Stage, generation)
@@ -87,7 +87,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 	}
 
 	if err != nil {
-		return "", fmt.Errorf("ask for its container: %w", err)
+		return "", fmt.Errorf("create the container spec: %w", err)
 	}
 
 	defer func() { err = errors.Join(err, r.withdraw(context.WithoutCancel(ctx))) }()
@@ -104,13 +104,13 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 			return last.Generation == generation && !last.Running, nil
 		}))
 	if err != nil {
-		return "", fmt.Errorf("wait for its end (%s): %w", last.State(), err)
+		return "", fmt.Errorf("wait for the container to exit (%s): %w", last.State(), err)
 	}
 
 	return lastWords(last.LogPath), nil
 }
 
-// withdraw the wish for a container, if there is one.
+// removeSpec removes the container spec, if it exists.
 func (r *Rebuilder) withdraw(ctx context.Context) error {
 	err := r.State.Destroy(ctx, resources.NewContainerSpec(rebuildContainer).Metadata())
 	if state.IsNotFoundError(err) {
@@ -120,7 +120,7 @@ func (r *Rebuilder) withdraw(ctx context.Context) error {
 	return err
 }
 
-// rebuildSpec is mfsmaster's container with another directory, and no hurry.
+// rebuildSpec is masterSpec with the staging directory as its data path, no spare, and default priorities.
 func rebuildSpec(cfg *config.Config, stage string, generation uint64) resources.ContainerSpecSpec {
 	spec := masterSpec(cfg, generation)
 	spec.Args = []string{"/usr/sbin/mfsmaster", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "restore"}
@@ -132,7 +132,7 @@ func rebuildSpec(cfg *config.Config, stage string, generation uint64) resources.
 	return spec
 }
 
-// lastWords are the last lines of a log: mfsmaster names the reason, and then that it gives up.
+// logTail returns the last lines of a log. mfsmaster logs the cause of a failure shortly before its final line.
 func lastWords(path string) string {
 	const lines = 3
 

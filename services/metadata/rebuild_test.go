@@ -23,9 +23,9 @@ func TestRebuild(t *testing.T) {
 		made uint64
 		want string
 	}{
-		"mfsmaster loads it":               {50, ""},
-		"mfsmaster reaches less":           {40, "mfsmaster reached version 40"},
-		"mfsmaster can't make sense of it": {0, "mfsmaster can't load the copy: sessions: ok; hole in change files; restore failed"},
+		"success":       {50, ""},
+		"lower version": {40, "mfsmaster reached version 40"},
+		"load fails":    {0, "mfsmaster cannot load the copy: sessions: ok; hole in change files; restore failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st, stage := state.WrapCore(namespaced.NewState(inmem.Build)), t.TempDir()
@@ -50,12 +50,12 @@ func TestRebuild(t *testing.T) {
 			}
 
 			_, err = st.Get(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata())
-			require.True(t, state.IsNotFoundError(err), "nothing of it stays")
+			require.True(t, state.IsNotFoundError(err), "the container spec is removed")
 		})
 	}
 }
 
-// runOnce is containerd, and the program that the first container is for.
+// runOnce simulates the containers service: it runs program for the first container spec, and reports the exit.
 func runOnce(t *testing.T, st state.State, program func()) {
 	asked, err := st.WatchFor(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata(), state.WithEventTypes(state.Created))
 	if err != nil {
@@ -74,7 +74,7 @@ func runOnce(t *testing.T, st state.State, program func()) {
 	*status.TypedSpec() = resources.ContainerStatusSpec{Generation: spec.TypedSpec().Generation, LogPath: log}
 
 	if err = st.Create(t.Context(), status); err != nil {
-		t.Errorf("tell of the container's end: %v", err)
+		t.Errorf("report the container's exit: %v", err)
 	}
 }
 

@@ -15,11 +15,10 @@ import (
 	"antler/services/mfs/files"
 )
 
-// StagePath is where a restore gathers what it will start from, before anything
-// else is touched.
+// StagePath is where a restore stages its metadata before it modifies anything else.
 const StagePath = constants.StateDir + "/restore"
 
-// HostPlaces are the places of this node that may hold metadata.
+// HostPaths returns the paths on this node that may hold metadata.
 func HostPlaces(node string, backup config.Backup) files.Paths {
 	places := files.Paths{
 		Node: node, Data: DataPath, SavedIn: constants.MetadataPath,
@@ -33,7 +32,7 @@ func HostPlaces(node string, backup config.Backup) files.Paths {
 	return places
 }
 
-// HostAside saves the metadata of this node's replica where it can't be mounted.
+// HostExporter returns the ReplicaExporter for this node's replica.
 func HostAside(node, device string) *Aside {
 	return &Aside{
 		Device: device, Data: strings.TrimPrefix(DataPath, constants.MetadataPath),
@@ -43,18 +42,18 @@ func HostAside(node, device string) *Aside {
 
 // Install implements Disk.
 func (HostDisk) Install(want files.Stored, epoch uint64) error {
-	// What is put aside should be whole. But a restore needs nothing of it.
+	// Try to complete the changelog that is moved aside. The restore does not need it, so errors are ignored.
 	_ = errors.Join(files.FlushChangelog(DataPath), files.ReplayJournal(DataPath))
 
 	return files.Install(StagePath, DataPath, want, epoch)
 }
 
-// HostRebuilder has mfsmaster load what a restore on this host has staged.
-func HostRebuilder(st state.State, cfg *config.Config, deadline time.Duration) *Rebuilder {
-	return &Rebuilder{State: st, Config: cfg, Stage: StagePath, Own: giveToMFS, Deadline: deadline, Now: time.Now}
+// HostRebuilder returns the Rebuilder for metadata staged on this host.
+func HostRebuilder(st state.State, cfg *config.Config, timeout time.Duration) *Rebuilder {
+	return &Rebuilder{State: st, Config: cfg, Stage: StagePath, Own: giveToMFS, Deadline: timeout, Now: time.Now}
 }
 
-// giveToMFS makes a directory, and what is in it, mfsmaster's own.
+// chownToMFS recursively makes mfsmaster's user the owner of a directory.
 func giveToMFS(dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {

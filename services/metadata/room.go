@@ -13,21 +13,19 @@ import (
 	"antler/api/resources"
 )
 
-const (
-	// freeStep is what the free room is told in steps of.
-	freeStep = 1 << 20
-)
+// freeStep is the granularity of the reported free space.
+const freeStep = 1 << 20
 
-// room is what was removed from the replica's file system to make some.
+// pruneResult is the result of Disk.Prune.
 type room struct {
 	removed string
 	err     error
 }
 
-// examine looks whether the replica's file system can hold what mfsmaster is about to
-// write; it doesn't look itself. wait is set where it can't.
+// checkDisk verifies that the replica's file system is healthy and has space for mfsmaster's next writes, which
+// mfsmaster does not check itself. If not, it returns a nonzero wait.
 func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
-	// What is removed from now on isn't in what is free.
+	// Check this first: space that a prune frees from now on is not included in free.
 	makes := m.makesRoom()
 
 	free, err := m.Disk.Healthy()
@@ -37,7 +35,7 @@ func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
 		return m.Timing.ProbeInterval, err
 	}
 
-	// It comes between two looks, and the changelog must have room beside it.
+	// A dump can happen between two checks, and the changelog needs space in addition to it.
 	if !m.frozen {
 		m.nextDump = m.Disk.NextDump()
 	}
@@ -49,7 +47,7 @@ func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
 		makes = m.tidy(beside) || makes
 	}
 
-	// The changelog can go on meanwhile.
+	// While a prune is running, the master may continue as long as the changelog itself has space.
 	if beside < constants.MinReplicaFree && (!makes || free < constants.MinReplicaFree) {
 		return m.waitForRoom(ctx)
 	}
@@ -61,7 +59,8 @@ func (m *master) examine(ctx context.Context) (wait time.Duration, err error) {
 	return 0, nil
 }
 
-// tidy begins to make room before anybody has to: once each time that less is free than before.
+// pruneIfLow starts a prune when free space is low, before an operator has to act, and again whenever free space has
+// fallen since then. It reports whether it did.
 func (m *master) tidy(free uint64) bool {
 	if free >= constants.LowReplicaFree {
 		m.low = false
@@ -79,7 +78,8 @@ func (m *master) tidy(free uint64) bool {
 	return true
 }
 
-// waitForRoom without a master, which would acknowledge what it can't write down.
+// waitForSpace keeps the master stopped until space is available, because it would acknowledge changes that it cannot
+// write.
 func (m *master) waitForRoom(ctx context.Context) (time.Duration, error) {
 	if m.status.Phase != resources.MasterPhaseFull {
 		err := errors.Join(m.kill(ctx), m.unwant(ctx))
@@ -88,10 +88,10 @@ func (m *master) waitForRoom(ctx context.Context) (time.Duration, error) {
 		}
 
 		m.status.Phase, m.status.Answering = resources.MasterPhaseFull, false
-		m.emit(events.MetadataFull, "the replica's file system is full: mfsmaster is stopped")
+		m.emit(events.MetadataFull, "stopped mfsmaster: the replica's file system is full")
 	}
 
-	m.status.Error = fmt.Sprintf("the replica's file system is full (%d MiB are left beside the next dump of the metadata): remove %s/saved-* and what else doesn't belong there; service goes on by itself with %d MiB",
+	m.status.Error = fmt.Sprintf("the replica's file system is full (%d MiB free after the next metadata dump): remove %s/saved-* and any other files that do not belong there; service resumes automatically at %d MiB",
 		m.status.ReplicaFree>>20, constants.MetadataPath, constants.MinReplicaFree>>20)
 
 	over, err := m.over()
@@ -102,8 +102,8 @@ func (m *master) waitForRoom(ctx context.Context) (time.Duration, error) {
 	return m.Timing.ProbeInterval, err
 }
 
-// makeRoom removes what mfsmaster left and doesn't need, unless that is under way. It reads and flushes what is on
-// the replica, and who looks after mfsmaster must not wait for a disk: it may hang.
+// startPrune removes files that mfsmaster no longer needs, unless a prune is already running. It runs in the
+// background because it reads and syncs files on the replica, and supervision must not block on a disk that may hang.
 func (m *master) makeRoom(running bool) {
 	if m.makesRoom() {
 		return
@@ -118,7 +118,7 @@ func (m *master) makeRoom(running bool) {
 	}()
 }
 
-// makesRoom reports whether that is under way, and tells what came of it when it has ended.
+// pruning reports whether a prune is running. If one has just finished, it emits the result.
 func (m *master) makesRoom() bool {
 	if m.room == nil {
 		return false
@@ -129,11 +129,11 @@ func (m *master) makesRoom() bool {
 		m.room = nil
 
 		if made.removed != "" {
-			m.emit(events.MetadataRoomMade, "%s were removed: the replica's file system is nearly full", made.removed)
+			m.emit(events.MetadataRoomMade, "the replica's file system is nearly full: removed %s", made.removed)
 		}
 
 		if made.err != nil {
-			m.logger.Warn("make room on the replica", zap.Error(made.err))
+			m.logger.Warn("failed to free space on the replica", zap.Error(made.err))
 		}
 	default:
 	}

@@ -15,56 +15,56 @@ import (
 // Container is the name of mfsmaster's container.
 const Container = "mfsmaster"
 
-// DataPath is the master's data directory, under the same name on this host and
-// in its container.
+// DataPath is the master's data directory. The path is the same on the host and in the container.
 const DataPath = constants.MetadataPath + "/mfs"
 
-// masterSpec is mfsmaster's container. Only its data path is writable: what it
-// dumps elsewhere in distress ends with the container and can't come back as
-// newer metadata.
+// masterSpec returns the spec of mfsmaster's container. Only the data path is writable: an emergency dump written
+// elsewhere disappears with the container and cannot be mistaken for newer metadata later.
+//
+// The arguments, environment, mounts and rendered files are part of the container digest. Changing a single byte
+// restarts mfsmaster on upgrade.
 func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSpec {
 	return resources.ContainerSpecSpec{
-		// -a restores from changelogs whatever a crash left.
+		// -a recovers from the changelogs after a crash.
 		Args: []string{"/usr/sbin/mfsmaster", "-f", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "start"},
 		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+constants.LeasePath, heapSteps),
 		Files: map[string]resources.ContainerFile{
-			// Read before it becomes mfs, and after.
+			// mfsmaster reads these both before and after it switches to the user mfs.
 			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath), Owner: constants.MFSUser},
 			"mfs/mfsexports.cfg":  {Content: Exports(cfg.Cluster), Owner: constants.MFSUser},
 			"mfs/mfstopology.cfg": {World: true},
 		},
 		Mounts: []resources.ContainerMount{
-			// The container is made before the replica is mounted.
+			// The container is created before the replica is mounted.
 			{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true},
 			{Source: filepath.Dir(constants.LeasePath), Destination: filepath.Dir(constants.LeasePath), ReadOnly: true},
 		},
 		Capabilities: []string{"CAP_SYS_NICE"},
-		// Its controller decides.
+		// MasterController decides on restarts.
 		Restart:         false,
 		RestartOnChange: true,
 		Generation:      generation,
 		StopTimeout:     stopSeconds,
 		Spare:           true,
-		// Every client waits for it, and it is one thread.
+		// mfsmaster is single-threaded, and every client waits for it.
 		Nice: masterNice,
-		// It looks after chunks 50 times a second, and polls for 10 ms.
+		// mfsmaster runs chunk maintenance 50 times a second, and polls with a 10 ms timeout.
 		TimerSlack:  10 * time.Millisecond,
 		OOMScoreAdj: -800,
 	}
 }
 
-// stopSeconds that mfsmaster has to save its metadata; see StopDeadline in the
-// table of times.
+// stopSeconds is how long mfsmaster has to save its metadata when it stops: see timing.Timing.StopDeadline.
 const stopSeconds = 10
 
 const masterNice = -10
 
-// heapSteps has glibc grow mfsmaster's heap by 32 MiB at a time, so that the kernel can give it huge pages. In steps of
-// 128 KiB its charts alone are thousands of page faults, while clients wait for its start.
+// heapSteps makes glibc grow mfsmaster's heap in steps of 32 MiB, so that the kernel can use huge pages. With steps of
+// 128 KiB, its charts alone cause thousands of page faults while clients wait for it to start.
 const heapSteps = "GLIBC_TUNABLES=glibc.malloc.top_pad=33554432"
 
-// masterEnv loads the libraries of image/preload into mfsmaster. The one that flushes for it is left out where nothing is
-// flushed, and comes last: its poll calls no other library's.
+// masterEnv preloads the libraries of image/preload into mfsmaster. The group commit library is omitted if the
+// changelog is not synced. It must come last, because its poll does not chain to another library's.
 func masterEnv(cluster config.Cluster) []string {
 	libraries := "LD_PRELOAD=/usr/lib/antler/tables.so:/usr/lib/antler/headstart.so:/usr/lib/antler/lease.so"
 
@@ -76,8 +76,8 @@ func masterEnv(cluster config.Cluster) []string {
 }
 
 func masterSettings(cluster config.Cluster, data string) string {
-	// Mode 2 flushes the changelog before a client is answered; 0 does so in
-	// the background, and a power cut loses what was acknowledged since.
+	// Mode 2 syncs the changelog before replying to a client. Mode 0 writes it in the background, so a power cut loses
+	// recently acknowledged changes.
 	mode := "2"
 	if cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut {
 		mode = "0"
@@ -92,19 +92,17 @@ func masterSettings(cluster config.Cluster, data string) string {
 		{"EXPORTS_FILENAME", "/etc/mfs/mfsexports.cfg"},
 		{"TOPOLOGY_FILENAME", "/etc/mfs/mfstopology.cfg"},
 		{"LOCK_MEMORY", "0"},
-		// As its container was started; -19, the default, would starve the node's
-		// own supervision.
+		// Keep the container's priority. The default, -19, would starve the node's own supervision.
 		{"NICE_LEVEL", strconv.Itoa(masterNice)},
-		// The score is set from outside.
+		// The container spec sets the OOM score.
 		{"DISABLE_OOM_KILLER", "0"},
 		{"CHANGELOG_SAVE_MODE", mode},
-		// A week of changelogs, one an hour, for as long as there is room: see files.MakeRoom.
+		// Keep a week of hourly changelogs, space permitting: see files.Prune.
 		{"BACK_LOGS", "168"},
 		{"BACK_META_KEEP_PREVIOUS", "2"},
 		{"AUTH_CODE", cluster.ChunkserverSecret},
-		// What a fault left with a copy too few is found by a walk over all chunks,
-		// which by default takes at least 300 s. That is how long a chunk has one copy
-		// after a master was killed while it was made.
+		// mfsmaster finds under-replicated chunks by a scan of all chunks, which takes at least 300 s by default. A
+		// chunk has a single copy for that long if the master was killed while creating it.
 		{"CHUNKS_LOOP_MIN_TIME", "60"},
 	} {
 		fmt.Fprintf(&b, "%s = %s\n", line[0], line[1])
@@ -113,10 +111,9 @@ func masterSettings(cluster config.Cluster, data string) string {
 	return b.String()
 }
 
-// Exports renders mfsexports.cfg. It depends on the cluster section alone, so it
-// is the same on every node: a session is resumed only if it is. For the same reason
-// it says nothing of single nodes, which come and go: antlerd's own mounts, which have
-// the admin flag, are told by their password.
+// Exports renders mfsexports.cfg. A client session resumes only if the exports are unchanged, so they depend only on
+// the cluster section and are identical on every node. For the same reason they name no individual nodes, which can be
+// added and removed: antlerd's own mounts, which have the admin flag, are identified by their password.
 func Exports(cluster config.Cluster) string {
 	var b strings.Builder
 
@@ -128,8 +125,8 @@ func Exports(cluster config.Cluster) string {
 	return b.String()
 }
 
-// clientNetworks are where mounts come from. The serving node may reach its own floating
-// address from that very address.
+// clientNetworks returns the source addresses that may mount. They include the floating addresses, because the active
+// node may use one as the source address when it connects to it.
 func clientNetworks(cluster config.Cluster) []string {
 	var out []string
 

@@ -31,12 +31,12 @@ func TestOnlyAntlerdMountsWithTheAdminFlag(t *testing.T) {
 
 		require.Equal(t, admin, strings.Contains(line, "password=antlerd"), line)
 		require.Equal(t, !admin, strings.Contains(line, "password=everybody"), line)
-		require.NotContains(t, line, "fd00", "MooseFS speaks IPv4 only")
+		require.NotContains(t, line, "fd00", "MooseFS supports only IPv4")
 	}
 }
 
-// A session is resumed after a failover only if the exports are the same. Nodes get a changed
-// configuration one after the other.
+// A session resumes after a failover only if the exports are identical, and nodes receive a new configuration one at a
+// time.
 func TestExportsStayTheSameWhenNodesComeAndMove(t *testing.T) {
 	more := cluster()
 	more.Nodes[0].Address = netip.MustParseAddr("10.0.0.7")
@@ -66,7 +66,7 @@ func TestSaveModeFollowsDurability(t *testing.T) {
 func TestMasterWritesNowhereButItsDataPath(t *testing.T) {
 	spec := masterSpec(&config.Config{Cluster: cluster()}, 1)
 
-	// Below it, mfs owns nothing but the data path.
+	// Below this mount, mfs owns only the data path.
 	require.Equal(t, resources.ContainerMount{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true}, spec.Mounts[0])
 
 	for _, other := range spec.Mounts[1:] {

@@ -13,7 +13,7 @@ import (
 	"antler/api/resources"
 )
 
-// SpecController says whether mfsmaster should run on this node.
+// SpecController decides whether mfsmaster should run on this node.
 type SpecController struct{}
 
 // Name implements controller.Controller.
@@ -86,8 +86,8 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 	}
 }
 
-// expectedChunkservers is how many of the cluster's chunkservers there should be before
-// anybody writes.
+// expectedChunkservers returns how many chunkservers should be connected before clients write: one per copy, but no
+// more than there are live chunkserver nodes.
 func expectedChunkservers(who *resources.AuthorityStatusSpec, copies int) int {
 	alive := 0
 
@@ -100,10 +100,9 @@ func expectedChunkservers(who *resources.AuthorityStatusSpec, copies int) int {
 	return min(alive, copies)
 }
 
-// wantedMaster is the whole decision. A switchover stops the master cleanly;
-// everything else that takes the right to serve away kills it. before is the last
-// decision, nil after a start of antlerd. It reports false while too little is
-// known to decide: what runs goes on.
+// wantedMaster decides the MasterSpec. A switchover stops the master cleanly; any other loss of the right to serve
+// kills it. before is the previous decision, or nil after antlerd starts. It returns false while too little is known
+// to decide, which leaves a running master alone.
 func wantedMaster(who *resources.AuthorityStatusSpec, replica *resources.ReplicaStatusSpec, before *resources.MasterSpecSpec) (resources.MasterSpecSpec, bool) {
 	spec := resources.MasterSpecSpec{
 		Epoch:          who.Epoch,
@@ -115,7 +114,7 @@ func wantedMaster(who *resources.AuthorityStatusSpec, replica *resources.Replica
 	}
 
 	switch {
-	// What runs may have a lease from before.
+	// A running master may still have a lease from the previous antlerd process.
 	case who.Starting:
 		return spec, false
 	case !who.IsHolder || !who.LeaseValid:
@@ -130,9 +129,8 @@ func wantedMaster(who *resources.AuthorityStatusSpec, replica *resources.Replica
 	running := before != nil && before.Run && before.Epoch == who.Epoch
 
 	switch {
-	// The kernel hasn't told yet, or the replica's role not yet been put down to
-	// this epoch: so it is for a moment after a start of antlerd, when a master
-	// may serve from before.
+	// The kernel has not reported the replica's state yet, or its role has not been attributed to this epoch. This
+	// happens briefly after antlerd starts, when an earlier master may still be serving.
 	case replica.Phase == resources.ReplicaPhaseUnknown,
 		!running && replica.Usable() && !replica.ReadyFor(who.Epoch):
 		return spec, false

@@ -18,10 +18,10 @@ func TestExpectedChunkservers(t *testing.T) {
 
 	assert.Equal(t, 1, expectedChunkservers(&who, 1))
 	assert.Equal(t, 2, expectedChunkservers(&who, 2))
-	assert.Equal(t, 2, expectedChunkservers(&who, 3), "the third copy has nowhere to go")
+	assert.Equal(t, 2, expectedChunkservers(&who, 3), "there is no chunkserver for the third copy")
 
 	who.Members[0].Alive = false
-	assert.Equal(t, 1, expectedChunkservers(&who, 2), "who is dead is not waited for")
+	assert.Equal(t, 1, expectedChunkservers(&who, 2), "chunkservers on unreachable nodes are skipped")
 }
 
 func TestWantedMaster(t *testing.T) {
@@ -48,7 +48,7 @@ func TestWantedMaster(t *testing.T) {
 	}
 
 	secondary := but(func(r *resources.ReplicaStatusSpec) { r.Role = resources.RoleSecondary })
-	// So it is for a moment after a start of antlerd on a serving node.
+	// This state occurs briefly after antlerd starts on the active node.
 	adopted := but(func(r *resources.ReplicaStatusSpec) { r.Epoch = 0 })
 	untold := resources.ReplicaStatusSpec{}
 	diskless := but(func(r *resources.ReplicaStatusSpec) { r.Disk = "Diskless" })
@@ -70,24 +70,24 @@ func TestWantedMaster(t *testing.T) {
 	}{
 		{"granted and promoted", holder, ready, nil, true, true, resources.StopKill},
 		{"granted, not yet promoted", holder, secondary, nil, true, false, resources.StopKill},
-		{"it serves", holder, ready, running, true, true, resources.StopKill},
-		{"the lease is lost", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), ready, running, true, false, resources.StopKill},
-		{"another holds", with(func(w *resources.AuthorityStatusSpec) { w.IsHolder = false }), ready, running, true, false, resources.StopKill},
+		{"already serving", holder, ready, running, true, true, resources.StopKill},
+		{"lease lost", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), ready, running, true, false, resources.StopKill},
+		{"another node is the holder", with(func(w *resources.AuthorityStatusSpec) { w.IsHolder = false }), ready, running, true, false, resources.StopKill},
 		{"switchover", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n2" }), ready, running, true, false, resources.StopClean},
-		{"this node goes down", with(func(w *resources.AuthorityStatusSpec) { w.Leaving = true }), ready, running, true, false, resources.StopClean},
+		{"node is shutting down", with(func(w *resources.AuthorityStatusSpec) { w.Leaving = true }), ready, running, true, false, resources.StopClean},
 		{"switchover to this node", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n1" }), ready, running, true, true, resources.StopKill},
 
-		{"antlerd starts: the lease isn't known", with(func(w *resources.AuthorityStatusSpec) { w.Starting, w.LeaseValid = true, false }), ready, nil, false, false, ""},
-		{"antlerd starts: the kernel hasn't told", holder, untold, nil, false, false, ""},
-		{"antlerd starts: the epoch of the replica isn't known", holder, adopted, nil, false, false, ""},
-		{"antlerd starts: no lease any more", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), untold, nil, true, false, resources.StopKill},
+		{"antlerd starting: lease unknown", with(func(w *resources.AuthorityStatusSpec) { w.Starting, w.LeaseValid = true, false }), ready, nil, false, false, ""},
+		{"antlerd starting: replica state unknown", holder, untold, nil, false, false, ""},
+		{"antlerd starting: replica epoch unknown", holder, adopted, nil, false, false, ""},
+		{"antlerd starting: lease expired", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), untold, nil, true, false, resources.StopKill},
 
-		{"frozen for the quorum's word", holder, frozen, running, true, true, resources.StopKill},
+		{"suspended for fencing", holder, frozen, running, true, true, resources.StopKill},
 		{"suspended for another reason", holder, suspended, running, true, false, resources.StopKill},
-		{"the disk failed", holder, diskless, running, true, false, resources.StopKill},
+		{"disk failed", holder, diskless, running, true, false, resources.StopKill},
 		{"no longer primary", holder, secondary, running, true, false, resources.StopKill},
-		{"trouble with the peer", holder, complaining, running, true, true, resources.StopKill},
-		{"the next epoch on the same node", holder, ready, runningBefore, true, true, resources.StopKill},
+		{"peer error", holder, complaining, running, true, true, resources.StopKill},
+		{"next epoch on the same node", holder, ready, runningBefore, true, true, resources.StopKill},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, decided := wantedMaster(&c.who, &c.replica, c.before)

@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Places in ext4's superblock, from the kernel's documentation: it is at byte
-// 1024 of the device, its numbers are little-endian.
+// Offsets and values in the ext4 superblock, from the kernel's documentation. The superblock starts at byte 1024 of
+// the device, and its fields are little-endian.
 const (
 	superOffset = 1024
 	superMagic  = 0xEF53
@@ -21,12 +21,12 @@ const (
 	stateErrors = 2
 )
 
-// superblock is what matters of it.
+// superblock holds the fields of the ext4 superblock that Antler uses.
 type superblock struct {
-	// ext4 is false for anything else.
+	// ext4 is false if the device holds anything else.
 	ext4   bool
 	faulty bool
-	// used: it was mounted at some time.
+	// used is set if the file system has ever been mounted.
 	used bool
 }
 

@@ -12,8 +12,7 @@ import (
 	"antler/api/resources"
 )
 
-// supervise asks the master, and restarts it when it has ended or doesn't
-// answer.
+// supervise probes the master, and restarts it if it has exited or is unresponsive.
 func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	current := m.running.Generation == m.generation
 
@@ -21,39 +20,38 @@ func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) 
 	case m.running.Running && current:
 		return m.ask(ctx, spec)
 	case current && m.status.Phase != resources.MasterPhaseRecovering && m.status.Phase != resources.MasterPhaseRestarting:
-		m.emit(events.MetadataMasterStopped, "mfsmaster ended: `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
+		m.emit(events.MetadataMasterStopped, "mfsmaster exited: see `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
 		m.stumbled = m.status.Phase == resources.MasterPhaseStarting
 
-		return m.restart(ctx, "mfsmaster ended")
+		return m.restart(ctx, "mfsmaster exited")
 	case current && m.ended():
 		m.stumbled = true
 
-		return m.restart(ctx, "mfsmaster ended while starting")
+		return m.restart(ctx, "mfsmaster exited during startup")
 	case m.running.Busy && m.Now().Sub(m.started) > m.Timing.ContainerDeadline:
 		return m.abandon(ctx, m.unmade())
 	case !m.running.Busy && m.Now().Sub(m.started) > m.Timing.StartDeadline:
 		return m.restart(ctx, "mfsmaster's container did not start: "+m.running.Error)
 	}
 
-	// The container's status wakes us.
+	// A change of the container status triggers the next pass sooner.
 	return time.Second, nil
 }
 
-// ended reports whether the container of this generation has run and is over.
+// exited reports whether the container has run and exited.
 func (m *master) ended() bool { return !m.running.Running && m.running.Digest != "" }
 
-// ask the master something over its own protocol.
+// checkHealth probes the running master and updates the status from its response.
 func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.announced != m.running.PID && m.status.Phase != resources.MasterPhaseServing {
-		// Its container may have taken long.
+		// Restart the startup timeout, because creating the container may have taken long.
 		m.announced, m.started = m.running.PID, m.Now()
-		m.emit(events.MetadataMasterStarted, "mfsmaster runs (process %d)", m.running.PID)
+		m.emit(events.MetadataMasterStarted, "mfsmaster started (PID %d)", m.running.PID)
 	}
 
-	// A restart in place stays one until the master answers: the address stays
-	// here meanwhile.
+	// An in-place restart keeps its phase until the master responds, so that the floating address stays on this node.
 	if m.status.Phase != resources.MasterPhaseServing && !m.begins() {
-		// It may have run for long, where a switchover was called off.
+		// After a canceled switchover, the master may have been running for a long time.
 		m.started = m.Now()
 
 		err := m.enter(ctx, resources.MasterPhaseStarting)
@@ -68,12 +66,12 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 	}
 
 	if info.MetaVersion < spec.MinMetaVersion {
-		return m.abandon(ctx, fmt.Errorf("mfsmaster loaded version %d, the cluster has served version %d: it would destroy newer data: `antlerctl metadata sources` shows what other places hold", info.MetaVersion, spec.MinMetaVersion))
+		return m.abandon(ctx, fmt.Errorf("mfsmaster loaded version %d, but the cluster has served version %d, so it would destroy newer data: run `antlerctl metadata sources` to list other copies", info.MetaVersion, spec.MinMetaVersion))
 	}
 
 	if m.status.Phase != resources.MasterPhaseServing {
 		m.answeredAt = m.Now()
-		m.emit(events.MetadataMasterAnswering, "mfsmaster %s answers, metadata version %d", info.Version, info.MetaVersion)
+		m.emit(events.MetadataMasterAnswering, "mfsmaster %s is responding at metadata version %d", info.Version, info.MetaVersion)
 	}
 
 	if m.Now().Sub(m.answeredAt) >= steadyAfter {
@@ -81,7 +79,7 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 	}
 
 	if m.failures > 0 {
-		m.logger.Info("mfsmaster answers again", zap.String("since", m.Activity(m.running.PID).Since(m.silent)))
+		m.logger.Info("mfsmaster is responding again", zap.String("since", m.Activity(m.running.PID).Since(m.silent)))
 	}
 
 	m.failures = 0
@@ -97,14 +95,13 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 	return m.Timing.ProbeInterval, nil
 }
 
-// admit lets clients' requests in once enough chunkservers are connected. Before that
-// MooseFS would make a new chunk with one copy, acknowledge what is written to it, and
-// think of the second copy a minute later.
+// admit allows client requests once enough chunkservers are connected, or after ChunkserverWait. With too few, MooseFS
+// would create a new chunk with one copy, acknowledge writes to it, and add the second copy a minute later.
 func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 	have, want := m.status.Chunkservers, spec.Chunkservers
 
-	// Until it has added up their space it tells all but root that there is none. The library that flushes for it sees to
-	// that without a wait (image/preload/src/groupcommit/space.c).
+	// Until mfsmaster has totaled the chunkservers' space, it reports "no space" to every user but root. The group
+	// commit library avoids that without a wait (image/preload/src/groupcommit/space.c), but only in safe mode.
 	uncounted := want > 0 && m.status.TotalSpace == 0 && !m.flushes()
 
 	if (have < want || uncounted) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
@@ -114,7 +111,7 @@ func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 	err := m.Door.Allow()
 	if err != nil {
 		if !m.stuck {
-			m.logger.Warn("clients may be kept out", zap.Error(err))
+			m.logger.Warn("failed to open the client gate; clients may be blocked", zap.Error(err))
 		}
 
 		m.stuck = true
@@ -123,31 +120,32 @@ func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 	}
 
 	m.holding = false
-	m.emit(events.MetadataClientsAdmitted, "%d chunkservers are connected, %d were waited for: clients' requests are let in", have, want)
+	m.emit(events.MetadataClientsAdmitted, "client requests are admitted: %d chunkservers connected, %d expected", have, want)
 
 	return m.Timing.ProbeInterval
 }
 
-// probe asks a master that starts in a way that costs it little, and hears of its first
-// answer at once: clients wait for that.
+// probe queries the master. A starting master is polled in a way that costs it little and detects its first response
+// immediately, because clients are waiting for it.
 func (m *master) probe(ctx context.Context) (Info, error) {
-	prober, wait := m.Prober, m.Timing.ProbeTimeout
+	prober, timeout := m.Prober, m.Timing.ProbeTimeout
 	if m.begins() {
-		prober, wait = whenListening{m.Prober}, startingWait
+		prober, timeout = whenListening{m.Prober}, startingWait
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	return m.patient.probe(ctx, prober, m.running.PID)
 }
 
-// begins reports whether the master runs and has yet to answer for the first time.
+// isStarting reports whether the master has yet to respond for the first time.
 func (m *master) begins() bool {
 	return m.status.Phase == resources.MasterPhaseStarting || m.status.Phase == resources.MasterPhaseRestarting
 }
 
-// unanswered counts: a master that has answered before has ProbesFailed tries.
+// probeFailed handles a failed probe. A master that has responded before is restarted after ProbesFailed consecutive
+// failures, or after slowMasterTimeout if it is slow rather than hung. Failures do not count while I/O is suspended.
 func (m *master) unanswered(ctx context.Context, err error) (time.Duration, error) {
 	if m.frozen {
 		m.status.Answering, m.failures, m.started = false, 0, m.Now()
@@ -167,7 +165,7 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 
 	if m.failures == 1 {
 		m.silentSince, m.silent = m.Now(), m.activity
-		m.emit(events.MetadataMasterSilent, "mfsmaster doesn't answer: %v", err)
+		m.emit(events.MetadataMasterSilent, "mfsmaster is not responding: %v", err)
 	}
 
 	switch {
@@ -177,9 +175,9 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 		return startingProbe, nil
 	}
 
-	why := fmt.Sprintf("mfsmaster did not answer %d times in a row: %s", m.failures, m.activity.Since(m.silent))
+	why := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.activity.Since(m.silent))
 
-	wait, err := m.restart(ctx, "mfsmaster runs and doesn't answer")
+	wait, err := m.restart(ctx, "mfsmaster is running but not responding")
 	if err == nil {
 		m.emit(events.MetadataMasterKilled, "%s", why)
 	}
@@ -187,9 +185,8 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 	return wait, err
 }
 
-// starting is a master that hasn't answered yet. It has StartDeadline, and
-// LoadDeadline as long as it is at work: the metadata of many files takes its time to
-// load, and a restart would only begin anew.
+// awaitStartup handles a master that has not responded yet. Its timeout is StartDeadline, extended to LoadDeadline
+// while it makes progress: the metadata of many files takes long to load, and a restart would begin from scratch.
 func (m *master) starting(ctx context.Context) (time.Duration, error) {
 	now := m.Now()
 	waited := now.Sub(m.started)
@@ -198,23 +195,23 @@ func (m *master) starting(ctx context.Context) (time.Duration, error) {
 	case waited < m.Timing.StartDeadline:
 		return startingProbe, nil
 	case !m.atWork(now):
-		return m.restart(ctx, fmt.Sprintf("mfsmaster did not answer within %s of its start", m.Timing.StartDeadline))
+		return m.restart(ctx, fmt.Sprintf("mfsmaster did not respond within %s of starting", m.Timing.StartDeadline))
 	case waited < m.Timing.LoadDeadline:
 		return startingProbe, nil
 	}
 
-	return m.abandon(ctx, fmt.Errorf("mfsmaster has been at work for %s since its start, and answers nothing: see `antlerctl logs mfsmaster`", m.Timing.LoadDeadline))
+	return m.abandon(ctx, fmt.Errorf("mfsmaster is still busy %s after starting and has not responded: see `antlerctl logs mfsmaster`", m.Timing.LoadDeadline))
 }
 
-// abandon the start: this node can't serve, another may.
+// abandon kills the master and reports that this node cannot serve, so that another node can take over.
 func (m *master) abandon(ctx context.Context, err error) (time.Duration, error) {
 	m.fail(err)
 
 	return 0, errors.Join(m.kill(ctx), m.unwant(ctx))
 }
 
-// atWork looks now and then whether the master has done anything since it was
-// looked at before.
+// makingProgress reports whether the master has done any work since the previous sample. It takes at most one sample
+// per loadCheckInterval.
 func (m *master) atWork(now time.Time) bool {
 	if now.Sub(m.lookedAt) < loadingLook {
 		return true
@@ -224,7 +221,7 @@ func (m *master) atWork(now time.Time) bool {
 	m.activity, m.lookedAt = m.Activity(m.running.PID), now
 
 	if first {
-		m.emit(events.MetadataMasterLoading, "mfsmaster still loads its metadata, %s after its start", now.Sub(m.started).Round(time.Second))
+		m.emit(events.MetadataMasterLoading, "mfsmaster is still loading its metadata %s after starting", now.Sub(m.started).Round(time.Second))
 
 		return true
 	}
@@ -232,7 +229,7 @@ func (m *master) atWork(now time.Time) bool {
 	return m.activity.WorkedSince(before)
 }
 
-// restart in place, as often as MaxRestarts.
+// restart kills the master for an in-place restart. After MaxRestarts consecutive restarts it fails the node instead.
 func (m *master) restart(ctx context.Context, why string) (time.Duration, error) {
 	err := m.kill(ctx)
 	if err != nil {
@@ -256,6 +253,6 @@ func (m *master) restart(ctx context.Context, why string) (time.Duration, error)
 		return 0, err
 	}
 
-	// It is started when its end is certain: see start.
+	// The new process starts once the old one has certainly exited: see start.
 	return killPoll, m.unwant(ctx)
 }

@@ -12,7 +12,7 @@ import (
 	"antler/services/mfs/files"
 )
 
-// takeOver does the next step towards a serving master.
+// takeOver performs the next step toward a serving master.
 func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.status.Epoch != spec.Epoch {
 		m.status.Epoch, m.status.Restarts, m.status.Error = spec.Epoch, 0, ""
@@ -53,8 +53,7 @@ func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (
 	return m.supervise(ctx, spec)
 }
 
-// mount checks and mounts the file system, after making it where the quorum has
-// consented and there is none.
+// mount checks and mounts the file system. If there is none and the quorum has consented, it formats the device first.
 func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) error {
 	there, err := m.Disk.HasFileSystem(spec.Device)
 	if err != nil {
@@ -62,7 +61,7 @@ func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) erro
 	}
 
 	if !there && !spec.Format {
-		return fmt.Errorf("%s holds no file system, though the cluster has been serving from one: its content is lost here", spec.Device)
+		return fmt.Errorf("%s has no file system, although the cluster has served from one: this replica's content is lost", spec.Device)
 	}
 
 	if !there {
@@ -91,20 +90,19 @@ func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) erro
 	}
 
 	m.status.Mounted, m.mountedHere = true, true
-	m.emit(events.MetadataMounted, "%s is checked and mounted", spec.Device)
+	m.emit(events.MetadataMounted, "checked and mounted %s", spec.Device)
 
 	return nil
 }
 
-// format finishes the first metadata and waits for the quorum to record it:
-// nothing is served before that.
+// format writes the initial metadata and waits for the quorum to record that. Nothing is served before then.
 func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) error {
 	if !m.status.Formatted {
 		made, err := m.firstContent(spec)
 
 		switch {
 		case err != nil && spec.MinMetaVersion > 0:
-			// It has no copy: another node may.
+			// This node has no staged copy to restore, but another node may.
 			m.fail(err)
 
 			return nil
@@ -120,29 +118,28 @@ func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) err
 	return m.enter(ctx, resources.MasterPhaseFormatting)
 }
 
-// firstContent is the empty metadata of a new cluster, or what a person restores:
-// only then has anything been served before.
+// writeInitialMetadata writes the empty metadata of a new cluster, or installs the metadata that an operator is
+// restoring. Only a restore has a nonzero MinMetaVersion.
 func (m *master) firstContent(spec *resources.MasterSpecSpec) (made string, err error) {
 	if spec.MinMetaVersion == 0 {
-		return "file system and empty metadata are made", m.Disk.Prepare(true)
+		return "created the file system and empty metadata", m.Disk.Prepare(true)
 	}
 
-	made = fmt.Sprintf("metadata version %d is restored", spec.MinMetaVersion)
+	made = fmt.Sprintf("restored metadata version %d", spec.MinMetaVersion)
 
 	return made, m.Disk.Install(files.Stored{Version: spec.MinMetaVersion, ID: spec.MetadataID}, spec.Forced)
 }
 
-// start looks at what would be loaded, and starts mfsmaster if that is at least
-// what the quorum knows to have been served. It does so after a takeover and for a
-// restart in place alike: what ran before may have been killed in either case.
+// start checks the stored metadata, and starts mfsmaster if it reaches the quorum's version record. Takeovers and
+// in-place restarts both use it, because in either case the previous process may have been killed.
 func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.running.Running && m.generation == 0 && m.running.PID != m.killed {
 		return m.adopt(ctx)
 	}
 
-	// After antlerd's start: a master that runs must not be interrupted by another.
-	// When a node boots nothing can run on what was mounted here, and containerd is
-	// not waited for.
+	// After a restart of antlerd, wait for the container inventory, so that a second master cannot disrupt a running
+	// one. If this process mounted the file system, as at boot, no master can be using it, so do not wait for
+	// containerd.
 	if !m.mountedHere && (!m.inventory.Complete || m.running.Unknown) {
 		return 0, nil
 	}
@@ -185,17 +182,17 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 		return 0, nil
 	}
 
-	// By a clock that is behind, what was written since would be locked until it isn't.
+	// With a clock that lags behind the metadata, recently written data would stay locked until the clock caught up.
 	last, err := m.Disk.LastTime()
 	if err != nil {
 		return 0, err
 	}
 
-	m.Heard("the last change of the metadata", last)
+	m.Heard("the last metadata change", last)
 
 	m.generation = max(m.generation, m.running.Generation) + 1
 
-	// A restart in place stays one until the master answers: see ask.
+	// An in-place restart keeps its phase until the master responds: see checkHealth.
 	if m.status.Phase != resources.MasterPhaseRestarting {
 		err = m.enter(ctx, resources.MasterPhaseRecovering)
 		if err != nil {
@@ -203,23 +200,22 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 		}
 	}
 
-	// The door may still be closed from a switchover, so that it is opened later in any
-	// case.
+	// Set gated even if DropRequests fails: the gate may still be closed from a switchover, so admit must open it.
 	m.holding, m.stuck = true, false
 
 	err = m.Door.DropRequests()
 	if err != nil {
-		m.logger.Warn("for a moment clients may write to one chunkserver only, or none", zap.Error(err))
+		m.logger.Warn("failed to block client requests; clients may briefly write to only one chunkserver, or to none", zap.Error(err))
 	}
 
 	return startingProbe, m.want(ctx)
 }
 
-// mend what the last start may have stumbled over.
+// repair fixes known defects of the metadata that may have caused the previous start to fail.
 func (m *master) mend() error {
 	what, err := m.Disk.Mend()
 	if err != nil {
-		return fmt.Errorf("mend the metadata: %w", err)
+		return fmt.Errorf("repair the metadata: %w", err)
 	}
 
 	m.stumbled = false
@@ -231,8 +227,8 @@ func (m *master) mend() error {
 	return nil
 }
 
-// over reports whether no mfsmaster runs, none is about to, and nothing is being removed: preparing its
-// directory beneath a live one would tear what that writes.
+// idle reports whether no mfsmaster is running or about to start, and no prune is in progress. Preparing the data
+// directory under a live mfsmaster would corrupt its writes.
 func (m *master) over() (bool, error) {
 	asked := m.generation > 0
 	if m.makesRoom() || m.running.Running || asked && (!m.running.Standby || m.running.StandbyGeneration != m.generation) {
@@ -241,15 +237,15 @@ func (m *master) over() (bool, error) {
 
 	alive, err := m.Killer.Alive(Container)
 	if err != nil {
-		return false, fmt.Errorf("look whether mfsmaster is gone: %w", err)
+		return false, fmt.Errorf("check whether mfsmaster has exited: %w", err)
 	}
 
 	return !alive, nil
 }
 
-// waitForEnd of what ran before, and for the replica, which what is to be cut off
-// would have to wait for. A container that is being made must not be ended either:
-// that would begin anew, and take as long.
+// awaitIdle waits for the previous mfsmaster to exit, and for the replica's I/O to resume, because truncating a torn
+// changelog would block until then. It does not interrupt a container that is being created: the retry would start
+// from scratch and take just as long.
 func (m *master) waitForEnd(ctx context.Context) (time.Duration, error) {
 	switch {
 	case m.frozen:
@@ -284,11 +280,11 @@ func (m *master) waitForEnd(ctx context.Context) (time.Duration, error) {
 		return m.abandon(ctx, m.unmade())
 	}
 
-	return m.restart(ctx, fmt.Sprintf("the last mfsmaster has not ended within %s", m.Timing.StartDeadline))
+	return m.restart(ctx, fmt.Sprintf("the previous mfsmaster did not exit within %s", m.Timing.StartDeadline))
 }
 
-// relieve a node on which mfsmaster hangs in the kernel, with a disk that answers nothing: it
-// can't give up what it holds, and the lease goes on.
+// selfFenceIfHung self-fences this node if the killed mfsmaster hangs in the kernel on an unresponsive disk. Such a
+// node cannot release the replica, and would keep renewing its lease.
 func (m *master) relieve() error {
 	if !m.running.Running || m.running.PID != m.killed {
 		return nil
@@ -299,27 +295,27 @@ func (m *master) relieve() error {
 		return err
 	}
 
-	return m.Relieve(fmt.Sprintf("mfsmaster (process %d) hangs in the kernel %s after SIGKILL, its state is %s", m.killed, killPatience, m.Activity(m.killed).Where()))
+	return m.Relieve(fmt.Sprintf("mfsmaster (PID %d) still hangs in the kernel %s after SIGKILL, in state %s", m.killed, killPatience, m.Activity(m.killed).Where()))
 }
 
-// unmade is why the start is abandoned where containerd answers nothing.
+// containerTimeoutError returns the error that abandons a start because containerd does not respond.
 func (m *master) unmade() error {
-	return fmt.Errorf("containerd has not made mfsmaster's container within %s: containerd's own log on this node says why", m.Timing.ContainerDeadline)
+	return fmt.Errorf("containerd did not create the mfsmaster container within %s: see containerd's log on this node", m.Timing.ContainerDeadline)
 }
 
-// adopt takes over a master that ran before antlerd did.
+// adopt takes over a master that was running before antlerd started.
 func (m *master) adopt(ctx context.Context) (time.Duration, error) {
 	m.generation, m.holding = m.running.Generation, false
 
 	err := m.Door.Allow()
 	if err != nil {
-		m.logger.Warn("clients may wait longer than they must", zap.Error(err))
+		m.logger.Warn("failed to open the client gate; clients may be delayed", zap.Error(err))
 	}
 
 	return startingProbe, m.want(ctx)
 }
 
-// want asks for the container to run.
+// requestStart writes a ContainerSpec that runs the container.
 func (m *master) want(ctx context.Context) error {
 	err := m.writeSpec(ctx, false)
 	if err != nil {
