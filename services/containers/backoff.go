@@ -8,7 +8,7 @@ const (
 	backoffMin = 100 * time.Millisecond
 	backoffMax = 5 * time.Second
 	// backoffResetAfter is how long a process must run to reset its crash backoff.
-	backoffForget = 10 * time.Second
+	backoffResetAfter = 10 * time.Second
 )
 
 // backoff is the delay before the next retry. It doubles from backoffMin to backoffMax.

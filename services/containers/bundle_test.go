@@ -20,10 +20,10 @@ func TestClearBundle(t *testing.T) {
 }
 
 // A file system mounted in the bundle must not be deleted.
-func TestClearBundleGoesNoDeeper(t *testing.T) {
+func TestClearBundleIsNotRecursive(t *testing.T) {
 	bundle := filepath.Join(t.TempDir(), "mfsmaster")
-	precious := filepath.Join(bundle, "rootfs", "usr")
-	require.NoError(t, os.MkdirAll(precious, 0o700))
+	mounted := filepath.Join(bundle, "rootfs", "usr")
+	require.NoError(t, os.MkdirAll(mounted, 0o700))
 	require.Error(t, clearBundle(bundle))
-	assert.DirExists(t, precious)
+	assert.DirExists(t, mounted)
 }

@@ -38,31 +38,31 @@ const (
 	// reconnectDelay bounds how long it takes to notice that containerd is back.
 	reconnectDelay = time.Second
 	// handshakeTimeout closes a connection that containerd has accepted but does not respond on.
-	greetTimeout = 20 * time.Second
+	handshakeTimeout = 20 * time.Second
 	// sigkillTimeout is how long to wait for an exit after SIGKILL. Only a process that hangs in the kernel takes
 	// longer, and antlerd can do nothing about that.
-	killDeadline = 5 * time.Second
+	sigkillTimeout = 5 * time.Second
 	// exitCodeTimeout is how long to wait for the exit code of a process that is known to have exited.
-	exitCodeDeadline = 2 * time.Second
+	exitCodeTimeout = 2 * time.Second
 )
 
 // Containerd implements Runtime and Killer with containerd.
 type Containerd struct {
 	client *containerd.Client
-	places Places
+	paths  Places
 	live   instances
 	spares spares
 }
 
 // NewContainerd returns a runtime that uses containerd's socket. It succeeds while containerd is down; calls fail
 // until it is up.
-func NewContainerd(socket string, places Places) (*Containerd, error) {
+func NewContainerd(socket string, paths Places) (*Containerd, error) {
 	client, err := Connect(socket, Namespace)
 	if err != nil {
 		return nil, err
 	}
 
-	return &Containerd{client: client, places: places}, nil
+	return &Containerd{client: client, paths: paths}, nil
 }
 
 // Connect returns a containerd client. While containerd is down, the client retries at least once a second. The
@@ -73,7 +73,7 @@ func Connect(socket, namespace string) (*containerd.Client, error) {
 
 	client, err := containerd.New(socket, containerd.WithDefaultNamespace(namespace),
 		containerd.WithExtraDialOpts([]grpc.DialOption{
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: greetTimeout}),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: handshakeTimeout}),
 			// The dialer blocks while the socket does not exist, so it needs a timeout.
 			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, reconnectDelay)
@@ -121,7 +121,7 @@ func (c *Containerd) Find(ctx context.Context, name string) (*Task, error) {
 	var found *Task
 
 	for _, id := range slots(name) {
-		task, err := c.look(ctx, name, id)
+		task, err := c.findInSlot(ctx, name, id)
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,7 @@ func (c *Containerd) Find(ctx context.Context, name string) (*Task, error) {
 
 // findInSlot returns the task that runs in one slot, if any. It deletes the remains of a dead task, and any spare that
 // an earlier antlerd process created.
-func (c *Containerd) look(ctx context.Context, name, id string) (*Task, error) {
+func (c *Containerd) findInSlot(ctx context.Context, name, id string) (*Task, error) {
 	if s := c.spares.get(name); s != nil && s.id == id {
 		return nil, nil
 	}
@@ -173,20 +173,20 @@ func (c *Containerd) look(ctx context.Context, name, id string) (*Task, error) {
 		return nil, fmt.Errorf("get task status: %w", err)
 	}
 
-	waited, err := c.places.dismiss(id)
+	wasSpare, err := c.paths.cancelSpare(id)
 	if err != nil {
 		return nil, err
 	}
 
-	if waited || status.Status != containerd.Running {
+	if wasSpare || status.Status != containerd.Running {
 		return nil, c.discard(ctx, container)
 	}
 
-	return c.watched(task, c.hold(name, id, int(task.Pid())), labels), nil
+	return c.watchTask(task, c.track(name, id, int(task.Pid())), labels), nil
 }
 
 // watchTask wraps a containerd task in a Task and watches for its exit.
-func (c *Containerd) watched(task containerd.Task, p *process, labels map[string]string) *Task {
+func (c *Containerd) watchTask(task containerd.Task, p *process, labels map[string]string) *Task {
 	generation, _ := strconv.ParseUint(labels[labelGeneration], 10, 64)
 	exited, code := make(chan struct{}), make(chan int, 1)
 
@@ -213,7 +213,7 @@ func (c *Containerd) watched(task containerd.Task, p *process, labels map[string
 func exitCode(task containerd.Task, ended bool) int {
 	ctx, cancel := context.WithCancel(context.Background())
 	if ended {
-		ctx, cancel = context.WithTimeout(context.Background(), exitCodeDeadline)
+		ctx, cancel = context.WithTimeout(context.Background(), exitCodeTimeout)
 	}
 
 	defer cancel()
@@ -249,13 +249,13 @@ const unknownExitCode = -1
 
 // track returns a handle on a container's first process, and opens one if necessary. It returns nil if the process has
 // exited, or is not visible because antlerd has its own PID namespace.
-func (c *Containerd) hold(name, id string, pid int) *process {
+func (c *Containerd) track(name, id string, pid int) *process {
 	have := c.live.get(name).process
 	if have != nil && have.pid == pid && have.alive() {
 		return have
 	}
 
-	p, err := openProcess(pid, c.places.CgroupParent+"/"+id)
+	p, err := openProcess(pid, c.paths.CgroupParent+"/"+id)
 	if err != nil {
 		p = nil
 	}

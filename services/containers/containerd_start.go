@@ -36,9 +36,9 @@ func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.Co
 		return err
 	}
 
-	id := c.free(name)
+	id := c.freeSlot(name)
 
-	task, err := c.look(ctx, name, id)
+	task, err := c.findInSlot(ctx, name, id)
 	if err != nil {
 		return err
 	}
@@ -57,14 +57,14 @@ func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.Co
 		return fmt.Errorf("start the spare: %w", err)
 	}
 
-	c.places.warm(spec.Args[0])
+	c.paths.prefetch(spec.Args[0])
 	c.spares.put(name, s)
 
 	return nil
 }
 
 // freeSlot returns the slot that the current instance does not occupy.
-func (c *Containerd) free(name string) string {
+func (c *Containerd) freeSlot(name string) string {
 	ids := slots(name)
 	if c.live.get(name).id == ids[0] {
 		return ids[1]
@@ -77,7 +77,7 @@ func (c *Containerd) free(name string) string {
 func (c *Containerd) Start(ctx context.Context, name string, spec resources.ContainerSpecSpec) (*Task, error) {
 	s := c.spares.get(name)
 	if s != nil && s.labels[labelDigest] == Digest(spec) {
-		task, err := c.letGo(ctx, name, spec, s)
+		task, err := c.startSpare(ctx, name, spec, s)
 		if err == nil {
 			return task, nil
 		}
@@ -97,7 +97,7 @@ func (c *Containerd) Start(ctx context.Context, name string, spec resources.Cont
 }
 
 // startSpare starts the spare's program. It fails if another instance of the container is still alive.
-func (c *Containerd) letGo(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare) (*Task, error) {
+func (c *Containerd) startSpare(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare) (*Task, error) {
 	alive, err := c.Alive(name)
 	if err != nil {
 		return nil, err
@@ -107,14 +107,14 @@ func (c *Containerd) letGo(ctx context.Context, name string, spec resources.Cont
 		return nil, fmt.Errorf("a process is still running: %w", errdefs.ErrAlreadyExists)
 	}
 
-	return c.start(ctx, name, spec, s, func(context.Context) error { return c.places.pull(s.id) })
+	return c.start(ctx, name, spec, s, func(context.Context) error { return c.paths.triggerSpare(s.id) })
 }
 
 // start calls launch to start the program, and concurrently labels the container with the spec's generation.
 func (c *Containerd) start(ctx context.Context, name string, spec resources.ContainerSpecSpec, s *spare, launch func(context.Context) error) (*Task, error) {
 	// Track the process before the program runs, so that Kill can reach it from the first moment.
 	c.spares.put(name, nil)
-	p := c.hold(name, s.id, int(s.task.Pid()))
+	p := c.track(name, s.id, int(s.task.Pid()))
 
 	s.labels[labelGeneration] = strconv.FormatUint(spec.Generation, 10)
 
@@ -131,23 +131,23 @@ func (c *Containerd) start(ctx context.Context, name string, spec resources.Cont
 		return nil, fmt.Errorf("start %v: %w", spec.Args, err)
 	}
 
-	return c.watched(s.task, p, s.labels), nil
+	return c.watchTask(s.task, p, s.labels), nil
 }
 
 // create creates a container and its task, but does not start the task. With asSpare, the task will wait on the start
 // pipe before it execs the program.
-func (c *Containerd) create(ctx context.Context, name, id string, spec resources.ContainerSpecSpec, standBy bool) (*spare, error) {
-	err := errors.Join(clearBundle(c.places.bundle(id)), c.prepareHost(id, spec))
+func (c *Containerd) create(ctx context.Context, name, id string, spec resources.ContainerSpecSpec, asSpare bool) (*spare, error) {
+	err := errors.Join(clearBundle(c.paths.bundle(id)), c.prepareHost(id, spec))
 	if err != nil {
 		return nil, err
 	}
 
 	args := spec.Args
 
-	if standBy {
-		args = waiting("/etc/"+pipeName, args)
+	if asSpare {
+		args = spareArgs("/etc/"+pipeName, args)
 
-		err = c.places.makePipe(id)
+		err = c.paths.makePipe(id)
 		if err != nil {
 			return nil, err
 		}
@@ -161,13 +161,13 @@ func (c *Containerd) create(ctx context.Context, name, id string, spec resources
 
 	container, err := c.client.NewContainer(ctx, id,
 		containerd.WithRuntime(runcRuntime, nil),
-		containerd.WithSpec(ociSpec(id, spec, args, c.places)),
+		containerd.WithSpec(ociSpec(id, spec, args, c.paths)),
 		containerd.WithContainerLabels(labels))
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
 
-	task, err := container.NewTask(ctx, cio.LogFile(c.places.log(name)))
+	task, err := container.NewTask(ctx, cio.LogFile(c.paths.log(name)))
 	if err != nil {
 		return nil, fmt.Errorf("create task: %w", err)
 	}
@@ -198,7 +198,7 @@ func (c *Containerd) vacate(ctx context.Context, name string) error {
 	}
 
 	for _, id := range slots(name) {
-		err = c.empty(ctx, id)
+		err = c.emptyCgroup(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -209,12 +209,12 @@ func (c *Containerd) vacate(ctx context.Context, name string) error {
 
 // prepareHost creates the host files, directories and mounts that the container needs.
 func (c *Containerd) prepareHost(id string, spec resources.ContainerSpecSpec) error {
-	err := writeEtc(c.places.etc(id), spec.Files)
+	err := writeEtc(c.paths.etc(id), spec.Files)
 	if err != nil {
 		return err
 	}
 
-	err = os.MkdirAll(c.places.LogDir(), 0o700)
+	err = os.MkdirAll(c.paths.LogDir(), 0o700)
 	if err != nil {
 		return fmt.Errorf("create the log directory: %w", err)
 	}

@@ -51,12 +51,12 @@ func (c *Containerd) Kill(ctx context.Context, name string, signal syscall.Signa
 // killGroups kills the cgroup of the known instance or, if id is empty, the cgroups of both slots.
 func (c *Containerd) killGroups(name, id string) error {
 	if id != "" {
-		return killCgroup(c.places.cgroup(id))
+		return killCgroup(c.paths.cgroup(id))
 	}
 
 	var errs []error
 	for _, slot := range slots(name) {
-		errs = append(errs, killCgroup(c.places.cgroup(slot)))
+		errs = append(errs, killCgroup(c.paths.cgroup(slot)))
 	}
 
 	return errors.Join(errs...)
@@ -106,7 +106,7 @@ func (c *Containerd) Alive(name string) (bool, error) {
 			continue
 		}
 
-		busy, err := populated(c.places.cgroup(id))
+		busy, err := populated(c.paths.cgroup(id))
 		if err != nil || busy {
 			return busy, err
 		}
@@ -119,7 +119,7 @@ func (c *Containerd) Alive(name string) (bool, error) {
 func (c *Containerd) Stop(ctx context.Context, name string, signal syscall.Signal, timeout time.Duration) error {
 	live := c.live.get(name)
 
-	return c.end(ctx, cmp.Or(live.id, name), live.process, signal, timeout)
+	return c.terminate(ctx, cmp.Or(live.id, name), live.process, signal, timeout)
 }
 
 // Delete implements Runtime.
@@ -163,18 +163,18 @@ func (c *Containerd) delete(ctx context.Context, id string) error {
 		return fmt.Errorf("delete container %q: %w", id, err)
 	}
 
-	return os.RemoveAll(filepath.Dir(c.places.etc(id)))
+	return os.RemoveAll(filepath.Dir(c.paths.etc(id)))
 }
 
 // terminate stops the container's processes. It involves containerd only if there is no pidfd.
-func (c *Containerd) end(ctx context.Context, id string, p *process, signal syscall.Signal, timeout time.Duration) error {
+func (c *Containerd) terminate(ctx context.Context, id string, p *process, signal syscall.Signal, timeout time.Duration) error {
 	if p == nil {
-		err := c.endByContainerd(ctx, id, signal, timeout)
+		err := c.terminateViaContainerd(ctx, id, signal, timeout)
 		if err != nil {
 			return err
 		}
 
-		return c.empty(ctx, id)
+		return c.emptyCgroup(ctx, id)
 	}
 
 	err := p.signal(signal)
@@ -182,24 +182,24 @@ func (c *Containerd) end(ctx context.Context, id string, p *process, signal sysc
 		return err
 	}
 
-	if p.endsWithin(ctx, timeout) {
-		return c.empty(ctx, id)
+	if p.waitExit(ctx, timeout) {
+		return c.emptyCgroup(ctx, id)
 	}
 
-	err = errors.Join(killCgroup(c.places.cgroup(id)), p.signal(syscall.SIGKILL))
+	err = errors.Join(killCgroup(c.paths.cgroup(id)), p.signal(syscall.SIGKILL))
 	if err != nil {
 		return err
 	}
 
-	if !p.endsWithin(ctx, killDeadline) {
+	if !p.waitExit(ctx, sigkillTimeout) {
 		return fmt.Errorf("process %d did not exit after SIGKILL: it hangs in the kernel; reset the node", p.pid)
 	}
 
-	return c.empty(ctx, id)
+	return c.emptyCgroup(ctx, id)
 }
 
 // terminateViaContainerd requests a graceful stop and waits up to timeout. The cleanup that follows is forceful.
-func (c *Containerd) endByContainerd(ctx context.Context, id string, signal syscall.Signal, timeout time.Duration) error {
+func (c *Containerd) terminateViaContainerd(ctx context.Context, id string, signal syscall.Signal, timeout time.Duration) error {
 	if signal == syscall.SIGKILL || timeout == 0 {
 		return nil
 	}
@@ -283,24 +283,24 @@ func DiscardTask(ctx context.Context, client *containerd.Client, container conta
 }
 
 // emptyCgroup kills any processes left in the container's cgroup and waits for them to exit.
-func (c *Containerd) empty(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, killDeadline)
+func (c *Containerd) emptyCgroup(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, sigkillTimeout)
 	defer cancel()
 
 	for {
-		busy, err := populated(c.places.cgroup(id))
+		busy, err := populated(c.paths.cgroup(id))
 		if err != nil || !busy {
 			return err
 		}
 
-		err = killCgroup(c.places.cgroup(id))
+		err = killCgroup(c.paths.cgroup(id))
 		if err != nil {
 			return err
 		}
 
 		if err := wait.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return fmt.Errorf("wait for processes in %s to exit after SIGKILL (they may hang in the kernel): %w",
-				c.places.cgroup(id), err)
+				c.paths.cgroup(id), err)
 		}
 	}
 }

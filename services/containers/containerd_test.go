@@ -38,14 +38,14 @@ func realContainerd(t *testing.T) (*containers.Containerd, string, containers.Pl
 		require.NoError(t, os.Symlink("usr/"+link, filepath.Join(root, link)))
 	}
 
-	places := containers.DefaultPlaces(t.TempDir())
-	places.RootFS = root
+	paths := containers.DefaultPlaces(t.TempDir())
+	paths.RootFS = root
 
-	runtime, err := containers.NewContainerd(socket, places)
+	runtime, err := containers.NewContainerd(socket, paths)
 	require.NoError(t, err)
 	t.Cleanup(func() { runtime.Close() })
 
-	return runtime, socket, places
+	return runtime, socket, paths
 }
 
 func remove(ctx context.Context, runtime *containers.Containerd, name string, signal syscall.Signal, timeout time.Duration) error {
@@ -63,7 +63,7 @@ func shell(script string) resources.ContainerSpecSpec {
 const script = `id -u; cat /etc/secret; ls -ln /etc/secret; touch /usr/x /x 2>&1; trap 'echo bye; exit 7' TERM; echo ready; while :; do sleep 0.1; done`
 
 func TestContainerdRunsStopsAndAdopts(t *testing.T) {
-	runtime, socket, places := realContainerd(t)
+	runtime, socket, paths := realContainerd(t)
 	ctx := t.Context()
 	name := "test-adopt"
 
@@ -78,10 +78,10 @@ func TestContainerdRunsStopsAndAdopts(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, containers.Digest(spec), task.Digest)
 
-	awaitLog(t, places, name, "ready")
+	awaitLog(t, paths, name, "ready")
 
 	// Another antlerd finds the same process.
-	other, err := containers.NewContainerd(socket, places)
+	other, err := containers.NewContainerd(socket, paths)
 	require.NoError(t, err)
 
 	defer other.Close()
@@ -109,7 +109,7 @@ func TestContainerdRunsStopsAndAdopts(t *testing.T) {
 	require.NoError(t, err)
 	assert.Nil(t, found)
 
-	log, err := os.ReadFile(filepath.Join(places.LogDir(), name+".log"))
+	log, err := os.ReadFile(filepath.Join(paths.LogDir(), name+".log"))
 	require.NoError(t, err)
 	t.Log(string(log))
 	assert.Contains(t, string(log), "bye")
@@ -117,8 +117,8 @@ func TestContainerdRunsStopsAndAdopts(t *testing.T) {
 	assert.Contains(t, string(log), "Read-only file system")
 }
 
-func TestContainerdKillsAtOnce(t *testing.T) {
-	runtime, _, places := realContainerd(t)
+func TestContainerdKillsImmediately(t *testing.T) {
+	runtime, _, paths := realContainerd(t)
 	ctx := t.Context()
 	name := "test-kill"
 
@@ -128,7 +128,7 @@ func TestContainerdKillsAtOnce(t *testing.T) {
 
 	task, err := runtime.Start(ctx, name, shell(`trap '' TERM; echo ready; while :; do sleep 1; done`))
 	require.NoError(t, err)
-	awaitLog(t, places, name, "ready")
+	awaitLog(t, paths, name, "ready")
 
 	begin := time.Now()
 
@@ -144,7 +144,7 @@ func TestContainerdKillsAtOnce(t *testing.T) {
 	// Stop completes even if the process ignores the signal.
 	_, err = runtime.Start(ctx, name, shell(`trap '' TERM; echo ready2; while :; do sleep 1; done`))
 	require.NoError(t, err)
-	awaitLog(t, places, name, "ready2")
+	awaitLog(t, paths, name, "ready2")
 	require.NoError(t, remove(ctx, runtime, name, syscall.SIGTERM, 100*time.Millisecond))
 
 	names, err := runtime.Names(ctx)
@@ -155,7 +155,7 @@ func TestContainerdKillsAtOnce(t *testing.T) {
 // A container's FUSE mount is visible on the host, and a dead process's stale mount is removed before the next start.
 // A tmpfs stands in for the FUSE mount: it needs the same capability and propagates in the same way.
 func TestContainerdSharesMounts(t *testing.T) {
-	runtime, _, places := realContainerd(t)
+	runtime, _, paths := realContainerd(t)
 	ctx := t.Context()
 	name := "test-share"
 	point := filepath.Join(t.TempDir(), "mnt")
@@ -172,15 +172,15 @@ func TestContainerdSharesMounts(t *testing.T) {
 
 	_, err := runtime.Start(ctx, name, spec)
 	require.NoError(t, err)
-	awaitLog(t, places, name, "ready")
+	awaitLog(t, paths, name, "ready")
 	assert.FileExists(t, filepath.Join(point, "hello"))
 
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	require.NoError(t, err)
-	assert.NotContains(t, string(mounts), places.RootFS, "the container's private mounts must not propagate")
+	assert.NotContains(t, string(mounts), paths.RootFS, "the container's private mounts must not propagate")
 }
 
-func awaitLog(t *testing.T, places containers.Places, name, text string) {
+func awaitLog(t *testing.T, paths containers.Places, name, text string) {
 	t.Helper()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -197,13 +197,13 @@ func awaitLog(t *testing.T, places containers.Places, name, text string) {
 		return nil
 	}
 
-	require.NoError(t, containers.TailLog(ctx, places.LogDir(), name, 0, true, found))
+	require.NoError(t, containers.TailLog(ctx, paths.LogDir(), name, 0, true, found))
 	require.True(t, seen, "%q never appeared in the log", text)
 }
 
 // The master is killed in time even while containerd hangs.
 func TestContainerdKillsWhileContainerdHangs(t *testing.T) {
-	runtime, _, places := realContainerd(t)
+	runtime, _, paths := realContainerd(t)
 	name := "test-hang"
 
 	daemon, err := strconv.Atoi(os.Getenv("CONTAINERD_PID"))
@@ -217,7 +217,7 @@ func TestContainerdKillsWhileContainerdHangs(t *testing.T) {
 
 	task, err := runtime.Start(t.Context(), name, shell(`echo ready; while :; do sleep 1; done`))
 	require.NoError(t, err)
-	awaitLog(t, places, name, "ready")
+	awaitLog(t, paths, name, "ready")
 
 	require.NoError(t, syscall.Kill(daemon, syscall.SIGSTOP))
 

@@ -28,7 +28,7 @@ type Controller struct {
 	// Grace overrides OrphanGrace in tests.
 	Grace time.Duration
 
-	keepers map[string]*supervised
+	supervisors map[string]*supervised
 	// discovered is set once every pre-existing container has a supervisor.
 	discovered bool
 	changed    chan struct{}
@@ -37,7 +37,7 @@ type Controller struct {
 
 // supervised is a supervisor and the version of the spec that it last received.
 type supervised struct {
-	*keeper
+	*supervisor
 	version string
 }
 
@@ -67,7 +67,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 	defer c.running.Wait()
 	defer cancel()
 
-	c.keepers, c.discovered = map[string]*supervised{}, false
+	c.supervisors, c.discovered = map[string]*supervised{}, false
 	c.changed = make(chan struct{}, 1)
 
 	orphans := make(chan []string, 1)
@@ -79,7 +79,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 		grace = OrphanGrace
 	}
 
-	var overdue <-chan time.Time
+	var graceExpired <-chan time.Time
 
 	for {
 		select {
@@ -88,15 +88,15 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 		case <-r.EventCh():
 		case <-c.changed:
 		case names := <-orphans:
-			overdue = time.After(grace)
+			graceExpired = time.After(grace)
 
 			for _, name := range names {
-				c.find(ctx, name, logger)
+				c.superviseOrphan(ctx, name, logger)
 			}
 
 			c.discovered = true
-		case <-overdue:
-			c.dismiss()
+		case <-graceExpired:
+			c.stopOrphans()
 		}
 
 		err := c.distribute(ctx, r, logger)
@@ -141,29 +141,29 @@ func (c *Controller) discover(ctx context.Context, logger *zap.Logger, found cha
 
 // superviseOrphan starts a supervisor for a container that has no spec yet. The supervisor reports the container's
 // status to its owner, and does not touch the container.
-func (c *Controller) find(ctx context.Context, name string, logger *zap.Logger) {
-	if _, known := c.keepers[name]; known {
+func (c *Controller) superviseOrphan(ctx context.Context, name string, logger *zap.Logger) {
+	if _, known := c.supervisors[name]; known {
 		return
 	}
 
-	k := c.keep(name, logger)
-	c.running.Go(func() { k.hold(ctx) })
+	sv := c.addSupervisor(name, logger)
+	c.running.Go(func() { sv.observeThenRun(ctx) })
 }
 
 // stopOrphans stops the containers that received no spec within the grace period.
-func (c *Controller) dismiss() {
-	for _, k := range c.keepers {
-		if k.version == "" {
-			k.set(nil)
+func (c *Controller) stopOrphans() {
+	for _, sv := range c.supervisors {
+		if sv.version == "" {
+			sv.set(nil)
 		}
 	}
 }
 
-func (c *Controller) keep(name string, logger *zap.Logger) *supervised {
-	k := &supervised{keeper: newKeeper(name, c.Runtime, filepath.Join(c.LogDir, name+".log"), logger, c.notify)}
-	c.keepers[name] = k
+func (c *Controller) addSupervisor(name string, logger *zap.Logger) *supervised {
+	sv := &supervised{supervisor: newSupervisor(name, c.Runtime, filepath.Join(c.LogDir, name+".log"), logger, c.notify)}
+	c.supervisors[name] = sv
 
-	return k
+	return sv
 }
 
 func (c *Controller) notify() {
@@ -190,29 +190,29 @@ func (c *Controller) distribute(ctx context.Context, r controller.Runtime, logge
 		name := spec.Metadata().ID()
 		wanted[name] = true
 
-		k := c.keepers[name]
+		sv := c.supervisors[name]
 
-		begun := k != nil && !k.isGone()
-		if !begun {
-			k = c.keep(name, logger)
+		active := sv != nil && !sv.isGone()
+		if !active {
+			sv = c.addSupervisor(name, logger)
 		}
 
 		// An unchanged spec must not cut a backoff short.
-		if version := spec.Metadata().Created().String() + "/" + spec.Metadata().Version().String(); k.version != version {
-			k.version = version
-			k.set(new(spec.TypedSpec().DeepCopy()))
+		if version := spec.Metadata().Created().String() + "/" + spec.Metadata().Version().String(); sv.version != version {
+			sv.version = version
+			sv.set(new(spec.TypedSpec().DeepCopy()))
 		}
 
 		// Run the supervisor only after set: without a spec it would stop the container.
-		if !begun {
-			c.running.Go(func() { k.run(ctx) })
+		if !active {
+			c.running.Go(func() { sv.run(ctx) })
 		}
 	}
 
-	for name, k := range c.keepers {
-		if !wanted[name] && k.version != "" && k.version != withdrawn {
-			k.version = withdrawn
-			k.set(nil)
+	for name, sv := range c.supervisors {
+		if !wanted[name] && sv.version != "" && sv.version != withdrawn {
+			sv.version = withdrawn
+			sv.set(nil)
 		}
 	}
 
@@ -224,11 +224,11 @@ const withdrawn = "withdrawn"
 
 // report writes every supervisor's status, and destroys the statuses of containers that are gone.
 func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
-	for name, k := range c.keepers {
-		status, gone := k.report()
+	for name, sv := range c.supervisors {
+		status, gone := sv.report()
 
 		if gone {
-			delete(c.keepers, name)
+			delete(c.supervisors, name)
 
 			continue
 		}
@@ -249,7 +249,7 @@ func (c *Controller) report(ctx context.Context, r controller.Runtime) error {
 	}
 
 	for status := range statuses.All() {
-		if _, kept := c.keepers[status.Metadata().ID()]; kept {
+		if _, retained := c.supervisors[status.Metadata().ID()]; retained {
 			continue
 		}
 

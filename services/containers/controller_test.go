@@ -53,7 +53,7 @@ func TestControllerFollowsSpecs(t *testing.T) {
 	})
 
 	// The exit is reported without any external event.
-	fake.end("chunkserver", 5)
+	fake.exit("chunkserver", 5)
 	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
 		assert.Equal(1, s.TypedSpec().Restarts)
@@ -71,12 +71,12 @@ func TestControllerFollowsSpecs(t *testing.T) {
 	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
 		assert.True(s.TypedSpec().Running)
 	})
-	assert.False(t, fake.twice)
+	assert.False(t, fake.startedTwice)
 }
 
-func TestControllerWaitsForTheOwnersOfWhatItFinds(t *testing.T) {
+func TestControllerStopsOrphansAfterGracePeriod(t *testing.T) {
 	fake := newFakeRuntime()
-	kept := fake.run("chunkserver", *daemon("a")).PID
+	retained := fake.run("chunkserver", *daemon("a")).PID
 	fake.run("old", *daemon("z"))
 
 	ctx, st := start(t, &Controller{Runtime: fake, Grace: 500 * time.Millisecond})
@@ -92,13 +92,13 @@ func TestControllerWaitsForTheOwnersOfWhatItFinds(t *testing.T) {
 	// The other container gets no spec, and is removed after the grace period.
 	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, st, "old")
 	rtestutils.AssertResource(ctx, t, st, "chunkserver", func(s *resources.ContainerStatus, assert *assert.Assertions) {
-		assert.Equal(kept, s.TypedSpec().PID)
+		assert.Equal(retained, s.TypedSpec().PID)
 		assert.True(s.TypedSpec().Adopted)
 	})
 }
 
 // A pre-existing container must have a status before any controller may conclude that it is absent.
-func TestTheInventoryIsCompleteOnceAllHaveAStatus(t *testing.T) {
+func TestInventoryCompletesAfterStatusesExist(t *testing.T) {
 	fake := newFakeRuntime()
 	fake.run("mfsmaster", *daemon("a"))
 	fake.setDown(true)

@@ -20,11 +20,11 @@ type fakeRuntime struct {
 	spares map[string]string
 	down   bool
 	// latency is how long Find and Start take.
-	slow time.Duration
+	latency time.Duration
 	// events records the calls that changed state, with their times.
-	events []string
-	twice  bool
-	begin  time.Time
+	events       []string
+	startedTwice bool
+	begin        time.Time
 }
 
 type fakeTask struct {
@@ -39,7 +39,7 @@ func newFakeRuntime() *fakeRuntime {
 	return &fakeRuntime{tasks: map[string]*fakeTask{}, spares: map[string]string{}, next: 100, begin: time.Now()}
 }
 
-func (f *fakeRuntime) note(format string, args ...any) {
+func (f *fakeRuntime) record(format string, args ...any) {
 	f.events = append(f.events, fmt.Sprintf("%v ", time.Since(f.begin))+fmt.Sprintf(format, args...))
 }
 
@@ -70,7 +70,7 @@ func (f *fakeRuntime) Names(context.Context) ([]string, error) {
 }
 
 func (f *fakeRuntime) Find(ctx context.Context, name string) (*Task, error) {
-	time.Sleep(f.slow)
+	time.Sleep(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -90,7 +90,7 @@ func (f *fakeRuntime) Find(ctx context.Context, name string) (*Task, error) {
 }
 
 func (f *fakeRuntime) Start(_ context.Context, name string, spec resources.ContainerSpecSpec) (*Task, error) {
-	time.Sleep(f.slow)
+	time.Sleep(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -99,7 +99,7 @@ func (f *fakeRuntime) Start(_ context.Context, name string, spec resources.Conta
 	}
 
 	if f.tasks[name] != nil {
-		f.twice = true
+		f.startedTwice = true
 	}
 
 	how := "start"
@@ -108,7 +108,7 @@ func (f *fakeRuntime) Start(_ context.Context, name string, spec resources.Conta
 	}
 
 	delete(f.spares, name)
-	f.note("%s %s %v", how, name, spec.Args)
+	f.record("%s %s %v", how, name, spec.Args)
 
 	return f.run(name, spec), nil
 }
@@ -135,7 +135,7 @@ func (f *fakeRuntime) Prepare(_ context.Context, name string, spec resources.Con
 		return nil
 	}
 
-	f.note("prepare %s %v", name, spec.Args)
+	f.record("prepare %s %v", name, spec.Args)
 	f.spares[name] = Digest(spec)
 
 	return nil
@@ -150,7 +150,7 @@ func (f *fakeRuntime) RemoveSpare(_ context.Context, name string) error {
 	}
 
 	if f.spares[name] != "" {
-		f.note("remove the spare of %s", name)
+		f.record("remove the spare of %s", name)
 	}
 
 	delete(f.spares, name)
@@ -178,7 +178,7 @@ func (f *fakeRuntime) Stop(_ context.Context, name string, signal syscall.Signal
 	}
 
 	if f.tasks[name] != nil {
-		f.note("stop %s %d %v", name, int(signal), timeout)
+		f.record("stop %s %d %v", name, int(signal), timeout)
 	}
 
 	delete(f.tasks, name)
@@ -187,7 +187,7 @@ func (f *fakeRuntime) Stop(_ context.Context, name string, signal syscall.Signal
 }
 
 // exit simulates a process that exits on its own.
-func (f *fakeRuntime) end(name string, code int) {
+func (f *fakeRuntime) exit(name string, code int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 

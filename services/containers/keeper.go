@@ -26,7 +26,7 @@ const (
 )
 
 // supervisor reconciles one container. Each runs in its own goroutine, so that a slow stop delays no other container.
-type keeper struct {
+type supervisor struct {
 	name    string
 	runtime Runtime
 	logPath string
@@ -40,15 +40,17 @@ type keeper struct {
 	// last is the most recent non-nil spec. It determines how the container is stopped.
 	last resources.ContainerSpecSpec
 	// decided is set once set has been called.
-	told   bool
-	status resources.ContainerStatusSpec
+	decided bool
+	status  resources.ContainerStatusSpec
 	// gone is set once the container has no spec and is fully deleted.
 	gone bool
 
 	// Owned by run.
-	task  *Task
+	task *Task
+	// known is set once Find has established whether a task is running.
 	known bool
-	ended string
+	// exitedVersion identifies the spec whose process last exited on its own, until another is started.
+	exitedVersion string
 	// since is when the container was last started or stopped.
 	since time.Time
 	// spare is the digest of the prepared spare, or "" if there is none.
@@ -61,8 +63,8 @@ type keeper struct {
 	codes sync.WaitGroup
 }
 
-func newKeeper(name string, runtime Runtime, logPath string, logger *zap.Logger, changed func()) *keeper {
-	return &keeper{
+func newSupervisor(name string, runtime Runtime, logPath string, logger *zap.Logger, changed func()) *supervisor {
+	return &supervisor{
 		name:    name,
 		runtime: runtime,
 		logPath: logPath,
@@ -74,64 +76,64 @@ func newKeeper(name string, runtime Runtime, logPath string, logger *zap.Logger,
 }
 
 // set replaces the desired spec; nil removes the container. It never blocks.
-func (k *keeper) set(want *resources.ContainerSpecSpec) {
-	k.mu.Lock()
-	k.want, k.told = want, true
+func (sv *supervisor) set(want *resources.ContainerSpecSpec) {
+	sv.mu.Lock()
+	sv.want, sv.decided = want, true
 
 	if want != nil {
-		k.last = *want
+		sv.last = *want
 	}
-	k.mu.Unlock()
+	sv.mu.Unlock()
 
 	select {
-	case k.wake <- struct{}{}:
+	case sv.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (k *keeper) wanted() *resources.ContainerSpecSpec {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (sv *supervisor) wanted() *resources.ContainerSpecSpec {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
 
-	return k.want
+	return sv.want
 }
 
 // report returns the status, and whether the container is gone for good.
-func (k *keeper) report() (resources.ContainerStatusSpec, bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (sv *supervisor) report() (resources.ContainerStatusSpec, bool) {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
 
-	return k.status, k.gone
+	return sv.status, sv.gone
 }
 
-func (k *keeper) isGone() bool {
-	_, gone := k.report()
+func (sv *supervisor) isGone() bool {
+	_, gone := sv.report()
 
 	return gone
 }
 
-func (k *keeper) update(change func(*resources.ContainerStatusSpec)) {
-	k.mu.Lock()
-	before := k.status
-	change(&k.status)
-	same := k.status == before
-	k.mu.Unlock()
+func (sv *supervisor) update(change func(*resources.ContainerStatusSpec)) {
+	sv.mu.Lock()
+	before := sv.status
+	change(&sv.status)
+	same := sv.status == before
+	sv.mu.Unlock()
 
 	if !same {
-		k.changed()
+		sv.changed()
 	}
 }
 
 // callContext returns the context for a runtime call, and marks the container busy until the end of the pass.
-func (k *keeper) call(ctx context.Context) (context.Context, context.CancelFunc) {
-	k.update(func(s *resources.ContainerStatusSpec) { s.Busy = true })
+func (sv *supervisor) callContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	sv.update(func(s *resources.ContainerStatusSpec) { s.Busy = true })
 
 	return context.WithTimeout(ctx, callTimeout)
 }
 
 // endPass clears Busy and reports the pass's error in the same status update.
-func (k *keeper) turned(err error) {
-	k.update(func(s *resources.ContainerStatusSpec) {
+func (sv *supervisor) endPass(err error) {
+	sv.update(func(s *resources.ContainerStatusSpec) {
 		s.Busy = false
 
 		if err != nil {
@@ -142,53 +144,53 @@ func (k *keeper) turned(err error) {
 
 // run reconciles the container, retrying with backoff, until it has no spec and is deleted, or until ctx is done.
 // Cancellation leaves a running task alone: tasks outlive antlerd.
-func (k *keeper) run(ctx context.Context) {
+func (sv *supervisor) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := k.look(ctx)
+		err := sv.ensureKnown(ctx)
 		// Read the spec afterwards, because ensureKnown may take seconds.
-		want := k.wanted()
+		want := sv.wanted()
 
 		if err == nil {
-			err = k.converge(ctx, want)
+			err = sv.reconcile(ctx, want)
 		}
 
-		k.turned(err)
+		sv.endPass(err)
 
 		if err != nil {
-			k.logger.Warn("failed to reconcile container", zap.Error(err))
-			k.wait(ctx, k.retry.next())
+			sv.logger.Warn("failed to reconcile container", zap.Error(err))
+			sv.wait(ctx, sv.retry.next())
 
 			continue
 		}
 
-		k.retry.reset()
+		sv.retry.reset()
 
-		if want == nil && k.finish() {
+		if want == nil && sv.finish() {
 			return
 		}
 
-		k.wait(ctx, k.untilSpare(want))
+		sv.wait(ctx, sv.untilSpare(want))
 	}
 }
 
 // finish marks the supervisor as gone, unless it has received a new spec in the meantime.
-func (k *keeper) finish() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (sv *supervisor) finish() bool {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
 
-	if k.want != nil {
+	if sv.want != nil {
 		return false
 	}
 
-	k.gone = true
+	sv.gone = true
 
-	defer k.changed()
+	defer sv.changed()
 
 	return true
 }
 
 // wait blocks until the spec changes, the task exits, ctx is done or pause elapses. A zero pause means no timeout.
-func (k *keeper) wait(ctx context.Context, pause time.Duration) {
+func (sv *supervisor) wait(ctx context.Context, pause time.Duration) {
 	var timer <-chan time.Time
 
 	if pause > 0 {
@@ -199,51 +201,51 @@ func (k *keeper) wait(ctx context.Context, pause time.Duration) {
 	}
 
 	var exited <-chan struct{}
-	if k.task != nil {
-		exited = k.task.Exited
+	if sv.task != nil {
+		exited = sv.task.Exited
 	}
 
 	select {
 	case <-ctx.Done():
-	case <-k.wake:
+	case <-sv.wake:
 	case <-timer:
 	case <-exited:
-		k.exited(ctx)
+		sv.exited(ctx)
 	}
 }
 
 // exited records the task's exit. If the task will be restarted, it waits for the crash backoff.
-func (k *keeper) exited(ctx context.Context) {
+func (sv *supervisor) exited(ctx context.Context) {
 	// Remember which spec exited. The container runs again only if Restart is set or the spec is replaced.
-	k.ended = version(k.task.Digest, k.task.Generation)
-	pid, code := k.task.PID, k.task.ExitCode
-	k.task = nil
+	sv.exitedVersion = version(sv.task.Digest, sv.task.Generation)
+	pid, code := sv.task.PID, sv.task.ExitCode
+	sv.task = nil
 
 	// Report the exit immediately and the exit code once it is known: the owner may be waiting only for the exit.
-	k.update(func(s *resources.ContainerStatusSpec) { s.Running, s.PID, s.Adopted, s.Ended = false, 0, false, true })
+	sv.update(func(s *resources.ContainerStatusSpec) { s.Running, s.PID, s.Adopted, s.Ended = false, 0, false, true })
 
-	want := k.wanted()
+	want := sv.wanted()
 	if want == nil || !want.Restart {
-		k.codes.Go(func() { k.exitedWith(pid, <-code) })
+		sv.codes.Go(func() { sv.recordExitCode(pid, <-code) })
 
 		return
 	}
 
-	k.exitedWith(pid, <-code)
+	sv.recordExitCode(pid, <-code)
 
-	if time.Since(k.since) >= backoffForget {
-		k.crash.reset()
+	if time.Since(sv.since) >= backoffResetAfter {
+		sv.crash.reset()
 	}
 
-	k.update(func(s *resources.ContainerStatusSpec) {
-		s.Error = fmt.Sprintf("process exited with code %d and is being restarted: see %s", s.ExitCode, k.logPath)
+	sv.update(func(s *resources.ContainerStatusSpec) {
+		s.Error = fmt.Sprintf("process exited with code %d and is being restarted: see %s", s.ExitCode, sv.logPath)
 	})
-	k.wait(ctx, k.crash.next())
+	sv.wait(ctx, sv.crash.next())
 }
 
-func (k *keeper) exitedWith(pid, code int) {
-	k.logger.Info("process exited", zap.Int("pid", pid), zap.Int("code", code))
-	k.update(func(s *resources.ContainerStatusSpec) { s.ExitCode = code })
+func (sv *supervisor) recordExitCode(pid, code int) {
+	sv.logger.Info("process exited", zap.Int("pid", pid), zap.Int("code", code))
+	sv.update(func(s *resources.ContainerStatusSpec) { s.ExitCode = code })
 }
 
 func version(digest string, generation uint64) string {
@@ -251,21 +253,21 @@ func version(digest string, generation uint64) string {
 }
 
 // reconcile performs every step that is currently due.
-func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec) error {
+func (sv *supervisor) reconcile(ctx context.Context, want *resources.ContainerSpecSpec) error {
 	if want == nil {
-		return errors.Join(k.remove(ctx), k.delete(ctx), k.removeSpare(ctx))
+		return errors.Join(sv.stop(ctx), sv.delete(ctx), sv.removeSpare(ctx))
 	}
 
-	if k.task != nil {
-		if !want.Stopped && !stale(k.task, want) {
-			k.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
+	if sv.task != nil {
+		if !want.Stopped && !stale(sv.task, want) {
+			sv.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
 
-			return k.prepare(ctx, *want)
+			return sv.prepare(ctx, *want)
 		}
 
-		err := k.remove(ctx)
+		err := sv.stop(ctx)
 		if err == nil && !want.Spare {
-			err = k.delete(ctx)
+			err = sv.delete(ctx)
 		}
 
 		if err != nil {
@@ -273,7 +275,7 @@ func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec
 		}
 	}
 
-	k.update(func(s *resources.ContainerStatusSpec) {
+	sv.update(func(s *resources.ContainerStatusSpec) {
 		s.Standby, s.StandbyGeneration = want.Stopped, 0
 
 		if want.Stopped {
@@ -282,19 +284,19 @@ func (k *keeper) converge(ctx context.Context, want *resources.ContainerSpecSpec
 	})
 
 	if want.Stopped {
-		err := k.prepare(ctx, *want)
+		err := sv.prepare(ctx, *want)
 		if err == nil {
-			k.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
+			sv.update(func(s *resources.ContainerStatusSpec) { s.Error = "" })
 		}
 
 		return err
 	}
 
-	if !want.Restart && k.ended == version(Digest(*want), want.Generation) {
+	if !want.Restart && sv.exitedVersion == version(Digest(*want), want.Generation) {
 		return nil
 	}
 
-	return k.start(ctx, *want)
+	return sv.start(ctx, *want)
 }
 
 // stale reports whether the running task must be replaced to match want.
@@ -306,35 +308,35 @@ func stale(task *Task, want *resources.ContainerSpecSpec) bool {
 	return want.RestartOnChange && task.Digest != Digest(*want)
 }
 
-func (k *keeper) start(ctx context.Context, want resources.ContainerSpecSpec) error {
-	ctx, cancel := k.call(ctx)
+func (sv *supervisor) start(ctx context.Context, want resources.ContainerSpecSpec) error {
+	ctx, cancel := sv.callContext(ctx)
 	defer cancel()
 
-	again := k.ended != ""
-	k.spare = ""
+	restarted := sv.exitedVersion != ""
+	sv.spare = ""
 
-	task, err := k.runtime.Start(ctx, k.name, want)
+	task, err := sv.runtime.Start(ctx, sv.name, want)
 	if err != nil {
 		// The task may have started despite the error, so look for it before the retry.
-		k.known = false
+		sv.known = false
 
-		return fmt.Errorf("start container %q: %w", k.name, err)
+		return fmt.Errorf("start container %q: %w", sv.name, err)
 	}
 
-	if again {
-		k.update(func(s *resources.ContainerStatusSpec) { s.Restarts++ })
+	if restarted {
+		sv.update(func(s *resources.ContainerStatusSpec) { s.Restarts++ })
 	}
 
-	k.logger.Info("started", zap.Int("pid", task.PID))
-	k.running(task, false)
+	sv.logger.Info("started", zap.Int("pid", task.PID))
+	sv.setRunning(task, false)
 
 	return nil
 }
 
-func (k *keeper) running(task *Task, adopted bool) {
+func (sv *supervisor) setRunning(task *Task, adopted bool) {
 	// The new task has replaced the remains of the previous one.
-	k.task, k.since, k.ended, k.leftover = task, time.Now(), "", false
-	k.update(func(s *resources.ContainerStatusSpec) {
+	sv.task, sv.since, sv.exitedVersion, sv.leftover = task, time.Now(), "", false
+	sv.update(func(s *resources.ContainerStatusSpec) {
 		s.Running, s.PID, s.Adopted, s.Unknown, s.Error = true, task.PID, adopted, false, ""
 		s.Digest, s.Generation = task.Digest, task.Generation
 	})
@@ -342,12 +344,12 @@ func (k *keeper) running(task *Task, adopted bool) {
 
 // stop stops the container as the most recent spec prescribes. Deleting its remains is a separate step, because that
 // takes longer and nothing waits for it.
-func (k *keeper) remove(ctx context.Context) error {
-	k.mu.Lock()
-	signal, timeout := stopping(k.last)
-	k.mu.Unlock()
+func (sv *supervisor) stop(ctx context.Context) error {
+	sv.mu.Lock()
+	signal, timeout := stopSettings(sv.last)
+	sv.mu.Unlock()
 
-	if k.task == nil {
+	if sv.task == nil {
 		signal, timeout = syscall.SIGKILL, 0
 	}
 
@@ -355,25 +357,25 @@ func (k *keeper) remove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout+killTimeout)
 	defer cancel()
 
-	err := k.runtime.Stop(ctx, k.name, signal, timeout)
+	err := sv.runtime.Stop(ctx, sv.name, signal, timeout)
 	if err != nil {
-		return fmt.Errorf("stop container %q: %w", k.name, err)
+		return fmt.Errorf("stop container %q: %w", sv.name, err)
 	}
 
-	if k.task != nil {
-		k.logger.Info("stopped", zap.Int("pid", k.task.PID))
+	if sv.task != nil {
+		sv.logger.Info("stopped", zap.Int("pid", sv.task.PID))
 	}
 
-	k.update(func(s *resources.ContainerStatusSpec) {
+	sv.update(func(s *resources.ContainerStatusSpec) {
 		s.Running, s.PID, s.Adopted, s.Error = false, 0, false, ""
 	})
 
-	k.task, k.since, k.leftover = nil, time.Now(), true
+	sv.task, sv.since, sv.leftover = nil, time.Now(), true
 
 	return nil
 }
 
-func stopping(want resources.ContainerSpecSpec) (syscall.Signal, time.Duration) {
+func stopSettings(want resources.ContainerSpecSpec) (syscall.Signal, time.Duration) {
 	signal, timeout := syscall.SIGTERM, defaultStopTimeout
 
 	if want.StopSignal != 0 {

@@ -11,61 +11,61 @@ import (
 
 // observeThenRun adopts and reports a pre-existing container, and starts to reconcile it only once set has been
 // called.
-func (k *keeper) hold(ctx context.Context) {
-	for ctx.Err() == nil && k.holding() {
-		if !k.known {
-			err := k.adopt(ctx)
-			k.turned(err)
+func (sv *supervisor) observeThenRun(ctx context.Context) {
+	for ctx.Err() == nil && sv.undecided() {
+		if !sv.known {
+			err := sv.adopt(ctx)
+			sv.endPass(err)
 
 			if err != nil {
-				k.wait(ctx, k.retry.next())
+				sv.wait(ctx, sv.retry.next())
 
 				continue
 			}
 
 			// A container that exited before antlerd started is reported as standby, not as a failure.
-			k.update(func(s *resources.ContainerStatusSpec) { s.Standby = !s.Running })
+			sv.update(func(s *resources.ContainerStatusSpec) { s.Standby = !s.Running })
 		}
 
-		k.wait(ctx, 0)
+		sv.wait(ctx, 0)
 	}
 
-	k.run(ctx)
+	sv.run(ctx)
 }
 
-func (k *keeper) holding() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (sv *supervisor) undecided() bool {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
 
-	return !k.told
+	return !sv.decided
 }
 
 // ensureKnown looks for a running task, unless the container's state is already known.
-func (k *keeper) look(ctx context.Context) error {
-	if k.known {
+func (sv *supervisor) ensureKnown(ctx context.Context) error {
+	if sv.known {
 		return nil
 	}
 
-	return k.adopt(ctx)
+	return sv.adopt(ctx)
 }
 
-func (k *keeper) adopt(ctx context.Context) error {
-	ctx, cancel := k.call(ctx)
+func (sv *supervisor) adopt(ctx context.Context) error {
+	ctx, cancel := sv.callContext(ctx)
 	defer cancel()
 
-	task, err := k.runtime.Find(ctx, k.name)
+	task, err := sv.runtime.Find(ctx, sv.name)
 	if err != nil {
-		return fmt.Errorf("find container %q: %w", k.name, err)
+		return fmt.Errorf("find container %q: %w", sv.name, err)
 	}
 
-	k.known = true
+	sv.known = true
 
 	if task != nil {
-		k.logger.Info("adopted a running process", zap.Int("pid", task.PID))
-		k.running(task, true)
+		sv.logger.Info("adopted a running process", zap.Int("pid", task.PID))
+		sv.setRunning(task, true)
 	}
 
-	k.update(func(s *resources.ContainerStatusSpec) { s.Unknown = false })
+	sv.update(func(s *resources.ContainerStatusSpec) { s.Unknown = false })
 
 	return nil
 }

@@ -15,24 +15,24 @@ const spareDelay = 15 * time.Second
 
 // untilSpare returns the time until the spare must be created or the previous container deleted, or 0 if neither is
 // pending.
-func (k *keeper) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
-	due := want != nil && want.Spare && k.spare != Digest(*want) && (k.task != nil || want.Stopped)
-	if !due && !k.leftover {
+func (sv *supervisor) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
+	due := want != nil && want.Spare && sv.spare != Digest(*want) && (sv.task != nil || want.Stopped)
+	if !due && !sv.leftover {
 		return 0
 	}
 
-	return max(spareDelay-time.Since(k.since), time.Millisecond)
+	return max(spareDelay-time.Since(sv.since), time.Millisecond)
 }
 
 // prepare deletes the remains of the previous container and creates the spare if the spec asks for one. It does
 // nothing until spareDelay has elapsed.
-func (k *keeper) prepare(ctx context.Context, want resources.ContainerSpecSpec) error {
-	if time.Since(k.since) < spareDelay {
+func (sv *supervisor) prepare(ctx context.Context, want resources.ContainerSpecSpec) error {
+	if time.Since(sv.since) < spareDelay {
 		return nil
 	}
 
-	if k.leftover {
-		err := k.delete(ctx)
+	if sv.leftover {
+		err := sv.delete(ctx)
 		if err != nil {
 			return err
 		}
@@ -43,48 +43,48 @@ func (k *keeper) prepare(ctx context.Context, want resources.ContainerSpecSpec) 
 	}
 
 	digest := Digest(want)
-	if k.spare == digest {
+	if sv.spare == digest {
 		return nil
 	}
 
-	ctx, cancel := k.call(ctx)
+	ctx, cancel := sv.callContext(ctx)
 	defer cancel()
 
-	err := k.runtime.Prepare(ctx, k.name, want)
+	err := sv.runtime.Prepare(ctx, sv.name, want)
 	if err != nil {
-		return fmt.Errorf("prepare container %q: %w", k.name, err)
+		return fmt.Errorf("prepare container %q: %w", sv.name, err)
 	}
 
-	k.spare = digest
+	sv.spare = digest
 
 	return nil
 }
 
-func (k *keeper) removeSpare(ctx context.Context) error {
-	ctx, cancel := k.call(ctx)
+func (sv *supervisor) removeSpare(ctx context.Context) error {
+	ctx, cancel := sv.callContext(ctx)
 	defer cancel()
 
-	k.spare = ""
+	sv.spare = ""
 
-	err := k.runtime.RemoveSpare(ctx, k.name)
+	err := sv.runtime.RemoveSpare(ctx, sv.name)
 	if err != nil {
-		return fmt.Errorf("remove the spare of container %q: %w", k.name, err)
+		return fmt.Errorf("remove the spare of container %q: %w", sv.name, err)
 	}
 
 	return nil
 }
 
 // delete deletes the remains of the stopped container.
-func (k *keeper) delete(ctx context.Context) error {
-	ctx, cancel := k.call(ctx)
+func (sv *supervisor) delete(ctx context.Context) error {
+	ctx, cancel := sv.callContext(ctx)
 	defer cancel()
 
-	err := k.runtime.Delete(ctx, k.name)
+	err := sv.runtime.Delete(ctx, sv.name)
 	if err != nil {
-		return fmt.Errorf("delete container %q: %w", k.name, err)
+		return fmt.Errorf("delete container %q: %w", sv.name, err)
 	}
 
-	k.leftover = false
+	sv.leftover = false
 
 	return nil
 }

@@ -58,14 +58,14 @@ func (c *LogController) Run(ctx context.Context, r controller.Runtime, logger *z
 		case <-ticker.C:
 		}
 
-		err := boundLogs(c.Dir, MaxLogSize)
+		err := rotateLogs(c.Dir, MaxLogSize)
 		if err != nil {
 			logger.Warn("failed to rotate container logs", zap.Error(err))
 		}
 	}
 }
 
-func boundLogs(dir string, limit int64) error {
+func rotateLogs(dir string, limit int64) error {
 	paths, err := filepath.Glob(filepath.Join(dir, "*.log"))
 	if err != nil {
 		return fmt.Errorf("list logs in %s: %w", dir, err)
@@ -74,13 +74,13 @@ func boundLogs(dir string, limit int64) error {
 	var all error
 
 	for _, path := range paths {
-		all = errors.Join(all, boundLog(path, limit))
+		all = errors.Join(all, rotateLog(path, limit))
 	}
 
 	return all
 }
 
-func boundLog(path string, limit int64) error {
+func rotateLog(path string, limit int64) error {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() <= limit {
 		return err
@@ -154,7 +154,7 @@ type tailer struct {
 	each   func(string) error
 	offset int64
 	// partial is the last line, if it has no newline yet.
-	rest string
+	partial string
 }
 
 // newTailer returns a tailer positioned at the end of the log, and the existing lines.
@@ -192,20 +192,20 @@ func (t *tailer) follow(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			// Deliver the final lines. Ignore errors, because the reader may be gone.
-			_ = t.more()
+			_ = t.readNew()
 
 			return nil
 		case <-ticker.C:
 		}
 
-		err := t.more()
+		err := t.readNew()
 		if err != nil {
 			return err
 		}
 	}
 }
 
-func (t *tailer) more() error {
+func (t *tailer) readNew() error {
 	file, err := os.Open(t.path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -223,7 +223,7 @@ func (t *tailer) more() error {
 
 	if info.Size() < t.offset {
 		// The log was truncated: restart from the beginning.
-		t.offset, t.rest = 0, ""
+		t.offset, t.partial = 0, ""
 	}
 
 	_, err = file.Seek(t.offset, io.SeekStart)
@@ -234,13 +234,13 @@ func (t *tailer) more() error {
 	for reader := bufio.NewReader(file); ; {
 		line, err := reader.ReadString('\n')
 		t.offset += int64(len(line))
-		t.rest += line
+		t.partial += line
 
 		if err != nil {
 			return nil
 		}
 
-		line, t.rest = strings.TrimSuffix(t.rest, "\n"), ""
+		line, t.partial = strings.TrimSuffix(t.partial, "\n"), ""
 
 		err = t.each(line)
 		if err != nil {

@@ -49,7 +49,7 @@ func TestTailFollowsThroughTruncation(t *testing.T) {
 		time.Sleep(time.Second)
 		appendLog(t, path, "ur\n")
 		time.Sleep(time.Second)
-		require.NoError(t, boundLog(path, 3))
+		require.NoError(t, rotateLog(path, 3))
 		appendLog(t, path, "five\n")
 		time.Sleep(time.Second)
 		cancel()
@@ -58,7 +58,7 @@ func TestTailFollowsThroughTruncation(t *testing.T) {
 	})
 }
 
-func TestWhatWasThereIsNotFollowed(t *testing.T) {
+func TestFollowLogSkipsExistingLines(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "antlerd.log")
 
@@ -82,11 +82,11 @@ func TestWhatWasThereIsNotFollowed(t *testing.T) {
 	require.Equal(t, []string{"two"}, lines)
 }
 
-func TestTailRefusesPaths(t *testing.T) {
+func TestTailRejectsPaths(t *testing.T) {
 	require.Error(t, TailLog(t.Context(), "/", "../etc/passwd", 1, false, nil))
 }
 
-func TestBoundLogsKeepsTheEnd(t *testing.T) {
+func TestRotateLogsKeepsNewestOutput(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "master.log")
 
@@ -94,12 +94,12 @@ func TestBoundLogsKeepsTheEnd(t *testing.T) {
 		appendLog(t, path, fmt.Sprintf("line %03d\n", i))
 	}
 
-	require.NoError(t, boundLogs(dir, 900))
+	require.NoError(t, rotateLogs(dir, 900))
 
-	kept, err := os.ReadFile(path + ".1")
+	retained, err := os.ReadFile(path + ".1")
 	require.NoError(t, err)
-	assert.Len(t, kept, 900)
-	assert.True(t, strings.HasSuffix(string(kept), "line 299\n"))
+	assert.Len(t, retained, 900)
+	assert.True(t, strings.HasSuffix(string(retained), "line 299\n"))
 
 	info, err := os.Stat(path)
 	require.NoError(t, err)

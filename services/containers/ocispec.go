@@ -58,7 +58,7 @@ var baseCapabilities = []string{"CAP_DAC_READ_SEARCH", "CAP_SETGID", "CAP_SETUID
 const fuseMajor, fuseMinor = 10, 229
 
 // ociSpec returns the complete OCI configuration of a container.
-func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places Places) *specs.Spec {
+func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, paths Places) *specs.Spec {
 	capabilities := slices.Concat(baseCapabilities, spec.Capabilities)
 	if spec.Fuse {
 		capabilities = append(capabilities, "CAP_SYS_ADMIN")
@@ -74,7 +74,7 @@ func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places 
 
 	out := &specs.Spec{
 		Version: "1.0.2",
-		Root:    &specs.Root{Path: places.RootFS, Readonly: true},
+		Root:    &specs.Root{Path: paths.RootFS, Readonly: true},
 		// The container shares the host's network namespace, and therefore its UTS namespace too.
 		Process: &specs.Process{
 			Args: args,
@@ -87,9 +87,9 @@ func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, places 
 			OOMScoreAdj:     &spec.OOMScoreAdj,
 			Rlimits:         []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Hard: openFiles, Soft: openFiles}},
 		},
-		Mounts: ociMounts(id, spec, places),
+		Mounts: ociMounts(id, spec, paths),
 		Linux: &specs.Linux{
-			CgroupsPath:   filepath.Join(places.CgroupParent, id),
+			CgroupsPath:   filepath.Join(paths.CgroupParent, id),
 			Namespaces:    []specs.LinuxNamespace{{Type: specs.IPCNamespace}, {Type: specs.MountNamespace}},
 			MaskedPaths:   []string{"/proc/kcore", "/proc/keys", "/proc/timer_list"},
 			ReadonlyPaths: []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
@@ -128,17 +128,17 @@ const fuseMode = 0o600
 
 // ociMounts returns the mounts in order. The empty tmpfs at /var/lib/antler precedes the bind mounts below it, because
 // mount points cannot be created in the read-only skeleton.
-func ociMounts(id string, spec resources.ContainerSpecSpec, places Places) []specs.Mount {
-	hidden := []string{"nosuid", "nodev", "noexec"}
+func ociMounts(id string, spec resources.ContainerSpecSpec, paths Places) []specs.Mount {
+	restricted := []string{"nosuid", "nodev", "noexec"}
 
 	mounts := []specs.Mount{
-		{Destination: "/usr", Type: "bind", Source: places.Usr, Options: []string{"rbind", "ro", "nosuid", "nodev"}},
-		{Destination: "/etc", Type: "bind", Source: places.etc(id), Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"}},
-		{Destination: "/proc", Type: "proc", Source: "proc", Options: hidden},
+		{Destination: "/usr", Type: "bind", Source: paths.Usr, Options: []string{"rbind", "ro", "nosuid", "nodev"}},
+		{Destination: "/etc", Type: "bind", Source: paths.etc(id), Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"}},
+		{Destination: "/proc", Type: "proc", Source: "proc", Options: restricted},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "noexec", "mode=755", "size=64k"}},
-		{Destination: "/run", Type: "tmpfs", Source: "tmpfs", Options: append(hidden, "mode=755", "size=1m")},
-		{Destination: "/tmp", Type: "tmpfs", Source: "tmpfs", Options: append(hidden, "mode=1777", "size=16m")},
-		{Destination: "/var/lib/antler", Type: "tmpfs", Source: "tmpfs", Options: append(hidden, "mode=755", "size=64k")},
+		{Destination: "/run", Type: "tmpfs", Source: "tmpfs", Options: append(restricted, "mode=755", "size=1m")},
+		{Destination: "/tmp", Type: "tmpfs", Source: "tmpfs", Options: append(restricted, "mode=1777", "size=16m")},
+		{Destination: "/var/lib/antler", Type: "tmpfs", Source: "tmpfs", Options: append(restricted, "mode=755", "size=64k")},
 	}
 
 	for _, m := range spec.Mounts {

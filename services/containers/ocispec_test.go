@@ -13,7 +13,7 @@ import (
 	"antler/api/resources"
 )
 
-func TestSpecGivesNoMoreThanAsked(t *testing.T) {
+func TestOCISpecGrantsLeastPrivilege(t *testing.T) {
 	spec := resources.ContainerSpecSpec{
 		Args:         []string{"/usr/sbin/mfsmaster", "-f"},
 		Capabilities: []string{"CAP_SYS_NICE", "CAP_SETUID"},
@@ -46,7 +46,7 @@ func TestSpecGivesNoMoreThanAsked(t *testing.T) {
 	assert.Equal(t, []string{"/var/lib/antler/meta/mfs"}, writable)
 }
 
-func TestSpecForFuse(t *testing.T) {
+func TestOCISpecForFuse(t *testing.T) {
 	oci := ociSpec("mount", resources.ContainerSpecSpec{Fuse: true, Mounts: []resources.ContainerMount{
 		{Source: "/m", Destination: "/m", Shared: true},
 	}}, nil, DefaultPlaces("/run/antler"))
@@ -62,7 +62,7 @@ func TestSpecForFuse(t *testing.T) {
 	}, last)
 }
 
-func TestDigestSeesWhatRuns(t *testing.T) {
+func TestDigestCoversOnlyProcessSettings(t *testing.T) {
 	base := resources.ContainerSpecSpec{Args: []string{"a"}, Files: map[string]resources.ContainerFile{"f": {Content: "x"}}}
 	same := base
 	same.Restart, same.Generation, same.StopTimeout = true, 7, 3
@@ -76,7 +76,7 @@ func TestDigestSeesWhatRuns(t *testing.T) {
 	assert.Equal(t, "25f511018852c3151d440aca1be63ce930312c616f510904f5c0793834e03f11", Digest(base))
 }
 
-func TestEtcHoldsSecretsForOwnersOnly(t *testing.T) {
+func TestWriteEtcRestrictsSecretsToOwner(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "etc")
 	require.NoError(t, writeEtc(dir, map[string]resources.ContainerFile{"old": {Content: "old"}}))
 	require.NoError(t, writeEtc(dir, map[string]resources.ContainerFile{

@@ -147,7 +147,7 @@ func killCgroup(group string) error {
 }
 
 // waitExit waits up to timeout and reports whether the process has exited.
-func (p *process) endsWithin(ctx context.Context, timeout time.Duration) bool {
+func (p *process) waitExit(ctx context.Context, timeout time.Duration) bool {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 

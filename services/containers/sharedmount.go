@@ -38,7 +38,7 @@ func shareMountpoint(path string) error {
 	}
 
 	if len(mounted) == 0 {
-		seal(path, true)
+		setImmutable(path, true)
 
 		err = unix.Mount("antler", path, "tmpfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=4k,mode=755")
 		if err != nil {
@@ -60,7 +60,7 @@ const immutable = 0x00000010
 // setImmutable sets or clears a directory's immutable flag (chattr(1), attribute i), which prevents even root from
 // creating files in it. The flag survives a reboot, after which pods may start before antlerd. A read-only file
 // system, or one without such flags, is not an error: the placeholder mount still blocks writes.
-func seal(path string, sealed bool) {
+func setImmutable(path string, on bool) {
 	dir, err := os.Open(path)
 	if err != nil {
 		return
@@ -68,7 +68,7 @@ func seal(path string, sealed bool) {
 	defer dir.Close()
 
 	flags, err := unix.IoctlGetInt(int(dir.Fd()), unix.FS_IOC_GETFLAGS)
-	if err == nil && (flags&immutable != 0) != sealed {
+	if err == nil && (flags&immutable != 0) != on {
 		_ = unix.IoctlSetPointerInt(int(dir.Fd()), unix.FS_IOC_SETFLAGS, flags^immutable)
 	}
 }
@@ -96,7 +96,7 @@ func UnshareMountpoint(path string) error {
 		}
 	}
 
-	seal(path, false)
+	setImmutable(path, false)
 
 	err := unix.Rmdir(path)
 	if err != nil && !errors.Is(err, unix.ENOENT) {

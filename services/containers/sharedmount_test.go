@@ -14,7 +14,7 @@ import (
 
 // inMountNamespace reruns the test in a child process with a private mount namespace. It returns true in the child and
 // false in the parent.
-func inOwnMounts(t *testing.T) bool {
+func inMountNamespace(t *testing.T) bool {
 	t.Helper()
 
 	const own = "ANTLER_TEST_OWN_MOUNTS"
@@ -37,8 +37,8 @@ func inOwnMounts(t *testing.T) bool {
 	return false
 }
 
-func TestMountpointIsTakenBack(t *testing.T) {
-	if !inOwnMounts(t) {
+func TestUnshareMountpoint(t *testing.T) {
+	if !inMountNamespace(t) {
 		return
 	}
 
@@ -80,8 +80,8 @@ func TestMountpointIsTakenBack(t *testing.T) {
 }
 
 // Writes must fail before MooseFS is mounted, and after a reboot before antlerd runs.
-func TestNothingIsWrittenBelowAMountpoint(t *testing.T) {
-	if !inOwnMounts(t) {
+func TestMountpointRejectsLocalWrites(t *testing.T) {
+	if !inMountNamespace(t) {
 		return
 	}
 
@@ -104,8 +104,8 @@ func TestNothingIsWrittenBelowAMountpoint(t *testing.T) {
 }
 
 // A remaining FUSE mount is an error and stays mounted: unmounting it here would hide a program that still uses it.
-func TestMountedFuseIsNotTakenBack(t *testing.T) {
-	if !inOwnMounts(t) {
+func TestUnshareMountpointRejectsMountedFuse(t *testing.T) {
+	if !inMountNamespace(t) {
 		return
 	}
 

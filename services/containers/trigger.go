@@ -20,7 +20,7 @@ const (
 )
 
 // spareArgs returns the command line of a spare that waits on pipe and then execs args.
-func waiting(pipe string, args []string) []string {
+func spareArgs(pipe string, args []string) []string {
 	return append([]string{shell, "-c", waitLine, pipe}, args...)
 }
 
@@ -37,7 +37,7 @@ func (p Places) makePipe(id string) error {
 }
 
 // triggerSpare makes the spare exec its program. It fails if no spare is waiting.
-func (p Places) pull(id string) error {
+func (p Places) triggerSpare(id string) error {
 	pipe, err := p.openPipe(id)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (p Places) pull(id string) error {
 
 // cancelSpare makes a waiting spare exit, and reports whether there was one. After a restart of antlerd, only the pipe
 // shows whether a container is still a spare: a label cannot be updated atomically with the trigger.
-func (p Places) dismiss(id string) (bool, error) {
+func (p Places) cancelSpare(id string) (bool, error) {
 	pipe, err := p.openPipe(id)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENXIO) {
 		return false, nil

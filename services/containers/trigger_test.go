@@ -12,55 +12,55 @@ import (
 )
 
 // startSpareShell starts the shell command of a spare.
-func standBy(t *testing.T, places Places, args ...string) (*exec.Cmd, *bytes.Buffer) {
+func startSpareShell(t *testing.T, paths Places, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
 
-	require.NoError(t, os.MkdirAll(places.etc("spare"), 0o755))
-	require.NoError(t, places.makePipe("spare"))
+	require.NoError(t, os.MkdirAll(paths.etc("spare"), 0o755))
+	require.NoError(t, paths.makePipe("spare"))
 
-	line := waiting(places.pipe("spare"), args)
-	waits := exec.Command(line[0], line[1:]...)
+	line := spareArgs(paths.pipe("spare"), args)
+	cmd := exec.Command(line[0], line[1:]...)
 	output := &bytes.Buffer{}
-	waits.Stdout = output
-	require.NoError(t, waits.Start())
+	cmd.Stdout = output
+	require.NoError(t, cmd.Start())
 
-	return waits, output
+	return cmd, output
 }
 
-func TestSpareBecomesItsProgram(t *testing.T) {
-	places := DefaultPlaces(t.TempDir())
-	waits, output := standBy(t, places, "/bin/echo", "two words", "$0")
+func TestTriggerSpareExecsProgram(t *testing.T) {
+	paths := DefaultPlaces(t.TempDir())
+	cmd, output := startSpareShell(t, paths, "/bin/echo", "two words", "$0")
 
-	require.Eventually(t, func() bool { return places.pull("spare") == nil }, 10*time.Second, time.Millisecond)
-	require.NoError(t, waits.Wait())
+	require.Eventually(t, func() bool { return paths.triggerSpare("spare") == nil }, 10*time.Second, time.Millisecond)
+	require.NoError(t, cmd.Wait())
 	assert.Equal(t, "two words $0\n", output.String())
 
 	// The spare no longer waits, and a started program is not canceled.
-	require.Error(t, places.pull("spare"))
+	require.Error(t, paths.triggerSpare("spare"))
 
-	dismissed, err := places.dismiss("spare")
+	canceled, err := paths.cancelSpare("spare")
 	require.NoError(t, err)
-	assert.False(t, dismissed)
+	assert.False(t, canceled)
 }
 
-func TestSpareIsDismissed(t *testing.T) {
-	places := DefaultPlaces(t.TempDir())
-	waits, output := standBy(t, places, "/bin/echo", "never")
+func TestCancelSpare(t *testing.T) {
+	paths := DefaultPlaces(t.TempDir())
+	cmd, output := startSpareShell(t, paths, "/bin/echo", "never")
 
 	require.Eventually(t, func() bool {
-		dismissed, err := places.dismiss("spare")
+		canceled, err := paths.cancelSpare("spare")
 
-		return err == nil && dismissed
+		return err == nil && canceled
 	}, 10*time.Second, time.Millisecond)
-	require.Error(t, waits.Wait())
+	require.Error(t, cmd.Wait())
 	assert.Empty(t, output.String())
 }
 
-func TestNoSpare(t *testing.T) {
-	places := DefaultPlaces(t.TempDir())
+func TestStartPipeWithoutSpare(t *testing.T) {
+	paths := DefaultPlaces(t.TempDir())
 
-	dismissed, err := places.dismiss("nobody")
+	canceled, err := paths.cancelSpare("nobody")
 	require.NoError(t, err)
-	assert.False(t, dismissed)
-	require.Error(t, places.pull("nobody"))
+	assert.False(t, canceled)
+	require.Error(t, paths.triggerSpare("nobody"))
 }

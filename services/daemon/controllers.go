@@ -156,9 +156,9 @@ func (d *antlerd) serving() []controller.Controller {
 		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
-			Door: door, Reachable: func() bool { return address.Here(d.config.Cluster.Floating) },
-			Activity: process.ActivityOf, Heard: d.clock.Heard, Relieve: d.relieve,
-			Hurry: d.hurry, HurriedSave: d.platform.patience.save,
+			Gate: door, Reachable: func() bool { return address.Here(d.config.Cluster.Floating) },
+			Activity: process.ActivityOf, ObserveTime: d.clock.Heard, SelfFence: d.relieve,
+			FastShutdown: d.hurry, FastShutdownSaveTimeout: d.platform.patience.save,
 		},
 		&address.SpecController{},
 		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lasting: d.lasting}, Events: d.events, Times: address.DefaultTimes()},
@@ -179,7 +179,7 @@ func (d *antlerd) backups() controller.Controller {
 	settings := d.config.Cluster.Metadata.Backup
 
 	backups := &metadata.BackupController{
-		Backups: metadata.HostBackups{Config: settings, Places: d.places(), Master: metadata.NewLocalMaster(), Now: time.Now},
+		Backups: metadata.HostBackups{Config: settings, Paths: d.places(), Master: metadata.NewLocalMaster(), Now: time.Now},
 		Every:   settings.Every, Events: d.events, Now: time.Now,
 	}
 	if settings.Volume != "" {
@@ -285,14 +285,14 @@ func nodeAddresses(cluster config.Cluster) []netip.Addr {
 }
 
 func (d *antlerd) places() files.Paths {
-	return metadata.HostPlaces(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
+	return metadata.HostPaths(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
 }
 
 // hostMetadata is what this node keeps of the metadata.
 type hostMetadata struct {
 	files.Paths
 
-	aside *metadata.Aside
+	aside *metadata.ReplicaExporter
 	*metadata.Rebuilder
 }
 

@@ -63,7 +63,7 @@ type antlerd struct {
 	// lasting has the floating address end with the lease.
 	lasting *address.Lasting
 	// aside saves what a replica holds that is given up.
-	aside *metadata.Aside
+	aside *metadata.ReplicaExporter
 	// drbd is the kernel's.
 	drbd *replication.Module
 	// orphans is nil where no pod can have volumes.
@@ -187,7 +187,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 		platform: on, config: cfg, timing: times, drbd: replication.NewModule(replication.ProcDRBD),
 		hurry: make(chan struct{}), lasting: address.NewLasting(floatingAddresses(cfg.Cluster)),
 	}
-	d.aside = metadata.HostAside(cfg.Node.Name, cfg.Node.Replica.Device)
+	d.aside = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)
 
 	d.logger, err = NewLogger()
 	if err != nil {

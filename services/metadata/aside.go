@@ -20,7 +20,7 @@ import (
 // ReplicaExporter exports the metadata of an unmounted replica: the side of a split brain that will be discarded,
 // which DRBD does not allow to be mounted, or a replica that the cluster cannot serve from. It reads DRBD's backing
 // device and never writes to it.
-type Aside struct {
+type ReplicaExporter struct {
 	// Device is DRBD's backing device.
 	Device string
 	// Data is the data directory, relative to the root of the device's file system.
@@ -37,10 +37,10 @@ type Aside struct {
 
 const (
 	// reservedSpace is kept free on the node's state disk, which also holds the Raft store.
-	spareRoom = 256 << 20
+	reservedSpace = 256 << 20
 	// exportCopies is how many copies exist at once: first the disk image and the extracted files, then the extracted
 	// files and the export.
-	asideCopies = 2
+	exportCopies = 2
 )
 
 // Save exports the metadata, and returns the export's location and version. It is idempotent: identical content is
@@ -48,7 +48,7 @@ const (
 //
 // The most recently acknowledged writes exist only in the file system's journal. Save therefore copies the disk,
 // replays the journal in the copy, and reads the metadata from the copy.
-func (a *Aside) Save(ctx context.Context) (files.Source, error) {
+func (a *ReplicaExporter) Save(ctx context.Context) (files.Source, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -63,13 +63,13 @@ func (a *Aside) Save(ctx context.Context) (files.Source, error) {
 }
 
 // SaveAside implements replication.Saver.
-func (a *Aside) SaveAside(ctx context.Context) error {
+func (a *ReplicaExporter) SaveAside(ctx context.Context) error {
 	_, err := a.Save(ctx)
 
 	return err
 }
 
-func (a *Aside) save(ctx context.Context) (files.Source, error) {
+func (a *ReplicaExporter) save(ctx context.Context) (files.Source, error) {
 	err := os.RemoveAll(a.Scratch)
 	if err == nil {
 		err = os.MkdirAll(a.Scratch, 0o700)
@@ -92,7 +92,7 @@ func (a *Aside) save(ctx context.Context) (files.Source, error) {
 	}
 
 	// debugfs does not fail on missing files, so the extracted data is validated below.
-	err = command(ctx, "debugfs", "-R", fmt.Sprintf("rdump %s %s", a.Data, a.Scratch), image)
+	err = runCommand(ctx, "debugfs", "-R", fmt.Sprintf("rdump %s %s", a.Data, a.Scratch), image)
 	if err == nil {
 		err = os.Remove(image)
 	}
@@ -145,9 +145,9 @@ func copyDisk(ctx context.Context, device, image string) error {
 		return err
 	}
 
-	room, err := files.FreeSpace(image)
+	budget, err := files.FreeSpace(image)
 	if err == nil {
-		err = copySparse(ctx, from, to, (room-spareRoom)/asideCopies)
+		err = copySparse(ctx, from, to, (budget-reservedSpace)/exportCopies)
 	}
 
 	return errors.Join(err, to.Close())
@@ -169,7 +169,7 @@ func openDirect(path string) (*os.File, error) {
 }
 
 // copySparse copies the nonzero blocks, and fails if they exceed budget bytes.
-func copySparse(ctx context.Context, from io.Reader, to *os.File, room int64) error {
+func copySparse(ctx context.Context, from io.Reader, to *os.File, budget int64) error {
 	// O_DIRECT needs a page-aligned buffer.
 	block, err := unix.Mmap(-1, 0, copyBlock, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
@@ -179,7 +179,7 @@ func copySparse(ctx context.Context, from io.Reader, to *os.File, room int64) er
 
 	zeros := make([]byte, copyBlock)
 
-	for at := int64(0); ; {
+	for offset := int64(0); ; {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -187,21 +187,21 @@ func copySparse(ctx context.Context, from io.Reader, to *os.File, room int64) er
 		n, err := io.ReadFull(from, block)
 
 		if n > 0 && !bytes.Equal(block[:n], zeros[:n]) {
-			room -= int64(n)
-			if room < 0 {
+			budget -= int64(n)
+			if budget < 0 {
 				return errors.New("not enough space for a copy on the node's state disk: free some space in " + filepath.Dir(to.Name()))
 			}
 
-			_, writeErr := to.WriteAt(block[:n], at)
+			_, writeErr := to.WriteAt(block[:n], offset)
 			if writeErr != nil {
 				return writeErr
 			}
 		}
 
-		at += int64(n)
+		offset += int64(n)
 
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return to.Truncate(at)
+			return to.Truncate(offset)
 		}
 
 		if err != nil {

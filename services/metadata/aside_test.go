@@ -67,19 +67,19 @@ func run(t *testing.T, command ...string) {
 	require.NoError(t, err, "%v: %s", command, output)
 }
 
-func newAside(t *testing.T, device string) *Aside {
+func newExporter(t *testing.T, device string) *ReplicaExporter {
 	t.Helper()
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 
-	return &Aside{Device: device, Data: "/mfs", Scratch: filepath.Join(t.TempDir(), "aside"), Backups: filepath.Join(t.TempDir(), "backups"), Node: "n1"}
+	return &ReplicaExporter{Device: device, Data: "/mfs", Scratch: filepath.Join(t.TempDir(), "aside"), Backups: filepath.Join(t.TempDir(), "backups"), Node: "n1"}
 }
 
-func TestAsideSavesWhatIsOnADisk(t *testing.T) {
+func TestExportSavesReplicaMetadata(t *testing.T) {
 	disk := replicaDisk(t, 21)
 	before, err := os.ReadFile(disk)
 	require.NoError(t, err)
 
-	a := newAside(t, disk)
+	a := newExporter(t, disk)
 
 	for range 2 {
 		source, err := a.Save(t.Context())
@@ -105,8 +105,8 @@ func TestAsideSavesWhatIsOnADisk(t *testing.T) {
 }
 
 // The changes after a gap may exist nowhere else, and the replica is about to be discarded.
-func TestAsideSavesAllWhereSomethingIsMissing(t *testing.T) {
-	a := newAside(t, replicaDisk(t, 21, 15))
+func TestExportKeepsChangesAfterGap(t *testing.T) {
+	a := newExporter(t, replicaDisk(t, 21, 15))
 
 	source, err := a.Save(t.Context())
 	require.NoError(t, err)
@@ -118,7 +118,7 @@ func TestAsideSavesAllWhereSomethingIsMissing(t *testing.T) {
 	require.Contains(t, string(changelog), "\n20: ")
 }
 
-func TestAsideSaysWhatIsNotSaved(t *testing.T) {
+func TestExportReportsErrors(t *testing.T) {
 	blank := filepath.Join(t.TempDir(), "disk")
 	require.NoError(t, os.WriteFile(blank, make([]byte, 4<<20), 0o600))
 
@@ -130,7 +130,7 @@ func TestAsideSaysWhatIsNotSaved(t *testing.T) {
 		empty:                                 "no such source",
 		filepath.Join(t.TempDir(), "missing"): "no such file",
 	} {
-		a := newAside(t, device)
+		a := newExporter(t, device)
 		require.ErrorContains(t, a.SaveAside(t.Context()), want)
 		require.NoDirExists(t, a.Scratch)
 
@@ -139,17 +139,17 @@ func TestAsideSaysWhatIsNotSaved(t *testing.T) {
 	}
 }
 
-func TestAsideLeavesRoom(t *testing.T) {
+func TestCopySparseHonorsBudget(t *testing.T) {
 	content := append(bytes.Repeat([]byte{1}, copyBlock), make([]byte, 3*copyBlock)...)
 	content = append(content, bytes.Repeat([]byte{2}, copyBlock/2)...)
 
-	copied := func(ctx context.Context, room int64) ([]byte, error) {
+	copied := func(ctx context.Context, budget int64) ([]byte, error) {
 		file, err := os.Create(filepath.Join(t.TempDir(), "image"))
 		require.NoError(t, err)
 
 		defer file.Close()
 
-		err = copySparse(ctx, bytes.NewReader(content), file, room)
+		err = copySparse(ctx, bytes.NewReader(content), file, budget)
 		if err != nil {
 			return nil, err
 		}

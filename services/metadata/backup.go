@@ -21,24 +21,24 @@ type Backups interface {
 // HostBackups implements Backups with a directory on this node.
 type HostBackups struct {
 	Config config.Backup
-	Places files.Paths
+	Paths  files.Paths
 	// Master is the master on this node.
 	Master Prober
 	Now    func() time.Time
 }
 
 func (b HostBackups) files() files.Backups {
-	made := files.Backups{Dir: b.Config.Dir(), Paths: b.Places}
-	if made.Dir == config.DefaultBackupDir {
-		made.Reserve = spareRoom
+	backups := files.Backups{Dir: b.Config.Dir(), Paths: b.Paths}
+	if backups.Dir == config.DefaultBackupDir {
+		backups.Reserve = reservedSpace
 	}
 
-	return made
+	return backups
 }
 
 // Newest implements Backups.
 func (b HostBackups) Newest() (time.Time, error) {
-	err := b.ensureOwn()
+	err := b.ensureDefaultDir()
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -48,7 +48,7 @@ func (b HostBackups) Newest() (time.Time, error) {
 
 // ensureDefaultDir creates the default backup directory. It never creates a configured one, because the operator may
 // have forgotten to mount it.
-func (b HostBackups) ensureOwn() error {
+func (b HostBackups) ensureDefaultDir() error {
 	if b.Config.Dir() != config.DefaultBackupDir {
 		return nil
 	}

@@ -18,13 +18,13 @@ import (
 const (
 	// backupInitialDelay is how long a node is active before its first backup, so that waiting clients are served
 	// first.
-	backupSettle = 30 * time.Second
+	backupInitialDelay = 30 * time.Second
 	// backupRetry is the delay after a failed backup, unless the next one is due sooner.
 	backupRetry = 5 * time.Minute
 	// backupTimeout limits one backup. MooseFS itself saves the same amount of data every hour.
-	backupPatience = 30 * time.Minute
+	backupTimeout = 30 * time.Minute
 	// backupHungAfter is when a backup that ignores its timeout is reported as hung.
-	backupHangs = backupPatience + time.Minute
+	backupHungAfter = backupTimeout + time.Minute
 )
 
 // BackupController makes a backup every Every, on the active node only.
@@ -52,7 +52,7 @@ func (*BackupController) Outputs() []controller.Output {
 
 // Run implements controller.Controller.
 func (c *BackupController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	b := &backups{BackupController: c, logger: logger, done: make(chan made, 1), exported: make(chan error, 1), timer: time.NewTimer(0)}
+	b := &backups{BackupController: c, logger: logger, done: make(chan backupResult, 1), exported: make(chan error, 1), timer: time.NewTimer(0)}
 	defer b.timer.Stop()
 	defer b.cancel()
 
@@ -63,9 +63,9 @@ func (c *BackupController) Run(ctx context.Context, r controller.Runtime, logger
 		case <-r.EventCh():
 		case <-b.timer.C:
 		case result := <-b.done:
-			b.over(ctx, result)
+			b.finish(ctx, result)
 		case err := <-b.exported:
-			b.exportOver(err)
+			b.finishExport(err)
 		}
 
 		master, err := resources.ServingMaster(ctx, r)
@@ -90,10 +90,10 @@ type backups struct {
 
 	logger *zap.Logger
 	timer  *time.Timer
-	done   chan made
+	done   chan backupResult
 	// stop cancels the running backup, which began at startedAt. It is nil if none is running.
-	stop  context.CancelFunc
-	begun time.Time
+	stop      context.CancelFunc
+	startedAt time.Time
 	// exported and stopExport are the equivalents of done and stop for an export.
 	exported   chan error
 	stopExport context.CancelFunc
@@ -104,12 +104,12 @@ type backups struct {
 }
 
 // backupResult is the outcome of one attempt.
-type made struct {
-	source files.Source
-	begun  time.Time
+type backupResult struct {
+	source    files.Source
+	startedAt time.Time
 	// canceled is set if the attempt was canceled because this node is no longer active.
-	givenUp bool
-	err     error
+	canceled bool
+	err      error
 }
 
 // step starts a backup if one is due. master is nil if this node is not active, which cancels any running work.
@@ -132,14 +132,14 @@ func (b *backups) step(ctx context.Context, master *resources.MasterStatusSpec) 
 	now := b.Now()
 
 	switch {
-	case b.stop != nil && now.Sub(b.begun) >= backupHangs:
-		b.fail(fmt.Errorf("the backup started at %s is hung: check that the backup directory's storage responds", b.begun.UTC().Format(time.RFC3339)))
+	case b.stop != nil && now.Sub(b.startedAt) >= backupHungAfter:
+		b.fail(fmt.Errorf("the backup started at %s is hung: check that the backup directory's storage responds", b.startedAt.UTC().Format(time.RFC3339)))
 	case b.stop != nil:
-		b.timer.Reset(b.begun.Add(backupHangs).Sub(now))
+		b.timer.Reset(b.startedAt.Add(backupHungAfter).Sub(now))
 	case now.Before(b.status.Next):
 		b.timer.Reset(b.status.Next.Sub(now))
 	default:
-		b.begin(ctx, master.MetaVersion, now)
+		b.start(ctx, master.MetaVersion, now)
 	}
 }
 
@@ -148,7 +148,7 @@ func (b *backups) schedule() {
 	newest, err := b.Backups.Newest()
 
 	b.status.Last = newest
-	b.status.Next = b.Now().Add(backupSettle)
+	b.status.Next = b.Now().Add(backupInitialDelay)
 
 	if err != nil {
 		b.status.Error = err.Error()
@@ -162,14 +162,14 @@ func (b *backups) schedule() {
 	}
 }
 
-func (b *backups) begin(ctx context.Context, version uint64, now time.Time) {
-	ctx, b.stop = context.WithTimeout(ctx, backupPatience)
-	b.begun = now
-	b.timer.Reset(backupHangs)
+func (b *backups) start(ctx context.Context, version uint64, now time.Time) {
+	ctx, b.stop = context.WithTimeout(ctx, backupTimeout)
+	b.startedAt = now
+	b.timer.Reset(backupHungAfter)
 
 	go func() {
 		source, err := b.Backups.Make(ctx, version)
-		b.done <- made{source: source, begun: now, givenUp: errors.Is(ctx.Err(), context.Canceled), err: err}
+		b.done <- backupResult{source: source, startedAt: now, canceled: errors.Is(ctx.Err(), context.Canceled), err: err}
 	}()
 }
 
@@ -184,17 +184,17 @@ func (b *backups) cancel() {
 }
 
 // finish records the result of an attempt.
-func (b *backups) over(ctx context.Context, result made) {
+func (b *backups) finish(ctx context.Context, result backupResult) {
 	b.stop()
 	b.stop = nil
 
 	switch {
 	case result.err == nil:
-		b.status.Last, b.status.Next, b.status.Error = result.begun, result.begun.Add(b.Every), ""
+		b.status.Last, b.status.Next, b.status.Error = result.startedAt, result.startedAt.Add(b.Every), ""
 		b.Events.Emit(events.MetadataBackedUp, b.epoch, fmt.Sprintf("backup %s reaches version %d", result.source.Name, result.source.Version))
 		b.export(ctx, result.source)
-	case result.givenUp:
-		b.status.Next = b.Now().Add(backupSettle)
+	case result.canceled:
+		b.status.Next = b.Now().Add(backupInitialDelay)
 	default:
 		b.fail(result.err)
 		b.status.Next = b.Now().Add(min(b.Every, backupRetry))

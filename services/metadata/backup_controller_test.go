@@ -39,7 +39,7 @@ type fakeBackups struct {
 	stuck chan struct{}
 }
 
-func (f *fakeBackups) note(format string, args ...any) {
+func (f *fakeBackups) record(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -49,11 +49,11 @@ func (f *fakeBackups) note(format string, args ...any) {
 func (f *fakeBackups) Newest() (time.Time, error) { return f.newest, nil }
 
 func (f *fakeBackups) Make(ctx context.Context, version uint64) (files.Source, error) {
-	f.note("make %d", version)
+	f.record("make %d", version)
 
 	if f.hang {
 		<-ctx.Done()
-		f.note("returned: %v", ctx.Err())
+		f.record("returned: %v", ctx.Err())
 
 		return files.Source{}, ctx.Err()
 	}
@@ -76,7 +76,7 @@ func (f *fakeBackups) export(context.Context, files.Source) error {
 	return nil
 }
 
-func (f *fakeBackups) fails(err error) {
+func (f *fakeBackups) setErr(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -84,7 +84,7 @@ func (f *fakeBackups) fails(err error) {
 }
 
 func (f *fakeBackups) Emit(kind events.Kind, epoch uint64, message string) {
-	f.note("%s@%d: %s", kind, epoch, message)
+	f.record("%s@%d: %s", kind, epoch, message)
 }
 
 // backupTest runs the controller with a master status that the test controls.
@@ -95,7 +95,7 @@ type backupTest struct {
 	state state.State
 }
 
-func onBackups(t *testing.T, run func(*backupTest)) {
+func withBackupTest(t *testing.T, run func(*backupTest)) {
 	t.Helper()
 
 	synctest.Test(t, func(t *testing.T) {
@@ -120,7 +120,7 @@ func onBackups(t *testing.T, run func(*backupTest)) {
 	})
 }
 
-func (b *backupTest) master(phase resources.MasterPhase, version uint64) {
+func (b *backupTest) setMaster(phase resources.MasterPhase, version uint64) {
 	b.Helper()
 
 	_, err := b.state.UpdateWithConflicts(b.Context(), resources.NewMasterStatus().Metadata(), func(r resource.Resource) error {
@@ -132,13 +132,13 @@ func (b *backupTest) master(phase resources.MasterPhase, version uint64) {
 	synctest.Wait()
 }
 
-func (b *backupTest) pass(d time.Duration) {
+func (b *backupTest) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 // takeLog returns and clears the recorded calls and events.
-func (b *backupTest) happened() []string {
+func (b *backupTest) takeLog() []string {
 	b.fake.mu.Lock()
 	defer b.fake.mu.Unlock()
 
@@ -157,36 +157,36 @@ func (b *backupTest) status() resources.BackupStatusSpec {
 	return *status.TypedSpec()
 }
 
-func TestBackupsAreMadeWhereTheMasterServes(t *testing.T) {
-	onBackups(t, func(b *backupTest) {
-		b.master(resources.MasterPhaseStarting, 0)
-		b.pass(3 * time.Hour)
-		require.Empty(b, b.happened(), "this node is not active")
+func TestBackupsRunOnlyOnActiveNode(t *testing.T) {
+	withBackupTest(t, func(b *backupTest) {
+		b.setMaster(resources.MasterPhaseStarting, 0)
+		b.advance(3 * time.Hour)
+		require.Empty(b, b.takeLog(), "this node is not active")
 
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(backupSettle - time.Second)
-		b.master(resources.MasterPhaseServing, 8)
-		require.Empty(b, b.happened(), "no backup during the initial delay")
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(backupInitialDelay - time.Second)
+		b.setMaster(resources.MasterPhaseServing, 8)
+		require.Empty(b, b.takeLog(), "no backup during the initial delay")
 
-		b.pass(time.Second)
-		require.Equal(b, []string{"3h0m30s make 8", "3h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 8"}, b.happened())
+		b.advance(time.Second)
+		require.Equal(b, []string{"3h0m30s make 8", "3h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 8"}, b.takeLog())
 
-		b.master(resources.MasterPhaseServing, 9)
-		b.pass(59 * time.Minute)
-		require.Empty(b, b.happened())
+		b.setMaster(resources.MasterPhaseServing, 9)
+		b.advance(59 * time.Minute)
+		require.Empty(b, b.takeLog())
 
-		b.pass(time.Minute)
-		require.Equal(b, []string{"4h0m30s make 9", "4h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 9"}, b.happened())
+		b.advance(time.Minute)
+		require.Equal(b, []string{"4h0m30s make 9", "4h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 9"}, b.takeLog())
 		require.Equal(b, resources.BackupStatusSpec{Last: b.fake.start.Add(4*time.Hour + 30*time.Second), Next: b.fake.start.Add(5*time.Hour + 30*time.Second)}, b.status())
 
-		b.master(resources.MasterPhaseStopping, 9)
-		b.pass(5 * time.Hour)
-		require.Empty(b, b.happened(), "this node is no longer active")
+		b.setMaster(resources.MasterPhaseStopping, 9)
+		b.advance(5 * time.Hour)
+		require.Empty(b, b.takeLog(), "this node is no longer active")
 		require.Zero(b, b.status().Next)
 	})
 }
 
-func TestBackupsGoOnWhereTheLastRunEnded(t *testing.T) {
+func TestBackupScheduleResumesFromNewestBackup(t *testing.T) {
 	for name, tc := range map[string]struct {
 		age  time.Duration
 		want string
@@ -196,76 +196,76 @@ func TestBackupsGoOnWhereTheLastRunEnded(t *testing.T) {
 		"dated in the future": {-24 * time.Hour, "30s make 7"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onBackups(t, func(b *backupTest) {
+			withBackupTest(t, func(b *backupTest) {
 				b.fake.newest = b.fake.start.Add(-tc.age)
-				b.master(resources.MasterPhaseServing, 7)
-				b.pass(45 * time.Minute)
-				require.Equal(b, tc.want, b.happened()[0])
+				b.setMaster(resources.MasterPhaseServing, 7)
+				b.advance(45 * time.Minute)
+				require.Equal(b, tc.want, b.takeLog()[0])
 			})
 		})
 	}
 }
 
-func TestABackupThatFailsIsAProblemUntilOneSucceeds(t *testing.T) {
-	onBackups(t, func(b *backupTest) {
-		b.fake.fails(errors.New("the disk is full"))
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(backupSettle)
-		require.Equal(b, []string{"30s make 7", "30s metadata.backup-failed@5: the disk is full"}, b.happened())
+func TestBackupFailureIsReportedUntilRetrySucceeds(t *testing.T) {
+	withBackupTest(t, func(b *backupTest) {
+		b.fake.setErr(errors.New("the disk is full"))
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(backupInitialDelay)
+		require.Equal(b, []string{"30s make 7", "30s metadata.backup-failed@5: the disk is full"}, b.takeLog())
 		require.Equal(b, "the disk is full", b.status().Error)
 		require.Zero(b, b.status().Last)
 
-		b.pass(backupRetry)
-		require.Equal(b, []string{"5m30s make 7"}, b.happened(), "the event is emitted once")
+		b.advance(backupRetry)
+		require.Equal(b, []string{"5m30s make 7"}, b.takeLog(), "the event is emitted once")
 
-		b.fake.fails(nil)
+		b.fake.setErr(nil)
 
-		b.pass(backupRetry)
-		require.Equal(b, []string{"10m30s make 7", "10m30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.happened())
+		b.advance(backupRetry)
+		require.Equal(b, []string{"10m30s make 7", "10m30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.takeLog())
 		require.Empty(b, b.status().Error)
 	})
 }
 
-func TestABackupThatIsNotExportedIsOneAllTheSame(t *testing.T) {
-	onBackups(t, func(b *backupTest) {
+func TestFailedExportDoesNotFailBackup(t *testing.T) {
+	withBackupTest(t, func(b *backupTest) {
 		b.fake.noVolume.Store(true)
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(time.Hour)
-		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.happened())
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(time.Hour)
+		require.Equal(b, []string{"30s make 7", "30s metadata.backed-up@5: backup n1/backup-x reaches version 7"}, b.takeLog())
 		require.Equal(b, "there is no such volume", b.status().ExportError)
 
 		b.fake.noVolume.Store(false)
-		b.pass(backupSettle)
+		b.advance(backupInitialDelay)
 		require.Empty(b, b.status().ExportError)
 	})
 }
 
-func TestAnExportThatHangsHoldsNoBackupUp(t *testing.T) {
-	onBackups(t, func(b *backupTest) {
+func TestHungExportDoesNotBlockBackups(t *testing.T) {
+	withBackupTest(t, func(b *backupTest) {
 		b.fake.stuck = make(chan struct{})
 		defer close(b.fake.stuck)
 
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(time.Hour + backupSettle)
-		require.Contains(b, b.happened(), "1h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 7")
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(time.Hour + backupInitialDelay)
+		require.Contains(b, b.takeLog(), "1h0m30s metadata.backed-up@5: backup n1/backup-x reaches version 7")
 		require.Contains(b, b.status().ExportError, "still being written")
 		require.Empty(b, b.status().Error)
 	})
 }
 
-func TestABackupEndsWithTheMaster(t *testing.T) {
-	onBackups(t, func(b *backupTest) {
+func TestBackupIsCanceledOnStepDownAndTimeout(t *testing.T) {
+	withBackupTest(t, func(b *backupTest) {
 		b.fake.hang = true
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(backupSettle + time.Minute)
-		require.Equal(b, []string{"30s make 7"}, b.happened())
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(backupInitialDelay + time.Minute)
+		require.Equal(b, []string{"30s make 7"}, b.takeLog())
 
-		b.master(resources.MasterPhaseStopping, 7)
-		require.Equal(b, []string{"1m30s returned: context canceled"}, b.happened())
+		b.setMaster(resources.MasterPhaseStopping, 7)
+		require.Equal(b, []string{"1m30s returned: context canceled"}, b.takeLog())
 		require.Equal(b, resources.BackupStatusSpec{}, b.status(), "cancellation is not a failure")
 
-		b.master(resources.MasterPhaseServing, 7)
-		b.pass(backupSettle + backupPatience)
-		require.Equal(b, []string{"2m0s make 7", "32m0s returned: context deadline exceeded", "32m0s metadata.backup-failed@5: context deadline exceeded"}, b.happened())
+		b.setMaster(resources.MasterPhaseServing, 7)
+		b.advance(backupInitialDelay + backupTimeout)
+		require.Equal(b, []string{"2m0s make 7", "32m0s returned: context deadline exceeded", "32m0s metadata.backup-failed@5: context deadline exceeded"}, b.takeLog())
 	})
 }

@@ -24,7 +24,7 @@ func (b *backups) export(ctx context.Context, source files.Source) {
 		return
 	}
 
-	ctx, b.stopExport = context.WithTimeout(ctx, backupPatience)
+	ctx, b.stopExport = context.WithTimeout(ctx, backupTimeout)
 
 	go func() {
 		err := b.Export(ctx, source)
@@ -37,7 +37,7 @@ func (b *backups) export(ctx context.Context, source files.Source) {
 }
 
 // finishExport records the result of an export.
-func (b *backups) exportOver(err error) {
+func (b *backups) finishExport(err error) {
 	b.stopExport()
 	b.stopExport, b.status.ExportError = nil, ""
 

@@ -37,13 +37,13 @@ func (*FailureController) Outputs() []controller.Output { return nil }
 // Run implements controller.Controller.
 func (c *FailureController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
 	var w *watch
-	defer func() { w.end() }()
+	defer func() { w.stop() }()
 
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-w.told():
+		case <-w.errors():
 			// The kernel reports the error once, and the file system is not served again until it is repaired.
 			w.failed = nil
 
@@ -58,9 +58,9 @@ func (c *FailureController) Run(ctx context.Context, r controller.Runtime, logge
 
 		switch mounted := status != nil && status.Mounted; {
 		case mounted && w == nil:
-			w = c.begin(ctx, status.Epoch, logger)
+			w = c.startWatch(ctx, status.Epoch, logger)
 		case !mounted:
-			w.end()
+			w.stop()
 			w = nil
 		}
 
@@ -91,7 +91,7 @@ type watch struct {
 	epoch  uint64
 }
 
-func (c *FailureController) begin(ctx context.Context, epoch uint64, logger *zap.Logger) *watch {
+func (c *FailureController) startWatch(ctx context.Context, epoch uint64, logger *zap.Logger) *watch {
 	ctx, cancel := context.WithCancel(ctx)
 
 	failed, err := c.Watch(ctx, constants.MetadataPath)
@@ -102,7 +102,7 @@ func (c *FailureController) begin(ctx context.Context, epoch uint64, logger *zap
 	return &watch{failed, cancel, epoch}
 }
 
-func (w *watch) told() <-chan struct{} {
+func (w *watch) errors() <-chan struct{} {
 	if w == nil {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (w *watch) told() <-chan struct{} {
 	return w.failed
 }
 
-func (w *watch) end() {
+func (w *watch) stop() {
 	if w != nil {
 		w.cancel()
 	}

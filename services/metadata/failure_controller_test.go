@@ -20,8 +20,8 @@ import (
 	"antler/services/metadata"
 )
 
-func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
-	v := &victim{killed: make(chan struct{}), refusals: 1}
+func TestFileSystemErrorKillsMasterImmediately(t *testing.T) {
+	v := &fakeKiller{killed: make(chan struct{}), failures: 1}
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 	watched := make(chan context.Context)
 	failed := make(chan struct{})
@@ -54,9 +54,9 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 	status := resources.NewMasterStatus()
 	require.NoError(t, st.Create(ctx, status))
 
-	mounted := func(is bool) {
+	setMounted := func(mounted bool) {
 		_, err := st.UpdateWithConflicts(ctx, status.Metadata(), func(r resource.Resource) error {
-			r.(*resources.MasterStatus).TypedSpec().Mounted = is
+			r.(*resources.MasterStatus).TypedSpec().Mounted = mounted
 
 			return nil
 		})
@@ -64,14 +64,14 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 	}
 
 	// Every wait ends with ctx, which also stops the controller.
-	wait := func(what <-chan struct{}, why string) {
+	wait := func(done <-chan struct{}, failure string) {
 		select {
-		case <-what:
+		case <-done:
 		case <-ctx.Done():
-			require.Fail(t, "timeout", why)
+			require.Fail(t, "timeout", failure)
 		}
 	}
-	watches := func() (over <-chan struct{}) {
+	awaitWatch := func() (canceled <-chan struct{}) {
 		select {
 		case watching := <-watched:
 			return watching.Done()
@@ -82,15 +82,15 @@ func TestAnErrorOfTheFileSystemEndsTheMasterAtOnce(t *testing.T) {
 		}
 	}
 
-	mounted(true)
+	setMounted(true)
 
-	over := watches()
+	canceled := awaitWatch()
 
-	mounted(false)
-	wait(over, "the watch was not canceled after the unmount")
-	mounted(true)
+	setMounted(false)
+	wait(canceled, "the watch was not canceled after the unmount")
+	setMounted(true)
 
-	watches()
+	awaitWatch()
 	failed <- struct{}{} // the kernel reports once, and the first kill fails
 
 	wait(v.killed, "mfsmaster was not killed")

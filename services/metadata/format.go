@@ -48,22 +48,22 @@ func (HostDisk) Format(ctx context.Context, device string) error {
 	}
 	defer file.Close()
 
-	at, unfinished, err := readMark(file)
+	offset, unfinished, err := readMark(file)
 	if err == nil && !unfinished {
-		err = beginsBlank(file)
+		err = checkBlank(file)
 	}
 
 	if err == nil {
-		_, err = file.WriteAt([]byte(formattingMark), at)
+		_, err = file.WriteAt([]byte(formattingMark), offset)
 	}
 
 	if err == nil {
-		err = command(ctx, "mkfs.ext4", "-q", "-L", "antler-meta", "-m", "0", "-J", "size=8",
-			"-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", "-N", "4096", device, fmt.Sprintf("%dk", at>>10))
+		err = runCommand(ctx, "mkfs.ext4", "-q", "-L", "antler-meta", "-m", "0", "-J", "size=8",
+			"-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", "-N", "4096", device, fmt.Sprintf("%dk", offset>>10))
 	}
 
 	if err == nil {
-		_, err = file.WriteAt(make([]byte, len(formattingMark)), at)
+		_, err = file.WriteAt(make([]byte, len(formattingMark)), offset)
 	}
 
 	if err != nil {
@@ -74,22 +74,22 @@ func (HostDisk) Format(ctx context.Context, device string) error {
 }
 
 // readMark returns the byte offset of formattingMark, and whether it is present.
-func readMark(device *os.File) (at int64, there bool, err error) {
+func readMark(device *os.File) (offset int64, present bool, err error) {
 	size, err := device.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0, false, err
 	}
 
-	at = (size/markBlock - 1) * markBlock
+	offset = (size/markBlock - 1) * markBlock
 	found := make([]byte, len(formattingMark))
-	_, err = device.ReadAt(found, at)
+	_, err = device.ReadAt(found, offset)
 
-	return at, string(found) == formattingMark, err
+	return offset, string(found) == formattingMark, err
 }
 
 // checkBlank is the final check before mkfs. A replica is blank from its creation until it is formatted, so any
 // nonzero byte at its start is data.
-func beginsBlank(device *os.File) error {
+func checkBlank(device *os.File) error {
 	content := make([]byte, 1<<20)
 
 	n, err := device.ReadAt(content, 0)

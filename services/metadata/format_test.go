@@ -24,10 +24,10 @@ func blankReplica(t *testing.T) string {
 func hasFileSystem(t *testing.T, device string) bool {
 	t.Helper()
 
-	there, err := HostDisk{}.HasFileSystem(device)
+	exists, err := HostDisk{}.HasFileSystem(device)
 	require.NoError(t, err)
 
-	return there
+	return exists
 }
 
 func loseSuperblock(t *testing.T, device string) {
@@ -41,7 +41,7 @@ func loseSuperblock(t *testing.T, device string) {
 	require.NoError(t, file.Close())
 }
 
-func TestAFormatThatWasCutOffIsBegunAnew(t *testing.T) {
+func TestInterruptedFormatIsRetried(t *testing.T) {
 	for name, superblockWritten := range map[string]bool{"in the middle": false, "at the end": true} {
 		t.Run(name, func(t *testing.T) {
 			device := blankReplica(t)
@@ -49,11 +49,11 @@ func TestAFormatThatWasCutOffIsBegunAnew(t *testing.T) {
 			mkfs, err := exec.LookPath("mkfs.ext4")
 			require.NoError(t, err)
 
-			cutOff := filepath.Join(t.TempDir(), "mkfs.ext4")
-			require.NoError(t, os.WriteFile(cutOff, []byte("#!/bin/sh\n"+mkfs+" \"$@\" && kill -9 $$\n"), 0o700))
-			t.Setenv("PATH", filepath.Dir(cutOff)+":"+os.Getenv("PATH"))
+			interrupted := filepath.Join(t.TempDir(), "mkfs.ext4")
+			require.NoError(t, os.WriteFile(interrupted, []byte("#!/bin/sh\n"+mkfs+" \"$@\" && kill -9 $$\n"), 0o700))
+			t.Setenv("PATH", filepath.Dir(interrupted)+":"+os.Getenv("PATH"))
 			require.ErrorContains(t, HostDisk{}.Format(t.Context(), device), "killed")
-			require.NoError(t, os.Remove(cutOff))
+			require.NoError(t, os.Remove(interrupted))
 
 			if !superblockWritten {
 				loseSuperblock(t, device)
@@ -62,12 +62,12 @@ func TestAFormatThatWasCutOffIsBegunAnew(t *testing.T) {
 			require.False(t, hasFileSystem(t, device))
 			require.NoError(t, HostDisk{}.Format(t.Context(), device))
 			require.True(t, hasFileSystem(t, device))
-			require.NoError(t, command(t.Context(), "e2fsck", "-fn", device))
+			require.NoError(t, runCommand(t.Context(), "e2fsck", "-fn", device))
 		})
 	}
 }
 
-func TestAFileSystemThatHasLostItsSuperblockIsNotFormatted(t *testing.T) {
+func TestFormatRejectsFileSystemWithoutSuperblock(t *testing.T) {
 	device := blankReplica(t)
 	require.NoError(t, HostDisk{}.Format(t.Context(), device))
 	loseSuperblock(t, device)

@@ -16,27 +16,27 @@ import (
 
 // stepDown performs the next step toward a stopped master and an unmounted file system. It always terminates: a clean
 // stop has a timeout, after which the master gets SIGKILL.
-func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
+func (m *master) stepDown(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	m.status.Answering, m.status.Formatted = false, false
 
-	runs, err := m.runs()
+	running, err := m.isRunning()
 	if err != nil {
 		return 0, err
 	}
 
-	if runs || m.wanted {
-		m.ending = true
+	if running || m.wanted {
+		m.awaitingStop = true
 
 		return m.stop(ctx, spec.Stop)
 	}
 
-	if m.ending {
-		m.ending = false
+	if m.awaitingStop {
+		m.awaitingStop = false
 		m.emit(events.MetadataMasterStopped, "mfsmaster has exited")
 	}
 
 	if !m.status.Mounted {
-		m.stopped()
+		m.markStopped()
 
 		return 0, m.standBy(ctx)
 	}
@@ -59,12 +59,12 @@ func (m *master) giveUp(ctx context.Context, spec *resources.MasterSpecSpec) (ti
 
 	m.status.Mounted = false
 	m.emit(events.MetadataUnmounted, "unmounted the replica's file system")
-	m.stopped()
+	m.markStopped()
 
 	return 0, m.standBy(ctx)
 }
 
-func (m *master) stopped() {
+func (m *master) markStopped() {
 	// A failure persists until the next epoch.
 	if m.status.Phase != resources.MasterPhaseFailed {
 		m.status.Phase, m.status.Error = resources.MasterPhaseStopped, ""
@@ -78,7 +78,7 @@ func (m *master) stopped() {
 // master, in that order. A client whose connection is closed retries once immediately and then only every two seconds.
 // A client that gets no reply instead retransmits its request to the next master.
 func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Duration, error) {
-	if mode == resources.StopClean && m.running.Running && m.status.Phase == resources.MasterPhaseServing {
+	if mode == resources.StopClean && m.container.Running && m.status.Phase == resources.MasterPhaseServing {
 		err := m.save(ctx)
 		if err != nil {
 			return 0, err
@@ -97,11 +97,11 @@ func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Durati
 		}
 	}
 
-	if mode == resources.StopClean && m.running.Running && m.Reachable() && m.Now().Sub(m.stoppingSince) < reachablePatience {
-		return reachablePoll, nil
+	if mode == resources.StopClean && m.container.Running && m.Reachable() && m.Now().Sub(m.stoppingSince) < addressRemovalTimeout {
+		return addressRemovalPoll, nil
 	}
 
-	if m.running.Running && m.running.PID != m.killed && (mode == resources.StopKill || m.flushes()) {
+	if m.container.Running && m.container.PID != m.killedPID && (mode == resources.StopKill || m.syncsChangelog()) {
 		err := m.kill(ctx)
 		if err != nil {
 			return 0, err
@@ -109,21 +109,21 @@ func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Durati
 	}
 
 	if m.wanted {
-		err := m.unwant(ctx)
+		err := m.requestStop(ctx)
 		if err != nil {
 			return 0, err
 		}
 	}
 
-	runs, err := m.runs()
+	running, err := m.isRunning()
 	if err != nil {
 		return 0, err
 	}
 
 	switch {
-	case !runs:
+	case !running:
 		return time.Millisecond, nil
-	case m.killed == m.running.PID:
+	case m.killedPID == m.container.PID:
 		return killPoll, nil
 	}
 
@@ -133,9 +133,9 @@ func (m *master) stop(ctx context.Context, mode resources.StopMode) (time.Durati
 
 // isRunning reports whether mfsmaster is running. After SIGKILL it asks the kernel, which knows of the exit before the
 // container status does, because clients are waiting for the next step.
-func (m *master) runs() (bool, error) {
-	if !m.running.Running || m.running.PID != m.killed {
-		return m.running.Running, nil
+func (m *master) isRunning() (bool, error) {
+	if !m.container.Running || m.container.PID != m.killedPID {
+		return m.container.Running, nil
 	}
 
 	alive, err := m.Killer.Alive(Container)
@@ -148,8 +148,8 @@ func (m *master) runs() (bool, error) {
 
 // The floating address is removed shortly after this node reports that it is stopping.
 const (
-	reachablePatience = time.Second
-	reachablePoll     = 10 * time.Millisecond
+	addressRemovalTimeout = time.Second
+	addressRemovalPoll    = 10 * time.Millisecond
 )
 
 // save makes the master dump its metadata before it stops, so that the next master has almost nothing to replay. The
@@ -165,7 +165,7 @@ func (m *master) save(ctx context.Context) error {
 	save, cancel := context.WithTimeout(ctx, m.Timing.StopDeadline)
 	defer cancel()
 
-	save, release := m.withShutdownGrace(save, m.HurriedSave)
+	save, release := m.withShutdownGrace(save, m.FastShutdownSaveTimeout)
 	defer release()
 
 	err = m.Prober.Save(save)
@@ -197,7 +197,7 @@ func (m *master) withShutdownGrace(ctx context.Context, grace time.Duration) (co
 	go func() {
 		select {
 		case <-ctx.Done():
-		case <-m.Hurry:
+		case <-m.FastShutdown:
 			_ = wait.Sleep(ctx, grace)
 			cancel()
 		}
@@ -209,9 +209,9 @@ func (m *master) withShutdownGrace(ctx context.Context, grace time.Duration) (co
 // drain blocks new requests and gives those in flight time to complete. If the switchover target fails meanwhile, this
 // master keeps serving, and admit reopens the gate after the next probe.
 func (m *master) drain(ctx context.Context) {
-	m.holding, m.stuck = true, false
+	m.gated, m.gateErrorLogged = true, false
 
-	err := m.Door.DropAll()
+	err := m.Gate.DropAll()
 	if err != nil {
 		m.logger.Warn("failed to close the client gate; requests may go unanswered", zap.Error(err))
 	}
@@ -221,13 +221,13 @@ func (m *master) drain(ctx context.Context) {
 
 // syncsChangelog reports whether every acknowledged change is in the changelog on both replicas. If so, SIGKILL is as
 // safe as a graceful stop, which takes mfsmaster several seconds longer.
-func (m *master) flushes() bool {
+func (m *master) syncsChangelog() bool {
 	return m.config.Cluster.Storage.Durability != config.DurabilityLoseSecondsOnPowerCut
 }
 
 // requestStop writes a stopped ContainerSpec with a new generation. The container status reports that generation once
 // the process has stopped.
-func (m *master) unwant(ctx context.Context) error {
+func (m *master) requestStop(ctx context.Context) error {
 	m.wanted = false
 	m.generation++
 

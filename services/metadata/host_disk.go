@@ -22,7 +22,7 @@ import (
 type HostDisk struct{}
 
 // hasErrors reports whether the kernel has marked the file system as having errors.
-func marked(device string) (bool, error) {
+func hasErrors(device string) (bool, error) {
 	file, err := os.Open(device)
 	if err != nil {
 		return false, fmt.Errorf("read the superblock: %w", err)
@@ -52,7 +52,7 @@ func (d HostDisk) Mount(ctx context.Context, device string) error {
 		return fmt.Errorf("create the mount point: %w", err)
 	}
 
-	err = check(ctx, device)
+	err = fsck(ctx, device)
 	if err != nil {
 		return err
 	}
@@ -68,8 +68,8 @@ func (d HostDisk) Mount(ctx context.Context, device string) error {
 // fsck runs e2fsck -p if the kernel has marked the file system as having errors. Otherwise e2fsck is not worth its
 // startup time: a journal that needs replay is not an error, and mounting replays it. Exit code 1 means that errors
 // were corrected: see e2fsck(8).
-func check(ctx context.Context, device string) error {
-	faulty, err := marked(device)
+func fsck(ctx context.Context, device string) error {
+	faulty, err := hasErrors(device)
 	if err != nil || !faulty {
 		return err
 	}
@@ -139,16 +139,16 @@ func (HostDisk) Prepare(empty bool) error {
 		return err
 	}
 
-	err = makeJournal()
+	err = ensureJournal()
 	if err != nil || !empty {
 		return err
 	}
 
-	return firstMetadata()
+	return writeEmptyMetadata()
 }
 
-// Mend implements Disk.
-func (HostDisk) Mend() (string, error) {
+// Repair implements Disk.
+func (HostDisk) Repair() (string, error) {
 	err := files.RetireJournal(DataPath)
 	if err != nil {
 		return "", err
@@ -156,7 +156,7 @@ func (HostDisk) Mend() (string, error) {
 
 	n, err := files.IdleUnknownSessions(DataPath)
 	if err == nil {
-		err = makeJournal()
+		err = ensureJournal()
 	}
 
 	if err != nil || n == 0 {
@@ -167,9 +167,9 @@ func (HostDisk) Mend() (string, error) {
 }
 
 // writeEmptyMetadata writes the empty metadata, unless a metadata file exists.
-func firstMetadata() error {
-	there, err := filepath.Glob(inData("metadata*"))
-	if err != nil || len(there) > 0 {
+func writeEmptyMetadata() error {
+	existing, err := filepath.Glob(inData("metadata*"))
+	if err != nil || len(existing) > 0 {
 		return err
 	}
 
@@ -227,8 +227,8 @@ func (HostDisk) Healthy() (free uint64, err error) {
 // NextDump implements Disk.
 func (HostDisk) NextDump() uint64 { return files.NextDump(DataPath) }
 
-// MakeRoom implements Disk.
-func (HostDisk) MakeRoom(running bool) (string, error) { return files.Prune(DataPath, running) }
+// Prune implements Disk.
+func (HostDisk) Prune(running bool) (string, error) { return files.Prune(DataPath, running) }
 
 // unmountRetry is the delay between unmount attempts. A killed process keeps its files open for a moment.
 const unmountRetry = 20 * time.Millisecond
@@ -256,7 +256,7 @@ func (HostDisk) Unmount(ctx context.Context) error {
 	}
 }
 
-func command(ctx context.Context, name string, args ...string) error {
+func runCommand(ctx context.Context, name string, args ...string) error {
 	output, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, bytes.TrimSpace(output))

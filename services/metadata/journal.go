@@ -13,7 +13,7 @@ import (
 // ensureJournal creates the changelog journal if the replica can write through its disks' caches. Otherwise the kernel
 // issues a write followed by a flush, and DRBD completes such a flush before the peer has. The journal is unsafe in
 // that case, so it is retired, even if the previous active node created it.
-func makeJournal() error {
+func ensureJournal() error {
 	if !writesThrough(DataPath) {
 		return files.RetireJournal(DataPath)
 	}

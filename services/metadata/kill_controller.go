@@ -30,8 +30,8 @@ type KillController struct {
 
 // A killed process either exits almost immediately or hangs in the kernel. In the latter case the node self-fences.
 const (
-	killPoll     = 5 * time.Millisecond
-	killPatience = 5 * time.Second
+	killPoll    = 5 * time.Millisecond
+	killTimeout = 5 * time.Second
 )
 
 // Name implements controller.Controller.
@@ -49,7 +49,7 @@ func (*KillController) Outputs() []controller.Output { return nil }
 func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
 	// An earlier antlerd process may have left a master running without a lease. It may also have left a spare, which
 	// is indistinguishable until containerd has been queried.
-	might, told := true, "this node has no lease: killed the processes left in the mfsmaster container"
+	mayServe, message := true, "this node has no lease: killed the processes left in the mfsmaster container"
 
 	for {
 		select {
@@ -58,34 +58,34 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 		case <-r.EventCh():
 		}
 
-		who, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
+		authority, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 		if err != nil {
 			return err
 		}
 
-		if who == nil {
+		if authority == nil {
 			continue
 		}
 
 		// One kill per lease loss is enough, because nothing is started without a lease.
-		before := might
-		might = who.MayServe()
+		before := mayServe
+		mayServe = authority.MayServe()
 
-		if before && !might {
-			err = c.kill(ctx, who.Epoch, told)
+		if before && !mayServe {
+			err = c.kill(ctx, authority.Epoch, message)
 			if err != nil {
 				return fmt.Errorf("lease lost: %w", err)
 			}
 		}
 
-		told = "lease lost: killed mfsmaster"
+		message = "lease lost: killed mfsmaster"
 
 		r.ResetRestartBackoff()
 	}
 }
 
 // kill kills the master if there is one, and emits an event once it has exited.
-func (c *KillController) kill(ctx context.Context, epoch uint64, told string) error {
+func (c *KillController) kill(ctx context.Context, epoch uint64, message string) error {
 	alive, err := c.Killer.Alive(Container)
 	if err == nil && !alive {
 		return nil
@@ -99,7 +99,7 @@ func (c *KillController) kill(ctx context.Context, epoch uint64, told string) er
 	ticker := time.NewTicker(killPoll)
 	defer ticker.Stop()
 
-	for begin := time.Now(); alive && time.Since(begin) < killPatience; {
+	for begin := time.Now(); alive && time.Since(begin) < killTimeout; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -113,10 +113,10 @@ func (c *KillController) kill(ctx context.Context, epoch uint64, told string) er
 	}
 
 	if alive {
-		return fmt.Errorf("mfsmaster still hangs in the kernel %s after SIGKILL", killPatience)
+		return fmt.Errorf("mfsmaster still hangs in the kernel %s after SIGKILL", killTimeout)
 	}
 
-	c.Events.Emit(events.MetadataMasterKilled, epoch, told)
+	c.Events.Emit(events.MetadataMasterKilled, epoch, message)
 
 	return nil
 }

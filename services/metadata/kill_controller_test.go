@@ -21,26 +21,26 @@ import (
 )
 
 // fakeKiller simulates an mfsmaster that runs until it is killed.
-type victim struct {
+type fakeKiller struct {
 	mu       sync.Mutex
-	refusals int
+	failures int
 	dead     bool
 	killed   chan struct{}
 }
 
-func (v *victim) Alive(string) (bool, error) {
+func (v *fakeKiller) Alive(string) (bool, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	return !v.dead, nil
 }
 
-func (v *victim) Kill(context.Context, string, syscall.Signal) error {
+func (v *fakeKiller) Kill(context.Context, string, syscall.Signal) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	if v.refusals > 0 {
-		v.refusals--
+	if v.failures > 0 {
+		v.failures--
 
 		return syscall.EAGAIN
 	}
@@ -53,12 +53,12 @@ func (v *victim) Kill(context.Context, string, syscall.Signal) error {
 	return nil
 }
 
-func (v *victim) Emit(events.Kind, uint64, string) {}
+func (v *fakeKiller) Emit(events.Kind, uint64, string) {}
 
-func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
+func TestMasterWithoutLeaseIsKilled(t *testing.T) {
 	for name, tc := range map[string]struct {
 		statuses []resources.AuthorityStatusSpec
-		refusals int
+		failures int
 	}{
 		"lease lost":                           {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
 		"previous antlerd's lease expires":     {[]resources.AuthorityStatusSpec{{Starting: true}, {}}, 0},
@@ -66,7 +66,7 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 		"failed kill is retried":               {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := &victim{refusals: tc.refusals, killed: make(chan struct{})}
+			v := &fakeKiller{failures: tc.failures, killed: make(chan struct{})}
 			st := state.WrapCore(namespaced.NewState(inmem.Build))
 
 			rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
@@ -90,7 +90,7 @@ func TestWhatServesWithoutALeaseIsKilled(t *testing.T) {
 
 			for _, next := range tc.statuses[1:] {
 				alive, _ := v.Alive("")
-				require.True(t, alive, "killed while it may serve")
+				require.True(t, alive, "mfsmaster was killed while it was allowed to serve")
 
 				_, err = st.UpdateWithConflicts(ctx, status.Metadata(), func(r resource.Resource) error {
 					*r.(*resources.AuthorityStatus).TypedSpec() = next

@@ -14,22 +14,22 @@ import (
 // LocalMaster is the Prober for the master on this node. It does not depend on the floating address. It is not safe
 // for concurrent use.
 type LocalMaster struct {
-	line line
-	now  func() time.Time
+	client masterClient
+	now    func() time.Time
 
 	// chunkservers is the number of connected chunkservers at countedAt. Counting takes a second request, so it is
 	// done less often once they have had time to connect.
 	chunkservers int
 	countedAt    time.Time
 	// connections is the client's connection count, which last changed at connectedAt.
-	made  int
-	begun time.Time
+	connections int
+	connectedAt time.Time
 	// starting is set if the master refused the previous connection.
-	starts bool
+	starting bool
 }
 
 // masterClient is implemented by protocol.PersistentClient, and by fakes in tests.
-type line interface {
+type masterClient interface {
 	Info(ctx context.Context) (protocol.Info, error)
 	// Chunkservers uses a separate connection, as clients do too. That matters: until one connection has closed, or
 	// for one second, mfsmaster 4.57.5 crashes on a request that must wait for a chunk (lwchunkshashtail in
@@ -41,7 +41,7 @@ type line interface {
 
 // NewLocalMaster returns a LocalMaster that connects on first use.
 func NewLocalMaster() *LocalMaster {
-	return &LocalMaster{line: &protocol.PersistentClient{Client: localClient()}, now: time.Now}
+	return &LocalMaster{client: &protocol.PersistentClient{Client: localClient()}, now: time.Now}
 }
 
 func localClient() protocol.Client {
@@ -53,15 +53,15 @@ func localPort(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 // Chunkservers are counted on every probe for settlingPeriod after connecting to a master, and then once per
 // countInterval.
 const (
-	countInterval = 5 * time.Second
-	settling      = 15 * time.Second
+	countInterval  = 5 * time.Second
+	settlingPeriod = 15 * time.Second
 )
 
 // Probe implements Prober.
 func (m *LocalMaster) Probe(ctx context.Context) (Info, error) {
-	info, err := m.line.Info(ctx)
+	info, err := m.client.Info(ctx)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		m.starts, m.chunkservers = true, 0
+		m.starting, m.chunkservers = true, 0
 	}
 
 	if err != nil {
@@ -69,19 +69,19 @@ func (m *LocalMaster) Probe(ctx context.Context) (Info, error) {
 	}
 
 	now := m.now()
-	if made := m.line.Connections(); m.made != made {
-		m.made, m.begun = made, now
+	if n := m.client.Connections(); m.connections != n {
+		m.connections, m.connectedAt = n, now
 	}
 
 	// A master that responds for the first time has no chunkservers yet, and clients are waiting for this result.
-	if !m.starts {
+	if !m.starting {
 		err = m.count(ctx, now)
 		if err != nil {
 			return Info{}, err
 		}
 	}
 
-	m.starts = false
+	m.starting = false
 
 	return Info{
 		Version: info.Version.String(), MetaVersion: info.MetaVersion, MetadataID: info.MetadataID,
@@ -93,13 +93,13 @@ func (m *LocalMaster) Probe(ctx context.Context) (Info, error) {
 // count counts the chunkservers, unless the count is recent. On an error it keeps the previous count, because no
 // response does not mean zero.
 func (m *LocalMaster) count(ctx context.Context, now time.Time) error {
-	if now.Sub(m.countedAt) <= countInterval && now.Sub(m.begun) > settling {
+	if now.Sub(m.countedAt) <= countInterval && now.Sub(m.connectedAt) > settlingPeriod {
 		return nil
 	}
 
 	m.countedAt = now
 
-	list, err := m.line.Chunkservers(ctx)
+	list, err := m.client.Chunkservers(ctx)
 	if err != nil {
 		return err
 	}

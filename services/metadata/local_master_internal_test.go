@@ -13,24 +13,24 @@ import (
 )
 
 // fakeClient returns canned responses, and counts the calls of Chunkservers.
-type fakeLine struct {
+type fakeClient struct {
 	err, listErr error
 	list         []protocol.Chunkserver
 	connections  int
 	counted      int
 }
 
-func (l *fakeLine) Info(context.Context) (protocol.Info, error) {
+func (l *fakeClient) Info(context.Context) (protocol.Info, error) {
 	return protocol.Info{Version: 4<<16 | 57<<8 | 10, MetaVersion: 9, MetadataID: 7, Chunks: 3, TotalSpace: 10, AvailSpace: 4}, l.err
 }
 
-func (l *fakeLine) Chunkservers(context.Context) ([]protocol.Chunkserver, error) {
+func (l *fakeClient) Chunkservers(context.Context) ([]protocol.Chunkserver, error) {
 	l.counted++
 
 	return l.list, l.listErr
 }
 
-func (l *fakeLine) Connections() int { return l.connections }
+func (l *fakeClient) Connections() int { return l.connections }
 
 func ready(n int) []protocol.Chunkserver {
 	// One is disconnected, and one has not reported its capacity yet.
@@ -42,10 +42,10 @@ func ready(n int) []protocol.Chunkserver {
 	return list
 }
 
-func TestLocalMaster(t *testing.T) {
+func TestLocalMasterCountsChunkservers(t *testing.T) {
 	clock := time.Unix(1000, 0)
-	l := &fakeLine{list: ready(2), connections: 1}
-	m := &LocalMaster{line: l, now: func() time.Time { return clock }}
+	l := &fakeClient{list: ready(2), connections: 1}
+	m := &LocalMaster{client: l, now: func() time.Time { return clock }}
 
 	probe := func() Info {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestLocalMaster(t *testing.T) {
 
 	// Chunkservers are counted on every probe during the settling period, and less often afterwards.
 	l.list = ready(3)
-	clock = clock.Add(settling)
+	clock = clock.Add(settlingPeriod)
 	require.Equal(t, 3, probe().Chunkservers)
 	require.Equal(t, 2, l.counted)
 
@@ -84,9 +84,9 @@ func TestLocalMaster(t *testing.T) {
 }
 
 // A starting master has no chunkservers, so its first response is not delayed by counting them.
-func TestLocalMasterThatStarts(t *testing.T) {
-	l := &fakeLine{err: syscall.ECONNREFUSED, list: ready(2)}
-	m := &LocalMaster{line: l, now: time.Now, chunkservers: 3}
+func TestLocalMasterSkipsCountOnFirstResponse(t *testing.T) {
+	l := &fakeClient{err: syscall.ECONNREFUSED, list: ready(2)}
+	m := &LocalMaster{client: l, now: time.Now, chunkservers: 3}
 
 	_, err := m.Probe(t.Context())
 	require.ErrorIs(t, err, syscall.ECONNREFUSED)

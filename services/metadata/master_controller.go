@@ -36,7 +36,7 @@ type Prober interface {
 }
 
 // ClientGate filters the traffic from clients to the master on this node.
-type Door interface {
+type ClientGate interface {
 	// Allow admits connections and requests.
 	Allow() error
 	// DropRequests lets clients connect, but drops their requests.
@@ -60,7 +60,7 @@ type Disk interface {
 	Prepare(empty bool) error
 	// Repair fixes known defects that keep mfsmaster from loading its own files. It returns a description of the
 	// repair, or "" if it found no such defect. It is called only after a failed start.
-	Mend() (string, error)
+	Repair() (string, error)
 	// Install moves the current content of the data directory aside and installs the metadata that a restore has
 	// staged. It is called only at an operator's request, made in the given epoch.
 	Install(want files.Stored, epoch uint64) error
@@ -75,7 +75,7 @@ type Disk interface {
 	NextDump() uint64
 	// Prune removes expendable files and describes them, or returns "" if there are none. It removes fewer while
 	// mfsmaster is running.
-	MakeRoom(running bool) (string, error)
+	Prune(running bool) (string, error)
 	// Unmount retries until the file system is unmounted or ctx is done.
 	Unmount(ctx context.Context) error
 }
@@ -86,24 +86,24 @@ const MaxRestarts = 5
 // restartResetAfter is how long a master must serve to reset the count of consecutive restarts. Without a reset they
 // would accumulate, because an epoch can last for years. kubelet resets a container's crash backoff after the same
 // time.
-const steadyAfter = 10 * time.Minute
+const restartResetAfter = 10 * time.Minute
 
 // slowMasterTimeout is how long a master may be unresponsive while it is working, or waiting for its disk or a CPU.
 // Killing it sooner would only add a restart to the delay. An SD card takes a second or two to erase a block.
-const slowPatience = 10 * time.Second
+const slowMasterTimeout = 10 * time.Second
 
 // fastPoll is the polling interval for conditions that clients are waiting on.
-const startingProbe = 50 * time.Millisecond
+const fastPoll = 50 * time.Millisecond
 
 // startupProbeTimeout limits each wait for a starting master's response. Between waits, the controller checks that the
 // master is still running and still wanted.
-const startingWait = 200 * time.Millisecond
+const startupProbeTimeout = 200 * time.Millisecond
 
 // admissionPoll is how often chunkservers are counted while client requests are blocked.
-const holdingProbe = 100 * time.Millisecond
+const admissionPoll = 100 * time.Millisecond
 
 // loadCheckInterval is how often a master that is loading its metadata is checked for progress.
-const loadingLook = time.Second
+const loadCheckInterval = time.Second
 
 // MasterController reconciles mfsmaster on this node with MasterSpec.
 type MasterController struct {
@@ -114,21 +114,21 @@ type MasterController struct {
 	Timing timing.Timing
 	Now    func() time.Time
 	// Gate blocks client requests to the master.
-	Door Door
+	Gate ClientGate
 	// Reachable reports whether clients can still reach this node's master, that is, whether it has a floating
 	// address.
 	Reachable func() bool
 	// ObserveTime reports a past timestamp from this node's clock or another's, so that a lagging clock can be
 	// advanced.
-	Heard func(source string, at time.Time)
+	ObserveTime func(source string, at time.Time)
 	// SelfFence resets this node, provided that another node can serve.
-	Relieve func(reason string) error
+	SelfFence func(reason string) error
 	// Activity samples a process, to distinguish a hung master from a slow one.
 	Activity func(pid int) process.Activity
 	// FastShutdown is closed when this node must stop within seconds. It is nil on platforms without such a limit.
 	// FastShutdownSaveTimeout is how long saving the metadata may take from then on.
-	Hurry       <-chan struct{}
-	HurriedSave time.Duration
+	FastShutdown            <-chan struct{}
+	FastShutdownSaveTimeout time.Duration
 }
 
 // Name implements controller.Controller.
@@ -160,7 +160,7 @@ func (c *MasterController) Run(ctx context.Context, r controller.Runtime, logger
 	timer := time.NewTimer(time.Hour)
 
 	defer timer.Stop()
-	defer m.patient.forget()
+	defer m.pending.discard()
 
 	for {
 		select {
@@ -170,13 +170,13 @@ func (c *MasterController) Run(ctx context.Context, r controller.Runtime, logger
 		case <-timer.C:
 		}
 
-		again, err := m.pass(ctx)
+		requeue, err := m.reconcile(ctx)
 		if err != nil {
 			return err
 		}
 
-		if again > 0 {
-			timer.Reset(again)
+		if requeue > 0 {
+			timer.Reset(requeue)
 		}
 
 		r.ResetRestartBackoff()
@@ -192,7 +192,7 @@ type master struct {
 	config  *config.Config
 
 	status  resources.MasterStatusSpec
-	patient patient
+	pending pendingProbe
 	// wanted is set while the ContainerSpec of this generation requests a running container.
 	wanted     bool
 	generation uint64
@@ -203,45 +203,45 @@ type master struct {
 	// inventory reports whether all pre-existing containers have been discovered.
 	inventory resources.InventorySpec
 	// exitWaitSince is when the wait for the previous mfsmaster's exit began.
-	endingSince time.Time
+	exitWaitSince time.Time
 	// container is the latest container status. killedPID is the process that was sent SIGKILL.
-	running resources.ContainerStatusSpec
-	killed  int
+	container resources.ContainerStatusSpec
+	killedPID int
 	// unresponsiveSince is the time of the first of the consecutive probe failures. firstActivity and lastActivity are
 	// the process samples from the first and the latest failure.
-	silentSince      time.Time
-	silent, activity process.Activity
+	unresponsiveSince           time.Time
+	firstActivity, lastActivity process.Activity
 	// sampledAt is when lastActivity was sampled for a starting master.
-	lookedAt time.Time
+	sampledAt time.Time
 	// awaitingStop is set from the start of a stop, at stoppingSince, until mfsmaster has exited.
-	ending        bool
+	awaitingStop  bool
 	stoppingSince time.Time
 	// announcedPID is the process for which the start event was emitted.
-	announced int
+	announcedPID int
 	// gated is set while client requests are blocked after a start or the beginning of a switchover: see admit.
 	// gateErrorLogged is set once a failure to open the gate has been logged. answeredAt is when the master first
 	// responded.
-	holding, stuck bool
-	answeredAt     time.Time
+	gated, gateErrorLogged bool
+	answeredAt             time.Time
 	// consecutiveRestarts counts the restarts since a master last served for restartResetAfter.
-	inARow int
+	consecutiveRestarts int
 	// startFailed is set if the previous mfsmaster exited before its first response.
-	stumbled bool
+	startFailed bool
 	// suspended is set while the replica's I/O is suspended pending the quorum's fencing decision. A master that is
 	// blocked on its disk cannot respond, and killing it would not help.
-	frozen bool
+	suspended bool
 	// nextDump is the latest result of Disk.NextDump.
 	nextDump uint64
 	// pruneDone receives the result of the running prune: see startPrune. lowSpace is set while free space is low, and
 	// freeAtLastPrune is the free space when pruneIfLow last started a prune.
-	room   <-chan room
-	low    bool
-	tidied uint64
+	pruneDone       <-chan pruneResult
+	lowSpace        bool
+	freeAtLastPrune uint64
 }
 
 // reconcile performs the next step and returns the delay until the next pass. Zero means when an input changes.
-func (m *master) pass(ctx context.Context) (time.Duration, error) {
-	spec, err := m.read(ctx)
+func (m *master) reconcile(ctx context.Context) (time.Duration, error) {
+	spec, err := m.readInputs(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -263,25 +263,25 @@ func (m *master) pass(ctx context.Context) (time.Duration, error) {
 		return 0, m.report(ctx)
 	}
 
-	var again time.Duration
+	var requeue time.Duration
 
 	if spec.Run {
-		again, err = m.takeOver(ctx, spec)
+		requeue, err = m.takeOver(ctx, spec)
 	} else {
-		again, err = m.giveUp(ctx, spec)
+		requeue, err = m.stepDown(ctx, spec)
 	}
 
 	if err != nil {
 		m.logger.Warn("failed to reconcile mfsmaster", zap.Error(err))
 		m.status.Error = err.Error()
-		again = time.Second
+		requeue = time.Second
 	}
 
-	return again, m.report(ctx)
+	return requeue, m.report(ctx)
 }
 
 // readInputs loads the controller's inputs. It returns a nil spec if none has been decided yet.
-func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
+func (m *master) readInputs(ctx context.Context) (*resources.MasterSpecSpec, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, m.runtime, resources.NodeConfigID)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -301,7 +301,7 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 		m.inventory = *inventory
 	}
 
-	m.running = resources.ContainerStatusSpec{}
+	m.container = resources.ContainerStatusSpec{}
 
 	container, err := resources.Spec[*resources.ContainerStatus](ctx, m.runtime, Container)
 	if err != nil {
@@ -309,7 +309,7 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 	}
 
 	if container != nil {
-		m.running = *container
+		m.container = *container
 	}
 
 	replica, err := resources.Spec[*resources.ReplicaStatus](ctx, m.runtime, resources.ReplicaStatusID)
@@ -317,7 +317,7 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 		return nil, err
 	}
 
-	m.frozen = replica != nil && replica.Suspended != ""
+	m.suspended = replica != nil && replica.Suspended != ""
 
 	return resources.Spec[*resources.MasterSpec](ctx, m.runtime, resources.MasterSpecID)
 }
@@ -326,7 +326,7 @@ func (m *master) read(ctx context.Context) (*resources.MasterSpecSpec, error) {
 func (m *master) report(ctx context.Context) error {
 	err := safe.WriterModify(ctx, m.runtime, resources.NewDeviceUse(), func(res *resources.DeviceUse) error {
 		res.TypedSpec().Mounted = m.status.Mounted
-		res.TypedSpec().Alive = m.running.Running && m.running.PID != m.killed || m.wanted && !m.running.Running
+		res.TypedSpec().Alive = m.container.Running && m.container.PID != m.killedPID || m.wanted && !m.container.Running
 
 		return nil
 	})
@@ -368,7 +368,7 @@ func (m *master) kill(ctx context.Context) error {
 		return fmt.Errorf("kill mfsmaster: %w", err)
 	}
 
-	m.killed = m.running.PID
+	m.killedPID = m.container.PID
 
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 // checkStartable returns an error if the stored metadata must not be started, given the quorum's version record. With
 // older metadata, mfsmaster would delete the chunks that it does not know.
-func mayStart(stored files.Stored, spec resources.MasterSpecSpec) error {
+func checkStartable(stored files.Stored, spec resources.MasterSpecSpec) error {
 	switch {
 	case stored.Version == 0 && !stored.New:
 		return errors.New("there is no metadata to load: run `antlerctl metadata sources` to list other copies")

@@ -9,7 +9,7 @@ import (
 	"antler/services/mfs/files"
 )
 
-func TestMayStart(t *testing.T) {
+func TestCheckStartable(t *testing.T) {
 	for name, test := range map[string]struct {
 		stored files.Stored
 		spec   resources.MasterSpecSpec
@@ -37,7 +37,7 @@ func TestMayStart(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := mayStart(test.stored, test.spec)
+			err := checkStartable(test.stored, test.spec)
 			if test.want == "" {
 				require.NoError(t, err)
 			} else {

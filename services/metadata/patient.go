@@ -10,62 +10,62 @@ import (
 
 // pendingProbe keeps a probe in flight across timeouts. A new probe would queue behind all client requests received in
 // the meantime, so a master with a slow disk would never be seen to respond.
-type patient struct {
+type pendingProbe struct {
 	// pid is the probed process. Its response must not be attributed to its successor.
-	pid     int
-	pending <-chan answer
-	cancel  context.CancelFunc
+	pid    int
+	result <-chan probeResult
+	cancel context.CancelFunc
 }
 
-type answer struct {
+type probeResult struct {
 	info Info
 	err  error
 }
 
 // probe starts a probe of the process, or keeps waiting for the one in flight. Canceling ctx ends the wait but not the
 // probe.
-func (p *patient) probe(ctx context.Context, prober Prober, pid int) (Info, error) {
+func (p *pendingProbe) probe(ctx context.Context, prober Prober, pid int) (Info, error) {
 	if p.pid != pid {
-		p.forget()
+		p.discard()
 		p.pid = pid
 	}
 
-	if p.pending == nil {
-		p.ask(ctx, prober)
+	if p.result == nil {
+		p.start(ctx, prober)
 	}
 
 	select {
-	case a := <-p.pending:
-		p.forget()
+	case result := <-p.result:
+		p.discard()
 
-		return a.info, a.err
+		return result.info, result.err
 	case <-ctx.Done():
 		return Info{}, fmt.Errorf("no response yet: %w", ctx.Err())
 	}
 }
 
-func (p *patient) ask(ctx context.Context, prober Prober) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), slowPatience)
-	pending := make(chan answer, 1)
-	p.pending, p.cancel = pending, cancel
+func (p *pendingProbe) start(ctx context.Context, prober Prober) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), slowMasterTimeout)
+	pending := make(chan probeResult, 1)
+	p.result, p.cancel = pending, cancel
 
 	go func() {
 		defer close(pending)
 
 		info, err := prober.Probe(ctx)
-		pending <- answer{info, err}
+		pending <- probeResult{info, err}
 	}()
 }
 
 // retryingProber retries a probe while the master refuses connections.
-type whenListening struct{ Prober }
+type retryingProber struct{ Prober }
 
 // connectRetryInterval is the delay between those retries.
-const listeningPoll = 20 * time.Millisecond
+const connectRetryInterval = 20 * time.Millisecond
 
 // Probe implements Prober.
-func (w whenListening) Probe(ctx context.Context) (Info, error) {
-	ticker := time.NewTicker(listeningPoll)
+func (w retryingProber) Probe(ctx context.Context) (Info, error) {
+	ticker := time.NewTicker(connectRetryInterval)
 	defer ticker.Stop()
 
 	for {
@@ -83,15 +83,15 @@ func (w whenListening) Probe(ctx context.Context) (Info, error) {
 }
 
 // discard cancels the probe in flight. Once it returns, the prober is no longer in use.
-func (p *patient) forget() {
-	if p.pending == nil {
+func (p *pendingProbe) discard() {
+	if p.result == nil {
 		return
 	}
 
 	p.cancel()
 
-	for range p.pending {
+	for range p.result {
 	}
 
-	p.pending = nil
+	p.result = nil
 }

@@ -13,18 +13,18 @@ import (
 )
 
 // slowProber responds only when the test sends a result.
-type late struct {
+type slowProber struct {
 	Prober
 
-	asked   int
-	answers chan error
+	probes  int
+	results chan error
 }
 
-func (l *late) Probe(ctx context.Context) (Info, error) {
-	l.asked++
+func (l *slowProber) Probe(ctx context.Context) (Info, error) {
+	l.probes++
 
 	select {
-	case err := <-l.answers:
+	case err := <-l.results:
 		return Info{Chunks: 7}, err
 	case <-ctx.Done():
 		return Info{}, ctx.Err()
@@ -32,7 +32,7 @@ func (l *late) Probe(ctx context.Context) (Info, error) {
 }
 
 // canceledContext returns a context that is already canceled.
-func soon(t *testing.T) context.Context {
+func canceledContext(t *testing.T) context.Context {
 	t.Helper()
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -41,88 +41,88 @@ func soon(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestALateAnswerIsWaitedFor(t *testing.T) {
-	l := &late{answers: make(chan error, 1)}
+func TestPendingProbeSurvivesTimeouts(t *testing.T) {
+	l := &slowProber{results: make(chan error, 1)}
 
-	var p patient
+	var p pendingProbe
 
 	for range 3 {
-		_, err := p.probe(soon(t), l, 10)
+		_, err := p.probe(canceledContext(t), l, 10)
 		require.ErrorIs(t, err, context.Canceled)
 	}
 
-	l.answers <- nil
+	l.results <- nil
 
 	info, err := p.probe(t.Context(), l, 10)
 	require.NoError(t, err)
 	require.EqualValues(t, 7, info.Chunks)
-	require.Equal(t, 1, l.asked)
+	require.Equal(t, 1, l.probes)
 
-	l.answers <- errors.New("connection reset")
+	l.results <- errors.New("connection reset")
 
 	_, err = p.probe(t.Context(), l, 10)
 	require.ErrorContains(t, err, "connection reset")
-	require.Equal(t, 2, l.asked, "a new probe starts after a result")
+	require.Equal(t, 2, l.probes, "a new probe starts after a result")
 }
 
 // The previous master's response would vouch for data that its successor does not have.
-func TestALateAnswerIsNotTheNextOnes(t *testing.T) {
-	l := &late{answers: make(chan error, 1)}
+func TestPendingProbeDiscardsPreviousProcessResponse(t *testing.T) {
+	l := &slowProber{results: make(chan error, 1)}
 
-	var p patient
+	var p pendingProbe
 
-	_, err := p.probe(soon(t), l, 10)
+	_, err := p.probe(canceledContext(t), l, 10)
 	require.Error(t, err)
 
-	l.answers <- errors.New("response from process 10")
+	l.results <- errors.New("response from process 10")
 
 	// The response has arrived, but has not been read.
-	a := <-p.pending
-	said := make(chan answer, 1)
-	said <- a
-	close(said)
-	p.pending = said
+	a := <-p.result
+	buffered := make(chan probeResult, 1)
+	buffered <- a
+	close(buffered)
+	p.result = buffered
 
-	l.answers <- nil
+	l.results <- nil
 
 	info, err := p.probe(t.Context(), l, 11)
 	require.NoError(t, err)
 	require.EqualValues(t, 7, info.Chunks)
-	require.Equal(t, 2, l.asked)
+	require.Equal(t, 2, l.probes)
 }
 
 // refusingProber refuses a number of connections before it responds.
-type deaf struct {
+type refusingProber struct {
 	Prober
 
-	tries int
-	then  error
+	refusals int
+	err      error
 }
 
-func (d *deaf) Probe(context.Context) (Info, error) {
-	if d.tries > 0 {
-		d.tries--
+func (d *refusingProber) Probe(context.Context) (Info, error) {
+	if d.refusals > 0 {
+		d.refusals--
 
 		return Info{}, fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	}
 
-	return Info{Chunks: 7}, d.then
+	return Info{Chunks: 7}, d.err
 }
 
-func TestAMasterThatStartsIsAskedUntilItListens(t *testing.T) {
+func TestRetryingProberRetriesRefusedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		begun := time.Now()
+		start := time.Now()
 
-		info, err := whenListening{&deaf{tries: 10}}.Probe(t.Context())
+		info, err := retryingProber{&refusingProber{refusals: 10}}.Probe(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 7, info.Chunks)
-		require.Equal(t, 10*listeningPoll, time.Since(begun))
+		require.Equal(t, 10*connectRetryInterval, time.Since(start))
 
 		// Any other error is returned without a retry.
-		_, err = whenListening{&deaf{tries: 1, then: errors.New("version unknown")}}.Probe(t.Context())
+		_, err = retryingProber{&refusingProber{refusals: 1, err: errors.New("version unknown")}}.Probe(t.Context())
 		require.ErrorContains(t, err, "version unknown")
 
-		_, err = whenListening{&deaf{tries: 1}}.Probe(soon(t))
+		_, err = retryingProber{&refusingProber{refusals: 1}}.Probe(canceledContext(t))
 		require.ErrorIs(t, err, syscall.ECONNREFUSED)
 	})
 }

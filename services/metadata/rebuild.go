@@ -29,51 +29,51 @@ type Rebuilder struct {
 	// Stage is the directory of the staged metadata.
 	Stage string
 	// Chown recursively makes mfsmaster's user the owner of a directory.
-	Own func(dir string) error
+	Chown func(dir string) error
 	// Timeout limits each run of mfsmaster, which may have a lot to load.
-	Deadline time.Duration
-	Now      func() time.Time
+	Timeout time.Duration
+	Now     func() time.Time
 }
 
 // Rebuild returns nil once a complete dump with the version and ID of want is staged.
 func (r *Rebuilder) Rebuild(ctx context.Context, want files.Stored) error {
 	for {
-		said, err := r.load(ctx)
+		output, err := r.load(ctx)
 		if err != nil {
 			return fmt.Errorf("load the copy with mfsmaster: %w", err)
 		}
 
-		made, err := files.FinishRebuild(r.Stage)
+		got, err := files.FinishRebuild(r.Stage)
 
 		switch {
 		case err != nil:
 			return err
-		case made.Version == want.Version && made.ID == want.ID:
+		case got.Version == want.Version && got.ID == want.ID:
 			return nil
-		case made.Version > 0:
-			return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, instead of version %d of %016X", made.Version, made.ID, want.Version, want.ID)
+		case got.Version > 0:
+			return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, instead of version %d of %016X", got.Version, got.ID, want.Version, want.ID)
 		}
 
 		// Apply the same repair as after a failed start (see Disk.Repair), and retry.
-		mended, err := files.IdleUnknownSessions(r.Stage)
+		repaired, err := files.IdleUnknownSessions(r.Stage)
 		if err != nil {
 			return fmt.Errorf("repair the copy: %w", err)
 		}
 
-		if mended == 0 {
-			return fmt.Errorf("mfsmaster cannot load the copy: %s", said)
+		if repaired == 0 {
+			return fmt.Errorf("mfsmaster cannot load the copy: %s", output)
 		}
 	}
 }
 
 // load runs mfsmaster and returns the last lines of its log.
-func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
-	err = r.Own(r.Stage)
+func (r *Rebuilder) load(ctx context.Context) (output string, err error) {
+	err = r.Chown(r.Stage)
 	if err != nil {
 		return "", err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, r.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 
 	// A unique generation distinguishes this container from one left over from before a restart of antlerd.
@@ -81,7 +81,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 	spec := resources.NewContainerSpec(rebuildContainer)
 	*spec.TypedSpec() = rebuildSpec(r.Config, r.Stage, generation)
 
-	err = r.withdraw(ctx)
+	err = r.removeSpec(ctx)
 	if err == nil {
 		err = r.State.Create(ctx, spec)
 	}
@@ -90,7 +90,7 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 		return "", fmt.Errorf("create the container spec: %w", err)
 	}
 
-	defer func() { err = errors.Join(err, r.withdraw(context.WithoutCancel(ctx))) }()
+	defer func() { err = errors.Join(err, r.removeSpec(context.WithoutCancel(ctx))) }()
 
 	var last resources.ContainerStatusSpec
 
@@ -107,11 +107,11 @@ func (r *Rebuilder) load(ctx context.Context) (said string, err error) {
 		return "", fmt.Errorf("wait for the container to exit (%s): %w", last.State(), err)
 	}
 
-	return lastWords(last.LogPath), nil
+	return logTail(last.LogPath), nil
 }
 
 // removeSpec removes the container spec, if it exists.
-func (r *Rebuilder) withdraw(ctx context.Context) error {
+func (r *Rebuilder) removeSpec(ctx context.Context) error {
 	err := r.State.Destroy(ctx, resources.NewContainerSpec(rebuildContainer).Metadata())
 	if state.IsNotFoundError(err) {
 		return nil
@@ -133,7 +133,7 @@ func rebuildSpec(cfg *config.Config, stage string, generation uint64) resources.
 }
 
 // logTail returns the last lines of a log. mfsmaster logs the cause of a failure shortly before its final line.
-func lastWords(path string) string {
+func logTail(path string) string {
 	const lines = 3
 
 	text, err := os.ReadFile(path)
@@ -141,7 +141,7 @@ func lastWords(path string) string {
 		return err.Error()
 	}
 
-	said := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
+	output := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
 
-	return strings.Join(said[max(0, len(said)-lines):], "; ")
+	return strings.Join(output[max(0, len(output)-lines):], "; ")
 }

@@ -20,8 +20,8 @@ import (
 
 func TestRebuild(t *testing.T) {
 	for name, tc := range map[string]struct {
-		made uint64
-		want string
+		reached uint64
+		want    string
 	}{
 		"success":       {50, ""},
 		"lower version": {40, "mfsmaster reached version 40"},
@@ -32,13 +32,13 @@ func TestRebuild(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(stage, "changelog.1.mfs"), []byte("49: 1|A()\n"), 0o600))
 
 			rebuilder := &metadata.Rebuilder{
-				State: st, Config: &config.Config{}, Stage: stage, Deadline: time.Minute, Now: time.Now,
-				Own: func(string) error { return nil },
+				State: st, Config: &config.Config{}, Stage: stage, Timeout: time.Minute, Now: time.Now,
+				Chown: func(string) error { return nil },
 			}
 
 			go runOnce(t, st, func() {
-				if tc.made > 0 {
-					writeMetadata(t, filepath.Join(stage, "metadata.mfs"), tc.made)
+				if tc.reached > 0 {
+					writeMetadata(t, filepath.Join(stage, "metadata.mfs"), tc.reached)
 				}
 			})
 
@@ -57,7 +57,7 @@ func TestRebuild(t *testing.T) {
 
 // runOnce simulates the containers service: it runs program for the first container spec, and reports the exit.
 func runOnce(t *testing.T, st state.State, program func()) {
-	asked, err := st.WatchFor(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata(), state.WithEventTypes(state.Created))
+	created, err := st.WatchFor(t.Context(), resources.NewContainerSpec("mfsmaster-restore").Metadata(), state.WithEventTypes(state.Created))
 	if err != nil {
 		return
 	}
@@ -69,7 +69,7 @@ func runOnce(t *testing.T, st state.State, program func()) {
 
 	program()
 
-	spec, _ := asked.(*resources.ContainerSpec)
+	spec, _ := created.(*resources.ContainerSpec)
 	status := resources.NewContainerStatus("mfsmaster-restore")
 	*status.TypedSpec() = resources.ContainerStatusSpec{Generation: spec.TypedSpec().Generation, LogPath: log}
 

@@ -19,22 +19,22 @@ import (
 const StagePath = constants.StateDir + "/restore"
 
 // HostPaths returns the paths on this node that may hold metadata.
-func HostPlaces(node string, backup config.Backup) files.Paths {
-	places := files.Paths{
+func HostPaths(node string, backup config.Backup) files.Paths {
+	paths := files.Paths{
 		Node: node, Data: DataPath, SavedIn: constants.MetadataPath,
 		Metalogger: filepath.Join(constants.StateDir, "metalogger"), Backups: []string{config.DefaultBackupDir},
 	}
 
 	if dir := backup.Dir(); dir != config.DefaultBackupDir {
-		places.Backups = append(places.Backups, dir)
+		paths.Backups = append(paths.Backups, dir)
 	}
 
-	return places
+	return paths
 }
 
 // HostExporter returns the ReplicaExporter for this node's replica.
-func HostAside(node, device string) *Aside {
-	return &Aside{
+func HostExporter(node, device string) *ReplicaExporter {
+	return &ReplicaExporter{
 		Device: device, Data: strings.TrimPrefix(DataPath, constants.MetadataPath),
 		Scratch: filepath.Join(constants.StateDir, "aside"), Backups: config.DefaultBackupDir, Node: node,
 	}
@@ -50,11 +50,11 @@ func (HostDisk) Install(want files.Stored, epoch uint64) error {
 
 // HostRebuilder returns the Rebuilder for metadata staged on this host.
 func HostRebuilder(st state.State, cfg *config.Config, timeout time.Duration) *Rebuilder {
-	return &Rebuilder{State: st, Config: cfg, Stage: StagePath, Own: giveToMFS, Deadline: timeout, Now: time.Now}
+	return &Rebuilder{State: st, Config: cfg, Stage: StagePath, Chown: chownToMFS, Timeout: timeout, Now: time.Now}
 }
 
 // chownToMFS recursively makes mfsmaster's user the owner of a directory.
-func giveToMFS(dir string) error {
+func chownToMFS(dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err

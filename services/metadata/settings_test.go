@@ -37,7 +37,7 @@ func TestOnlyAntlerdMountsWithTheAdminFlag(t *testing.T) {
 
 // A session resumes after a failover only if the exports are identical, and nodes receive a new configuration one at a
 // time.
-func TestExportsStayTheSameWhenNodesComeAndMove(t *testing.T) {
+func TestExportsIgnoreMembershipChanges(t *testing.T) {
 	more := cluster()
 	more.Nodes[0].Address = netip.MustParseAddr("10.0.0.7")
 	more.Nodes = append(more.Nodes, config.Member{Name: "n3", Address: netip.MustParseAddr("10.0.0.3")})
@@ -63,7 +63,7 @@ func TestSaveModeFollowsDurability(t *testing.T) {
 	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.HeadStart + ":/" + preload.Lease}, masterEnv(lossy))
 }
 
-func TestMasterWritesNowhereButItsDataPath(t *testing.T) {
+func TestMasterCanWriteOnlyDataPath(t *testing.T) {
 	spec := masterSpec(&config.Config{Cluster: cluster()}, 1)
 
 	// Below this mount, mfs owns only the data path.

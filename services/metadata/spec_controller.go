@@ -42,7 +42,7 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 		case <-r.EventCh():
 		}
 
-		who, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
+		authority, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 			return err
 		}
 
-		if who == nil || replica == nil || cfg == nil {
+		if authority == nil || replica == nil || cfg == nil {
 			continue
 		}
 
@@ -66,12 +66,12 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 			return err
 		}
 
-		wanted, decided := wantedMaster(who, replica, before)
+		wanted, decided := wantedMaster(authority, replica, before)
 		if !decided {
 			continue
 		}
 
-		wanted.Chunkservers = expectedChunkservers(who, cfg.Cluster.Storage.Copies)
+		wanted.Chunkservers = expectedChunkservers(authority, cfg.Cluster.Storage.Copies)
 
 		err = safe.WriterModify(ctx, r, resources.NewMasterSpec(), func(spec *resources.MasterSpec) error {
 			*spec.TypedSpec() = wanted
@@ -88,10 +88,10 @@ func (*SpecController) Run(ctx context.Context, r controller.Runtime, _ *zap.Log
 
 // expectedChunkservers returns how many chunkservers should be connected before clients write: one per copy, but no
 // more than there are live chunkserver nodes.
-func expectedChunkservers(who *resources.AuthorityStatusSpec, copies int) int {
+func expectedChunkservers(authority *resources.AuthorityStatusSpec, copies int) int {
 	alive := 0
 
-	for _, m := range who.Members {
+	for _, m := range authority.Members {
 		if m.Alive && slices.Contains(m.Roles, string(config.RoleChunkserver)) {
 			alive++
 		}
@@ -103,40 +103,40 @@ func expectedChunkservers(who *resources.AuthorityStatusSpec, copies int) int {
 // wantedMaster decides the MasterSpec. A switchover stops the master cleanly; any other loss of the right to serve
 // kills it. before is the previous decision, or nil after antlerd starts. It returns false while too little is known
 // to decide, which leaves a running master alone.
-func wantedMaster(who *resources.AuthorityStatusSpec, replica *resources.ReplicaStatusSpec, before *resources.MasterSpecSpec) (resources.MasterSpecSpec, bool) {
+func wantedMaster(authority *resources.AuthorityStatusSpec, replica *resources.ReplicaStatusSpec, before *resources.MasterSpecSpec) (resources.MasterSpecSpec, bool) {
 	spec := resources.MasterSpecSpec{
-		Epoch:          who.Epoch,
+		Epoch:          authority.Epoch,
 		Device:         replica.Device,
-		MinMetaVersion: who.MetaVersion,
-		MetadataID:     who.MetadataID,
-		Forced:         who.Forced().Epoch,
+		MinMetaVersion: authority.MetaVersion,
+		MetadataID:     authority.MetadataID,
+		Forced:         authority.Forced().Epoch,
 		Stop:           resources.StopKill,
 	}
 
 	switch {
 	// A running master may still have a lease from the previous antlerd process.
-	case who.Starting:
+	case authority.Starting:
 		return spec, false
-	case !who.IsHolder || !who.LeaseValid:
+	case !authority.IsHolder || !authority.LeaseValid:
 		return spec, true
-	case who.HandsOver():
+	case authority.HandsOver():
 		spec.Stop = resources.StopClean
 
 		return spec, true
 	}
 
-	spec.Format = !who.Formatted
-	running := before != nil && before.Run && before.Epoch == who.Epoch
+	spec.Format = !authority.Formatted
+	running := before != nil && before.Run && before.Epoch == authority.Epoch
 
 	switch {
 	// The kernel has not reported the replica's state yet, or its role has not been attributed to this epoch. This
 	// happens briefly after antlerd starts, when an earlier master may still be serving.
 	case replica.Phase == resources.ReplicaPhaseUnknown,
-		!running && replica.Usable() && !replica.ReadyFor(who.Epoch):
+		!running && replica.Usable() && !replica.ReadyFor(authority.Epoch):
 		return spec, false
 	}
 
-	spec.Run = replica.Usable() && (running || replica.ReadyFor(who.Epoch))
+	spec.Run = replica.Usable() && (running || replica.ReadyFor(authority.Epoch))
 
 	return spec, true
 }

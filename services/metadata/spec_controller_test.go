@@ -9,19 +9,19 @@ import (
 )
 
 func TestExpectedChunkservers(t *testing.T) {
-	who := resources.AuthorityStatusSpec{Members: []resources.MemberStatus{
+	authority := resources.AuthorityStatusSpec{Members: []resources.MemberStatus{
 		{Name: "n1", Alive: true, Roles: []string{"metadata", "chunkserver"}},
 		{Name: "n2", Alive: true, Roles: []string{"metadata", "chunkserver"}},
 		{Name: "n3", Alive: true, Roles: []string{"witness"}},
 		{Name: "n4", Roles: []string{"chunkserver"}},
 	}}
 
-	assert.Equal(t, 1, expectedChunkservers(&who, 1))
-	assert.Equal(t, 2, expectedChunkservers(&who, 2))
-	assert.Equal(t, 2, expectedChunkservers(&who, 3), "there is no chunkserver for the third copy")
+	assert.Equal(t, 1, expectedChunkservers(&authority, 1))
+	assert.Equal(t, 2, expectedChunkservers(&authority, 2))
+	assert.Equal(t, 2, expectedChunkservers(&authority, 3), "there is no chunkserver for the third copy")
 
-	who.Members[0].Alive = false
-	assert.Equal(t, 1, expectedChunkservers(&who, 2), "chunkservers on unreachable nodes are skipped")
+	authority.Members[0].Alive = false
+	assert.Equal(t, 1, expectedChunkservers(&authority, 2), "chunkservers on unreachable nodes are skipped")
 }
 
 func TestWantedMaster(t *testing.T) {
@@ -30,43 +30,43 @@ func TestWantedMaster(t *testing.T) {
 	holder := resources.AuthorityStatusSpec{Self: "n1", Epoch: epoch, IsHolder: true, LeaseValid: true, Formatted: true, MetaVersion: 42, MetadataID: 9}
 
 	with := func(change func(*resources.AuthorityStatusSpec)) resources.AuthorityStatusSpec {
-		who := holder
-		change(&who)
+		authority := holder
+		change(&authority)
 
-		return who
+		return authority
 	}
 
 	ready := resources.ReplicaStatusSpec{
 		Phase: resources.ReplicaPhaseUp, Role: resources.RolePrimary, Disk: "UpToDate", Epoch: epoch, Device: "/dev/drbd0",
 	}
 
-	but := func(change func(*resources.ReplicaStatusSpec)) resources.ReplicaStatusSpec {
+	replicaWith := func(change func(*resources.ReplicaStatusSpec)) resources.ReplicaStatusSpec {
 		replica := ready
 		change(&replica)
 
 		return replica
 	}
 
-	secondary := but(func(r *resources.ReplicaStatusSpec) { r.Role = resources.RoleSecondary })
+	secondary := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Role = resources.RoleSecondary })
 	// This state occurs briefly after antlerd starts on the active node.
-	adopted := but(func(r *resources.ReplicaStatusSpec) { r.Epoch = 0 })
-	untold := resources.ReplicaStatusSpec{}
-	diskless := but(func(r *resources.ReplicaStatusSpec) { r.Disk = "Diskless" })
-	frozen := but(func(r *resources.ReplicaStatusSpec) { r.Suspended = "fencing" })
-	suspended := but(func(r *resources.ReplicaStatusSpec) { r.Suspended = "user" })
-	complaining := but(func(r *resources.ReplicaStatusSpec) { r.Error = "split brain" })
+	adopted := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Epoch = 0 })
+	unknown := resources.ReplicaStatusSpec{}
+	diskless := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Disk = "Diskless" })
+	fencing := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Suspended = "fencing" })
+	suspended := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Suspended = "user" })
+	peerError := replicaWith(func(r *resources.ReplicaStatusSpec) { r.Error = "split brain" })
 
 	running := &resources.MasterSpecSpec{Run: true, Epoch: epoch}
 	runningBefore := &resources.MasterSpecSpec{Run: true, Epoch: epoch - 1}
 
 	for _, c := range []struct {
-		name    string
-		who     resources.AuthorityStatusSpec
-		replica resources.ReplicaStatusSpec
-		before  *resources.MasterSpecSpec
-		decided bool
-		run     bool
-		stop    resources.StopMode
+		name      string
+		authority resources.AuthorityStatusSpec
+		replica   resources.ReplicaStatusSpec
+		before    *resources.MasterSpecSpec
+		decided   bool
+		run       bool
+		stop      resources.StopMode
 	}{
 		{"granted and promoted", holder, ready, nil, true, true, resources.StopKill},
 		{"granted, not yet promoted", holder, secondary, nil, true, false, resources.StopKill},
@@ -78,19 +78,19 @@ func TestWantedMaster(t *testing.T) {
 		{"switchover to this node", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n1" }), ready, running, true, true, resources.StopKill},
 
 		{"antlerd starting: lease unknown", with(func(w *resources.AuthorityStatusSpec) { w.Starting, w.LeaseValid = true, false }), ready, nil, false, false, ""},
-		{"antlerd starting: replica state unknown", holder, untold, nil, false, false, ""},
+		{"antlerd starting: replica state unknown", holder, unknown, nil, false, false, ""},
 		{"antlerd starting: replica epoch unknown", holder, adopted, nil, false, false, ""},
-		{"antlerd starting: lease expired", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), untold, nil, true, false, resources.StopKill},
+		{"antlerd starting: lease expired", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), unknown, nil, true, false, resources.StopKill},
 
-		{"suspended for fencing", holder, frozen, running, true, true, resources.StopKill},
+		{"suspended for fencing", holder, fencing, running, true, true, resources.StopKill},
 		{"suspended for another reason", holder, suspended, running, true, false, resources.StopKill},
 		{"disk failed", holder, diskless, running, true, false, resources.StopKill},
 		{"no longer primary", holder, secondary, running, true, false, resources.StopKill},
-		{"peer error", holder, complaining, running, true, true, resources.StopKill},
+		{"peer error", holder, peerError, running, true, true, resources.StopKill},
 		{"next epoch on the same node", holder, ready, runningBefore, true, true, resources.StopKill},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, decided := wantedMaster(&c.who, &c.replica, c.before)
+			got, decided := wantedMaster(&c.authority, &c.replica, c.before)
 
 			assert.Equal(t, c.decided, decided)
 

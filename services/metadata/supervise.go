@@ -14,24 +14,24 @@ import (
 
 // supervise probes the master, and restarts it if it has exited or is unresponsive.
 func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
-	current := m.running.Generation == m.generation
+	current := m.container.Generation == m.generation
 
 	switch {
-	case m.running.Running && current:
-		return m.ask(ctx, spec)
+	case m.container.Running && current:
+		return m.checkHealth(ctx, spec)
 	case current && m.status.Phase != resources.MasterPhaseRecovering && m.status.Phase != resources.MasterPhaseRestarting:
 		m.emit(events.MetadataMasterStopped, "mfsmaster exited: see `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
-		m.stumbled = m.status.Phase == resources.MasterPhaseStarting
+		m.startFailed = m.status.Phase == resources.MasterPhaseStarting
 
 		return m.restart(ctx, "mfsmaster exited")
-	case current && m.ended():
-		m.stumbled = true
+	case current && m.exited():
+		m.startFailed = true
 
 		return m.restart(ctx, "mfsmaster exited during startup")
-	case m.running.Busy && m.Now().Sub(m.started) > m.Timing.ContainerDeadline:
-		return m.abandon(ctx, m.unmade())
-	case !m.running.Busy && m.Now().Sub(m.started) > m.Timing.StartDeadline:
-		return m.restart(ctx, "mfsmaster's container did not start: "+m.running.Error)
+	case m.container.Busy && m.Now().Sub(m.started) > m.Timing.ContainerDeadline:
+		return m.abandon(ctx, m.containerTimeoutError())
+	case !m.container.Busy && m.Now().Sub(m.started) > m.Timing.StartDeadline:
+		return m.restart(ctx, "mfsmaster's container did not start: "+m.container.Error)
 	}
 
 	// A change of the container status triggers the next pass sooner.
@@ -39,18 +39,18 @@ func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) 
 }
 
 // exited reports whether the container has run and exited.
-func (m *master) ended() bool { return !m.running.Running && m.running.Digest != "" }
+func (m *master) exited() bool { return !m.container.Running && m.container.Digest != "" }
 
 // checkHealth probes the running master and updates the status from its response.
-func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
-	if m.announced != m.running.PID && m.status.Phase != resources.MasterPhaseServing {
+func (m *master) checkHealth(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
+	if m.announcedPID != m.container.PID && m.status.Phase != resources.MasterPhaseServing {
 		// Restart the startup timeout, because creating the container may have taken long.
-		m.announced, m.started = m.running.PID, m.Now()
-		m.emit(events.MetadataMasterStarted, "mfsmaster started (PID %d)", m.running.PID)
+		m.announcedPID, m.started = m.container.PID, m.Now()
+		m.emit(events.MetadataMasterStarted, "mfsmaster started (PID %d)", m.container.PID)
 	}
 
 	// An in-place restart keeps its phase until the master responds, so that the floating address stays on this node.
-	if m.status.Phase != resources.MasterPhaseServing && !m.begins() {
+	if m.status.Phase != resources.MasterPhaseServing && !m.isStarting() {
 		// After a canceled switchover, the master may have been running for a long time.
 		m.started = m.Now()
 
@@ -62,7 +62,7 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 
 	info, err := m.probe(ctx)
 	if err != nil {
-		return m.unanswered(ctx, err)
+		return m.probeFailed(ctx, err)
 	}
 
 	if info.MetaVersion < spec.MinMetaVersion {
@@ -74,12 +74,12 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 		m.emit(events.MetadataMasterAnswering, "mfsmaster %s is responding at metadata version %d", info.Version, info.MetaVersion)
 	}
 
-	if m.Now().Sub(m.answeredAt) >= steadyAfter {
-		m.inARow = 0
+	if m.Now().Sub(m.answeredAt) >= restartResetAfter {
+		m.consecutiveRestarts = 0
 	}
 
 	if m.failures > 0 {
-		m.logger.Info("mfsmaster is responding again", zap.String("since", m.Activity(m.running.PID).Since(m.silent)))
+		m.logger.Info("mfsmaster is responding again", zap.String("since", m.Activity(m.container.PID).Since(m.firstActivity)))
 	}
 
 	m.failures = 0
@@ -88,7 +88,7 @@ func (m *master) ask(ctx context.Context, spec *resources.MasterSpecSpec) (time.
 	m.status.TotalSpace, m.status.FreeSpace, m.status.Chunks = info.TotalSpace, info.FreeSpace, info.Chunks
 	m.status.Chunkservers = info.Chunkservers
 
-	if m.holding {
+	if m.gated {
 		return m.admit(spec), nil
 	}
 
@@ -102,24 +102,24 @@ func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 
 	// Until mfsmaster has totaled the chunkservers' space, it reports "no space" to every user but root. The group
 	// commit library avoids that without a wait (image/preload/src/groupcommit/space.c), but only in safe mode.
-	uncounted := want > 0 && m.status.TotalSpace == 0 && !m.flushes()
+	spaceUnknown := want > 0 && m.status.TotalSpace == 0 && !m.syncsChangelog()
 
-	if (have < want || uncounted) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
-		return holdingProbe
+	if (have < want || spaceUnknown) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
+		return admissionPoll
 	}
 
-	err := m.Door.Allow()
+	err := m.Gate.Allow()
 	if err != nil {
-		if !m.stuck {
+		if !m.gateErrorLogged {
 			m.logger.Warn("failed to open the client gate; clients may be blocked", zap.Error(err))
 		}
 
-		m.stuck = true
+		m.gateErrorLogged = true
 
 		return m.Timing.ProbeInterval
 	}
 
-	m.holding = false
+	m.gated = false
 	m.emit(events.MetadataClientsAdmitted, "client requests are admitted: %d chunkservers connected, %d expected", have, want)
 
 	return m.Timing.ProbeInterval
@@ -129,57 +129,57 @@ func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 // immediately, because clients are waiting for it.
 func (m *master) probe(ctx context.Context) (Info, error) {
 	prober, timeout := m.Prober, m.Timing.ProbeTimeout
-	if m.begins() {
-		prober, timeout = whenListening{m.Prober}, startingWait
+	if m.isStarting() {
+		prober, timeout = retryingProber{m.Prober}, startupProbeTimeout
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	return m.patient.probe(ctx, prober, m.running.PID)
+	return m.pending.probe(ctx, prober, m.container.PID)
 }
 
 // isStarting reports whether the master has yet to respond for the first time.
-func (m *master) begins() bool {
+func (m *master) isStarting() bool {
 	return m.status.Phase == resources.MasterPhaseStarting || m.status.Phase == resources.MasterPhaseRestarting
 }
 
 // probeFailed handles a failed probe. A master that has responded before is restarted after ProbesFailed consecutive
 // failures, or after slowMasterTimeout if it is slow rather than hung. Failures do not count while I/O is suspended.
-func (m *master) unanswered(ctx context.Context, err error) (time.Duration, error) {
-	if m.frozen {
+func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, error) {
+	if m.suspended {
 		m.status.Answering, m.failures, m.started = false, 0, m.Now()
 
-		return startingProbe, nil
+		return fastPoll, nil
 	}
 
-	if m.begins() {
-		return m.starting(ctx)
+	if m.isStarting() {
+		return m.awaitStartup(ctx)
 	}
 
 	m.failures++
 	m.status.Answering = false
 
-	before := m.activity
-	m.activity = m.Activity(m.running.PID)
+	before := m.lastActivity
+	m.lastActivity = m.Activity(m.container.PID)
 
 	if m.failures == 1 {
-		m.silentSince, m.silent = m.Now(), m.activity
+		m.unresponsiveSince, m.firstActivity = m.Now(), m.lastActivity
 		m.emit(events.MetadataMasterSilent, "mfsmaster is not responding: %v", err)
 	}
 
 	switch {
 	case m.failures < m.Timing.ProbesFailed:
-		return startingProbe, nil
-	case !m.activity.StuckSince(before) && m.Now().Sub(m.silentSince) < slowPatience:
-		return startingProbe, nil
+		return fastPoll, nil
+	case !m.lastActivity.StuckSince(before) && m.Now().Sub(m.unresponsiveSince) < slowMasterTimeout:
+		return fastPoll, nil
 	}
 
-	why := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.activity.Since(m.silent))
+	reason := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.lastActivity.Since(m.firstActivity))
 
 	wait, err := m.restart(ctx, "mfsmaster is running but not responding")
 	if err == nil {
-		m.emit(events.MetadataMasterKilled, "%s", why)
+		m.emit(events.MetadataMasterKilled, "%s", reason)
 	}
 
 	return wait, err
@@ -187,17 +187,17 @@ func (m *master) unanswered(ctx context.Context, err error) (time.Duration, erro
 
 // awaitStartup handles a master that has not responded yet. Its timeout is StartDeadline, extended to LoadDeadline
 // while it makes progress: the metadata of many files takes long to load, and a restart would begin from scratch.
-func (m *master) starting(ctx context.Context) (time.Duration, error) {
+func (m *master) awaitStartup(ctx context.Context) (time.Duration, error) {
 	now := m.Now()
 	waited := now.Sub(m.started)
 
 	switch {
 	case waited < m.Timing.StartDeadline:
-		return startingProbe, nil
-	case !m.atWork(now):
+		return fastPoll, nil
+	case !m.makingProgress(now):
 		return m.restart(ctx, fmt.Sprintf("mfsmaster did not respond within %s of starting", m.Timing.StartDeadline))
 	case waited < m.Timing.LoadDeadline:
-		return startingProbe, nil
+		return fastPoll, nil
 	}
 
 	return m.abandon(ctx, fmt.Errorf("mfsmaster is still busy %s after starting and has not responded: see `antlerctl logs mfsmaster`", m.Timing.LoadDeadline))
@@ -207,18 +207,18 @@ func (m *master) starting(ctx context.Context) (time.Duration, error) {
 func (m *master) abandon(ctx context.Context, err error) (time.Duration, error) {
 	m.fail(err)
 
-	return 0, errors.Join(m.kill(ctx), m.unwant(ctx))
+	return 0, errors.Join(m.kill(ctx), m.requestStop(ctx))
 }
 
 // makingProgress reports whether the master has done any work since the previous sample. It takes at most one sample
 // per loadCheckInterval.
-func (m *master) atWork(now time.Time) bool {
-	if now.Sub(m.lookedAt) < loadingLook {
+func (m *master) makingProgress(now time.Time) bool {
+	if now.Sub(m.sampledAt) < loadCheckInterval {
 		return true
 	}
 
-	before, first := m.activity, m.lookedAt.Before(m.started)
-	m.activity, m.lookedAt = m.Activity(m.running.PID), now
+	before, first := m.lastActivity, m.sampledAt.Before(m.started)
+	m.lastActivity, m.sampledAt = m.Activity(m.container.PID), now
 
 	if first {
 		m.emit(events.MetadataMasterLoading, "mfsmaster is still loading its metadata %s after starting", now.Sub(m.started).Round(time.Second))
@@ -226,11 +226,11 @@ func (m *master) atWork(now time.Time) bool {
 		return true
 	}
 
-	return m.activity.WorkedSince(before)
+	return m.lastActivity.WorkedSince(before)
 }
 
 // restart kills the master for an in-place restart. After MaxRestarts consecutive restarts it fails the node instead.
-func (m *master) restart(ctx context.Context, why string) (time.Duration, error) {
+func (m *master) restart(ctx context.Context, reason string) (time.Duration, error) {
 	err := m.kill(ctx)
 	if err != nil {
 		return 0, err
@@ -238,15 +238,15 @@ func (m *master) restart(ctx context.Context, why string) (time.Duration, error)
 
 	m.status.Answering = false
 
-	if m.inARow >= MaxRestarts {
-		m.fail(fmt.Errorf("%s, after %d restarts: see `antlerctl logs mfsmaster`", why, m.inARow))
+	if m.consecutiveRestarts >= MaxRestarts {
+		m.fail(fmt.Errorf("%s, after %d restarts: see `antlerctl logs mfsmaster`", reason, m.consecutiveRestarts))
 
-		return 0, m.unwant(ctx)
+		return 0, m.requestStop(ctx)
 	}
 
-	m.inARow++
+	m.consecutiveRestarts++
 	m.status.Restarts++
-	m.status.Error = why
+	m.status.Error = reason
 
 	err = m.enter(ctx, resources.MasterPhaseRestarting)
 	if err != nil {
@@ -254,5 +254,5 @@ func (m *master) restart(ctx context.Context, why string) (time.Duration, error)
 	}
 
 	// The new process starts once the old one has certainly exited: see start.
-	return killPoll, m.unwant(ctx)
+	return killPoll, m.requestStop(ctx)
 }

@@ -16,7 +16,7 @@ import (
 func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
 	if m.status.Epoch != spec.Epoch {
 		m.status.Epoch, m.status.Restarts, m.status.Error = spec.Epoch, 0, ""
-		m.status.Formatted, m.inARow = false, 0
+		m.status.Formatted, m.consecutiveRestarts = false, 0
 
 		if m.status.Phase == resources.MasterPhaseFailed {
 			m.status.Phase = resources.MasterPhaseStopped
@@ -42,7 +42,7 @@ func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (
 
 	m.status.Formatted = false
 
-	if wait, err := m.examine(ctx); wait > 0 || err != nil {
+	if wait, err := m.checkDisk(ctx); wait > 0 || err != nil {
 		return wait, err
 	}
 
@@ -55,16 +55,16 @@ func (m *master) takeOver(ctx context.Context, spec *resources.MasterSpecSpec) (
 
 // mount checks and mounts the file system. If there is none and the quorum has consented, it formats the device first.
 func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) error {
-	there, err := m.Disk.HasFileSystem(spec.Device)
+	exists, err := m.Disk.HasFileSystem(spec.Device)
 	if err != nil {
 		return err
 	}
 
-	if !there && !spec.Format {
+	if !exists && !spec.Format {
 		return fmt.Errorf("%s has no file system, although the cluster has served from one: this replica's content is lost", spec.Device)
 	}
 
-	if !there {
+	if !exists {
 		err = m.enter(ctx, resources.MasterPhaseFormatting)
 		if err != nil {
 			return err
@@ -98,7 +98,7 @@ func (m *master) mount(ctx context.Context, spec *resources.MasterSpecSpec) erro
 // format writes the initial metadata and waits for the quorum to record that. Nothing is served before then.
 func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) error {
 	if !m.status.Formatted {
-		made, err := m.firstContent(spec)
+		message, err := m.writeInitialMetadata(spec)
 
 		switch {
 		case err != nil && spec.MinMetaVersion > 0:
@@ -110,7 +110,7 @@ func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) err
 			return err
 		}
 
-		m.emit(events.MetadataFormatted, "%s", made)
+		m.emit(events.MetadataFormatted, "%s", message)
 	}
 
 	m.status.Formatted = true
@@ -120,40 +120,40 @@ func (m *master) format(ctx context.Context, spec *resources.MasterSpecSpec) err
 
 // writeInitialMetadata writes the empty metadata of a new cluster, or installs the metadata that an operator is
 // restoring. Only a restore has a nonzero MinMetaVersion.
-func (m *master) firstContent(spec *resources.MasterSpecSpec) (made string, err error) {
+func (m *master) writeInitialMetadata(spec *resources.MasterSpecSpec) (message string, err error) {
 	if spec.MinMetaVersion == 0 {
 		return "created the file system and empty metadata", m.Disk.Prepare(true)
 	}
 
-	made = fmt.Sprintf("restored metadata version %d", spec.MinMetaVersion)
+	message = fmt.Sprintf("restored metadata version %d", spec.MinMetaVersion)
 
-	return made, m.Disk.Install(files.Stored{Version: spec.MinMetaVersion, ID: spec.MetadataID}, spec.Forced)
+	return message, m.Disk.Install(files.Stored{Version: spec.MinMetaVersion, ID: spec.MetadataID}, spec.Forced)
 }
 
 // start checks the stored metadata, and starts mfsmaster if it reaches the quorum's version record. Takeovers and
 // in-place restarts both use it, because in either case the previous process may have been killed.
 func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (time.Duration, error) {
-	if m.running.Running && m.generation == 0 && m.running.PID != m.killed {
+	if m.container.Running && m.generation == 0 && m.container.PID != m.killedPID {
 		return m.adopt(ctx)
 	}
 
 	// After a restart of antlerd, wait for the container inventory, so that a second master cannot disrupt a running
 	// one. If this process mounted the file system, as at boot, no master can be using it, so do not wait for
 	// containerd.
-	if !m.mountedHere && (!m.inventory.Complete || m.running.Unknown) {
+	if !m.mountedHere && (!m.inventory.Complete || m.container.Unknown) {
 		return 0, nil
 	}
 
-	over, err := m.over()
+	idle, err := m.idle()
 	if err != nil {
 		return 0, err
 	}
 
-	if !over || m.frozen {
-		return m.waitForEnd(ctx)
+	if !idle || m.suspended {
+		return m.awaitIdle(ctx)
 	}
 
-	m.endingSince = time.Time{}
+	m.exitWaitSince = time.Time{}
 
 	err = m.Disk.Prepare(false)
 	if err != nil {
@@ -162,20 +162,20 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 		return 0, nil
 	}
 
-	again := m.stumbled
-	if again {
-		err = m.mend()
+	afterFailure := m.startFailed
+	if afterFailure {
+		err = m.repair()
 		if err != nil {
 			return 0, err
 		}
 	}
 
-	stored, err := m.Disk.Stored(again)
+	stored, err := m.Disk.Stored(afterFailure)
 	if err != nil {
 		return 0, err
 	}
 
-	err = mayStart(stored, *spec)
+	err = checkStartable(stored, *spec)
 	if err != nil {
 		m.fail(err)
 
@@ -188,9 +188,9 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 		return 0, err
 	}
 
-	m.Heard("the last metadata change", last)
+	m.ObserveTime("the last metadata change", last)
 
-	m.generation = max(m.generation, m.running.Generation) + 1
+	m.generation = max(m.generation, m.container.Generation) + 1
 
 	// An in-place restart keeps its phase until the master responds: see checkHealth.
 	if m.status.Phase != resources.MasterPhaseRestarting {
@@ -201,27 +201,27 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 	}
 
 	// Set gated even if DropRequests fails: the gate may still be closed from a switchover, so admit must open it.
-	m.holding, m.stuck = true, false
+	m.gated, m.gateErrorLogged = true, false
 
-	err = m.Door.DropRequests()
+	err = m.Gate.DropRequests()
 	if err != nil {
 		m.logger.Warn("failed to block client requests; clients may briefly write to only one chunkserver, or to none", zap.Error(err))
 	}
 
-	return startingProbe, m.want(ctx)
+	return fastPoll, m.requestStart(ctx)
 }
 
 // repair fixes known defects of the metadata that may have caused the previous start to fail.
-func (m *master) mend() error {
-	what, err := m.Disk.Mend()
+func (m *master) repair() error {
+	repaired, err := m.Disk.Repair()
 	if err != nil {
 		return fmt.Errorf("repair the metadata: %w", err)
 	}
 
-	m.stumbled = false
+	m.startFailed = false
 
-	if what != "" {
-		m.emit(events.MetadataMended, "%s", what)
+	if repaired != "" {
+		m.emit(events.MetadataMended, "%s", repaired)
 	}
 
 	return nil
@@ -229,9 +229,9 @@ func (m *master) mend() error {
 
 // idle reports whether no mfsmaster is running or about to start, and no prune is in progress. Preparing the data
 // directory under a live mfsmaster would corrupt its writes.
-func (m *master) over() (bool, error) {
-	asked := m.generation > 0
-	if m.makesRoom() || m.running.Running || asked && (!m.running.Standby || m.running.StandbyGeneration != m.generation) {
+func (m *master) idle() (bool, error) {
+	requested := m.generation > 0
+	if m.pruning() || m.container.Running || requested && (!m.container.Standby || m.container.StandbyGeneration != m.generation) {
 		return false, nil
 	}
 
@@ -246,22 +246,22 @@ func (m *master) over() (bool, error) {
 // awaitIdle waits for the previous mfsmaster to exit, and for the replica's I/O to resume, because truncating a torn
 // changelog would block until then. It does not interrupt a container that is being created: the retry would start
 // from scratch and take just as long.
-func (m *master) waitForEnd(ctx context.Context) (time.Duration, error) {
+func (m *master) awaitIdle(ctx context.Context) (time.Duration, error) {
 	switch {
-	case m.frozen:
-		m.endingSince = time.Time{}
+	case m.suspended:
+		m.exitWaitSince = time.Time{}
 
-		return startingProbe, nil
-	case m.endingSince.IsZero():
-		m.endingSince = m.Now()
+		return fastPoll, nil
+	case m.exitWaitSince.IsZero():
+		m.exitWaitSince = m.Now()
 
 		return killPoll, nil
 	}
 
-	waited := m.Now().Sub(m.endingSince)
+	waited := m.Now().Sub(m.exitWaitSince)
 
-	if waited >= killPatience {
-		err := m.relieve()
+	if waited >= killTimeout {
+		err := m.selfFenceIfHung()
 		if err != nil {
 			return 0, err
 		}
@@ -270,14 +270,14 @@ func (m *master) waitForEnd(ctx context.Context) (time.Duration, error) {
 	switch {
 	case waited < m.Timing.StartDeadline:
 		return killPoll, nil
-	case m.running.Busy && waited < m.Timing.ContainerDeadline:
-		return startingProbe, nil
+	case m.container.Busy && waited < m.Timing.ContainerDeadline:
+		return fastPoll, nil
 	}
 
-	m.endingSince = time.Time{}
+	m.exitWaitSince = time.Time{}
 
-	if m.running.Busy {
-		return m.abandon(ctx, m.unmade())
+	if m.container.Busy {
+		return m.abandon(ctx, m.containerTimeoutError())
 	}
 
 	return m.restart(ctx, fmt.Sprintf("the previous mfsmaster did not exit within %s", m.Timing.StartDeadline))
@@ -285,38 +285,38 @@ func (m *master) waitForEnd(ctx context.Context) (time.Duration, error) {
 
 // selfFenceIfHung self-fences this node if the killed mfsmaster hangs in the kernel on an unresponsive disk. Such a
 // node cannot release the replica, and would keep renewing its lease.
-func (m *master) relieve() error {
-	if !m.running.Running || m.running.PID != m.killed {
+func (m *master) selfFenceIfHung() error {
+	if !m.container.Running || m.container.PID != m.killedPID {
 		return nil
 	}
 
-	alive, err := m.runs()
+	alive, err := m.isRunning()
 	if err != nil || !alive {
 		return err
 	}
 
-	return m.Relieve(fmt.Sprintf("mfsmaster (PID %d) still hangs in the kernel %s after SIGKILL, in state %s", m.killed, killPatience, m.Activity(m.killed).Where()))
+	return m.SelfFence(fmt.Sprintf("mfsmaster (PID %d) still hangs in the kernel %s after SIGKILL, in state %s", m.killedPID, killTimeout, m.Activity(m.killedPID).Where()))
 }
 
 // containerTimeoutError returns the error that abandons a start because containerd does not respond.
-func (m *master) unmade() error {
+func (m *master) containerTimeoutError() error {
 	return fmt.Errorf("containerd did not create the mfsmaster container within %s: see containerd's log on this node", m.Timing.ContainerDeadline)
 }
 
 // adopt takes over a master that was running before antlerd started.
 func (m *master) adopt(ctx context.Context) (time.Duration, error) {
-	m.generation, m.holding = m.running.Generation, false
+	m.generation, m.gated = m.container.Generation, false
 
-	err := m.Door.Allow()
+	err := m.Gate.Allow()
 	if err != nil {
 		m.logger.Warn("failed to open the client gate; clients may be delayed", zap.Error(err))
 	}
 
-	return startingProbe, m.want(ctx)
+	return fastPoll, m.requestStart(ctx)
 }
 
 // requestStart writes a ContainerSpec that runs the container.
-func (m *master) want(ctx context.Context) error {
+func (m *master) requestStart(ctx context.Context) error {
 	err := m.writeSpec(ctx, false)
 	if err != nil {
 		return err
