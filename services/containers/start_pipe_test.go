@@ -59,8 +59,8 @@ func TestCancelSpare(t *testing.T) {
 func TestStartPipeWithoutSpare(t *testing.T) {
 	paths := DefaultPlaces(t.TempDir())
 
-	canceled, err := paths.cancelSpare("nobody")
+	canceled, err := paths.cancelSpare("missing")
 	require.NoError(t, err)
 	assert.False(t, canceled)
-	require.Error(t, paths.triggerSpare("nobody"))
+	require.Error(t, paths.triggerSpare("missing"))
 }

@@ -68,7 +68,7 @@ func TestSupervisorAdoptsWhenSpecArrivesDuringFind(t *testing.T) {
 
 		synctest.Wait()
 		sv.set(daemon("a"))
-		assert.Equal(t, "no process has exited", status(sv).State(), "nothing has ended")
+		assert.Equal(t, "it is being started", status(sv).State(), "no process has exited")
 		time.Sleep(runtime.latency)
 		synctest.Wait()
 		assert.True(t, status(sv).Running)
