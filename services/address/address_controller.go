@@ -17,58 +17,54 @@ import (
 	"antler/api/resources"
 )
 
-// Network is the node's network, as far as the floating address needs it.
+// Network is the part of the node's network stack that the floating address needs.
 type Network interface {
-	// Home returns the interface that has addr, or whose network contains it.
+	// FindLink returns the interface that has addr, or whose network contains it.
 	Home(addr netip.Addr) (link string, err error)
-	// Add puts addr on the interface whose network contains it and returns the
-	// interface's name. An address that is there already is not an error; a lease that is over is one.
+	// Add adds addr to the interface whose network contains it and returns the interface's name. It is idempotent. It
+	// returns an error if the lease has expired.
 	Add(addr netip.Addr) (link string, err error)
-	// Remove aborts the connections on addr and takes it off whatever interface
-	// has it. An address that isn't there is not an error.
+	// Remove aborts the connections on addr and removes it from any interface that has it. It is idempotent.
 	Remove(addr netip.Addr) error
-	// Leftovers returns the addresses that an antlerd added, now or before.
+	// Managed returns the addresses that were added by this antlerd or an earlier one.
 	Leftovers() ([]netip.Addr, error)
-	// Join gets ready to announce addr on a link. From then on claimed is called
-	// from another goroutine with whoever else says that addr is theirs.
+	// NewAnnouncer prepares to announce addr on a link. Until the announcer is closed, claimed is called from another
+	// goroutine with the MAC address of any other host that claims addr.
 	Join(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Segment, error)
-	// Node returns the address of the node of this cluster that has the hardware address.
+	// NodeByMAC returns the IP address of the cluster node that has the MAC address.
 	Node(hardware net.HardwareAddr) (netip.Addr, bool)
-	// Watch returns a channel that is sent to when addresses or interfaces have
-	// changed, until ctx ends.
+	// Watch returns a channel that is notified of changes to addresses and interfaces until ctx is done.
 	Watch(ctx context.Context) <-chan struct{}
 }
 
-// Segment is the network segment on which one address is announced.
+// Announcer announces one address on one network segment.
 type Segment interface {
-	// Announce tells all neighbours where the address is, and asks whether
-	// somebody else has it.
+	// Announce updates the caches of all neighbors, and probes for another host with the same address.
 	Announce() error
-	// Close ends listening for other claims.
+	// Close stops listening for conflicting claims.
 	Close() error
 }
 
-// Times of the address controller. None of them is part of the safety argument.
+// Timing holds the intervals of the address controller. None of them is part of the safety argument.
 type Times struct {
-	// Announce are the times of the first announcements, counted from when the
-	// address was added; after the last one they go on every Repeat. With each it is
-	// made sure that the address is still there, as it is when the kernel tells of a
-	// change.
+	// Announce lists the times of the first announcements, counted from when the address was added. After the last
+	// one, the address is announced every Repeat. Each announcement, like each change notification from the kernel,
+	// also checks that the address is still present.
 	Announce []time.Duration
 	Repeat   time.Duration
-	// Again is after how long that which failed is tried again.
+	// Retry is the delay before a failed operation is retried.
 	Again time.Duration
-	// Leftover is how long an address of a former antlerd may stay while this
-	// one finds out whether the node still serves.
+	// StartupGrace is how long an address left by an earlier antlerd may stay while this one determines whether the
+	// node is still active.
 	Leftover time.Duration
-	// Claim is how long another's claim is reported after it was last heard. Meanwhile
-	// announcements, which ask who else has the address, go on every Contest; Defend is the
-	// shortest time between two answers to a claim.
+	// ConflictExpiry is how long a conflict is reported after the last conflicting claim. During that time,
+	// announcements (which also probe for the other host) are sent every ConflictProbe. Defend is the minimum interval
+	// between two answers to a claim.
 	Claim, Contest, Defend time.Duration
 }
 
-// DefaultTimes returns the product's times: four announcements in the first two
-// seconds, the time in which a client tries again.
+// DefaultTiming returns the production intervals. They give four announcements in the first two seconds, which is a
+// client's retry interval.
 func DefaultTimes() Times {
 	return Times{
 		Announce: []time.Duration{0, 100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second},
@@ -81,8 +77,7 @@ func DefaultTimes() Times {
 	}
 }
 
-// Controller puts the floating address on this node and takes it off, as
-// AddressSpec says, and reports AddressStatus.
+// Controller adds and removes the floating address according to AddressSpec, and reports AddressStatus.
 type Controller struct {
 	Network Network
 	Events  events.Emitter
@@ -104,10 +99,10 @@ func (*Controller) Outputs() []controller.Output {
 
 // Run implements controller.Controller.
 func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	h := newHolding(c, logger)
-	defer h.leave()
+	held := newHolding(c, logger)
+	defer held.leave()
 
-	// The runtime's own ends with the runtime only.
+	// ctx outlives this run of the controller: it is canceled only when the runtime stops.
 	watching, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -123,8 +118,8 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
-		case claim := <-h.claims:
-			h.hear(claim)
+		case claim := <-held.claims:
+			held.hear(claim)
 		case <-changed:
 		case <-timer.C:
 		}
@@ -138,19 +133,19 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 
 		switch {
 		case known && spec.Hold:
-			h.hold(spec)
-			wait = h.next()
+			held.hold(spec)
+			wait = held.next()
 		case known || wait <= 0:
-			h.release(spec)
+			held.release(spec)
 
 			if spec.Candidate {
-				h.standBy(spec)
+				held.standBy(spec)
 			}
 
-			wait = h.next()
+			wait = held.next()
 		}
 
-		if err := c.report(ctx, r, h); err != nil {
+		if err := c.report(ctx, r, held); err != nil {
 			return err
 		}
 
@@ -159,7 +154,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 	}
 }
 
-// readSpec returns false while nothing has been decided yet.
+// readSpec returns the AddressSpec, or false if there is no decision yet.
 func readSpec(ctx context.Context, r controller.Reader) (resources.AddressSpecSpec, bool, error) {
 	spec, err := resources.Spec[*resources.AddressSpec](ctx, r, resources.AddressSpecID)
 	if err != nil || spec == nil {
@@ -170,21 +165,20 @@ func readSpec(ctx context.Context, r controller.Reader) (resources.AddressSpecSp
 }
 
 // report writes AddressStatus.
-func (c *Controller) report(ctx context.Context, r controller.Writer, h *holding) error {
+func (c *Controller) report(ctx context.Context, r controller.Writer, held *holding) error {
 	err := safe.WriterModify(ctx, r, resources.NewAddressStatus(), func(status *resources.AddressStatus) error {
-		*status.TypedSpec() = h.status()
+		*status.TypedSpec() = held.status()
 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report the floating address: %w", err)
+		return fmt.Errorf("write floating address status: %w", err)
 	}
 
 	return nil
 }
 
-// parse reads the configured addresses. Their prefix lengths are of no use:
-// see the package's description.
+// parse parses the configured addresses and discards their prefix lengths; the package documentation explains why.
 func parse(addresses []string) ([]netip.Addr, error) {
 	var (
 		out  []netip.Addr

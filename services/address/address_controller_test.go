@@ -28,7 +28,7 @@ type fakeNetwork struct {
 	broken    error
 	homeless  error
 	claimed   func(net.HardwareAddr)
-	// announced are the times of announcements.
+	// announced holds the times of the announcements.
 	announced []time.Time
 	joined    int
 	changed   chan struct{}
@@ -104,7 +104,7 @@ func (n *fakeNetwork) have() []netip.Addr {
 	return slices.Clone(n.addresses)
 }
 
-// since returns when it was announced, counted from start.
+// announcedSince returns the times of the announcements, relative to start.
 func (n *fakeNetwork) since(start time.Time) []time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -124,7 +124,7 @@ func (n *fakeNetwork) set(change func()) {
 	change()
 }
 
-// journal collects events.
+// eventRecorder records emitted events.
 type journal struct {
 	mu    sync.Mutex
 	kinds []string
@@ -144,7 +144,7 @@ func (j *journal) have() []string {
 	return slices.Clone(j.kinds)
 }
 
-// bench is a controller in a bubble of its own time.
+// fixture runs a Controller on a fake network. Use it inside a synctest bubble.
 type bench struct {
 	network *fakeNetwork
 	journal *journal
@@ -185,8 +185,8 @@ func (b *bench) expect(t *testing.T, assertion func(*resources.AddressStatusSpec
 	})
 }
 
-// A standby says so before it is needed, and no longer than it is so.
-func TestAStandbyWithoutTheNetworkSaysSo(t *testing.T) {
+// A standby reports a missing network before a failover needs it, and clears the error when the network appears.
+func TestStandbyReportsMissingNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.network.set(func() { b.network.homeless = errors.New("outside every local network") })
@@ -223,14 +223,14 @@ func TestAddressIsAddedAnnouncedAndRemoved(t *testing.T) {
 
 		b.decide(t, false, 4)
 		synctest.Wait()
-		require.Empty(t, b.network.have(), "no time may pass before it is gone")
+		require.Empty(t, b.network.have(), "the address must be removed immediately")
 		require.Zero(t, b.network.joined)
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
 		require.Equal(t, []string{"address.added@4", "address.announced@4", "address.removed@4"}, b.journal.have())
 	})
 }
 
-func TestLostAddressIsPutBackAtOnce(t *testing.T) {
+func TestLostAddressIsRestoredOnNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.decide(t, true, 1)
@@ -243,7 +243,7 @@ func TestLostAddressIsPutBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestLostAddressIsPutBackThoughTheKernelToldNothing(t *testing.T) {
+func TestLostAddressIsRestoredWithoutNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.decide(t, true, 1)
@@ -256,18 +256,18 @@ func TestLostAddressIsPutBackThoughTheKernelToldNothing(t *testing.T) {
 	})
 }
 
-func TestLeftoverStaysUntilItIsDecided(t *testing.T) {
+func TestLeftoverAddressStaysUntilDecided(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// decide after a start of antlerd that found the address in place.
+		// decide runs after antlerd has started and found the address in place.
 		decide func(*testing.T, *bench)
 		after  time.Duration
 		stays  bool
 	}{
-		{"nothing known yet", func(*testing.T, *bench) {}, time.Second, true},
-		{"never decided", func(*testing.T, *bench) {}, 2 * DefaultTimes().Leftover, false},
-		{"still ours", func(t *testing.T, b *bench) { b.decide(t, true, 2) }, 2 * DefaultTimes().Leftover, true},
-		{"another's", func(t *testing.T, b *bench) { b.decide(t, false, 3) }, 0, false},
+		{"undecided within the grace period", func(*testing.T, *bench) {}, time.Second, true},
+		{"undecided after the grace period", func(*testing.T, *bench) {}, 2 * DefaultTimes().Leftover, false},
+		{"this node is still the holder", func(t *testing.T, b *bench) { b.decide(t, true, 2) }, 2 * DefaultTimes().Leftover, true},
+		{"another node is the holder", func(t *testing.T, b *bench) { b.decide(t, false, 3) }, 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -281,7 +281,7 @@ func TestLeftoverStaysUntilItIsDecided(t *testing.T) {
 	}
 }
 
-func TestLeftoverOfAnotherConfigurationIsRemoved(t *testing.T) {
+func TestLeftoverAddressFromOldConfigIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, netip.MustParseAddr("10.77.0.200"))
 		b.decide(t, false, 1)
@@ -290,7 +290,7 @@ func TestLeftoverOfAnotherConfigurationIsRemoved(t *testing.T) {
 	})
 }
 
-func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
+func TestConflictIsReportedDefendedAndExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		start := time.Now()
@@ -302,18 +302,18 @@ func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
 		synctest.Wait()
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Contains(s.Error, "02:00:00:00:00:09 also claims floating address 10.77.0.100")
-			a.Equal([]string{"10.77.0.100"}, s.Held, "the lease says that it is ours")
+			a.Equal([]string{"10.77.0.100"}, s.Held, "the lease holder keeps the address")
 		})
-		require.Equal(t, 3*time.Second, b.network.since(start)[4], "a claim is answered at once")
+		require.Equal(t, 3*time.Second, b.network.since(start)[4], "the first claim must be answered immediately")
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		synctest.Wait()
-		require.Len(t, b.network.since(start), 5, "but not each one")
+		require.Len(t, b.network.since(start), 5, "answers must be rate-limited")
 		require.Contains(t, b.journal.have(), "address.conflict@1")
 
 		time.Sleep(DefaultTimes().Claim + DefaultTimes().Contest)
 		synctest.Wait()
-		require.Greater(t, len(b.network.since(start)), 5, "it is asked meanwhile whether the other still has it")
+		require.Greater(t, len(b.network.since(start)), 5, "the controller must probe for the other host during the conflict")
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 12})
@@ -322,9 +322,9 @@ func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
 			a.Contains(s.Error, "the node at 10.77.0.12 also claims")
 		})
 
-		// After antlerd stood still that node may be right.
+		// After antlerd has stalled, the other node may be the rightful holder, so the claim is not answered.
 		time.Sleep(DefaultTimes().Defend)
-		b.network.set(func() { b.network.broken = errors.New("the lease is over") })
+		b.network.set(func() { b.network.broken = errors.New("lease expired") })
 
 		answered := len(b.network.since(start))
 
@@ -334,7 +334,7 @@ func TestConflictIsReportedAnsweredAndForgotten(t *testing.T) {
 	})
 }
 
-func TestFailureIsReportedAndTriedAgain(t *testing.T) {
+func TestFailureIsReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.network.set(func() { b.network.broken = errors.New("no such network") })
@@ -348,7 +348,7 @@ func TestFailureIsReportedAndTriedAgain(t *testing.T) {
 		b.network.set(func() { b.network.broken = nil })
 		time.Sleep(DefaultTimes().Again)
 		synctest.Wait()
-		require.Equal(t, []netip.Addr{floating4}, b.network.have(), "it is not put off any longer")
+		require.Equal(t, []netip.Addr{floating4}, b.network.have(), "the address must be added after one retry interval")
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.True(s.Announced); a.Empty(s.Error) })
 
 		b.network.set(func() { b.network.broken = errors.New("busy") })
@@ -363,7 +363,7 @@ func TestFailureIsReportedAndTriedAgain(t *testing.T) {
 	})
 }
 
-func TestStopOfAntlerdLeavesTheAddress(t *testing.T) {
+func TestShutdownKeepsAddress(t *testing.T) {
 	network := &fakeNetwork{}
 
 	t.Run("run", func(t *testing.T) {
@@ -376,5 +376,5 @@ func TestStopOfAntlerdLeavesTheAddress(t *testing.T) {
 	})
 
 	require.Equal(t, []netip.Addr{floating4}, network.have())
-	require.Zero(t, network.joined, "nothing listens any more")
+	require.Zero(t, network.joined, "all announcers must be closed")
 }

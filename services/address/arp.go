@@ -19,7 +19,7 @@ const (
 	arpFrameSize = etherHeader + 28
 )
 
-// arpSegment announces an IPv4 address.
+// arpAnnouncer announces an IPv4 address.
 type arpSegment struct {
 	*hearing
 	ifi  *net.Interface
@@ -28,7 +28,7 @@ type arpSegment struct {
 
 func joinARP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*arpSegment, error) {
 	ip := addr.As4()
-	// Whatever says "I am addr", request or reply. A probe says 0.0.0.0.
+	// Match every request or reply whose sender is addr. The sender of a probe is 0.0.0.0.
 	filter := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: arpSenderIP, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(ip[:]), SkipFalse: 1},
@@ -36,12 +36,12 @@ func joinARP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)
 		bpf.RetConstant{Val: 0},
 	}
 
-	h, err := hear(ifi, unix.ETH_P_ARP, filter, arpClaim, claimed)
+	l, err := hear(ifi, unix.ETH_P_ARP, filter, arpClaim, claimed)
 	if err != nil {
 		return nil, err
 	}
 
-	return &arpSegment{hearing: h, ifi: ifi, addr: addr}, nil
+	return &arpSegment{hearing: l, ifi: ifi, addr: addr}, nil
 }
 
 // arpClaim returns the sender of an ARP frame.
@@ -53,8 +53,8 @@ func arpClaim(frame []byte) (net.HardwareAddr, bool) {
 	return frame[arpSender:arpSenderIP], true
 }
 
-// Announce implements Segment: a gratuitous request and a gratuitous reply
-// (RFC 5227, section 3), then a probe that only another holder answers.
+// Announce implements Announcer. It sends a gratuitous request and a gratuitous reply (RFC 5227, section 3), then a
+// probe that only another holder of the address answers.
 func (s *arpSegment) Announce() error {
 	broadcast := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	unknown := make(net.HardwareAddr, 6)
@@ -80,7 +80,7 @@ func (s *arpSegment) sendARP(op arp.Operation, sender netip.Addr, target net.Har
 	return s.send(etherFrame(net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, s.ifi.HardwareAddr, unix.ETH_P_ARP, payload))
 }
 
-// etherFrame puts an Ethernet header before payload.
+// etherFrame prepends an Ethernet header to payload.
 func etherFrame(to, from net.HardwareAddr, protocol uint16, payload []byte) []byte {
 	frame := make([]byte, 0, etherHeader+len(payload))
 	frame = append(append(frame, to...), from...)

@@ -8,6 +8,6 @@ import (
 
 // A restarted antlerd replaces or deletes the tables that its predecessor left in the kernel.
 func TestReleasedNftablesNamesAreUnchanged(t *testing.T) {
-	require.Equal(t, "antler", table)
+	require.Equal(t, "antler", gateTable)
 	require.Equal(t, "antler-pause", pauseTable)
 }

@@ -1,51 +1,44 @@
-// Package address looks after the floating address: the one under which
-// clients, chunkservers and metaloggers reach whichever master serves.
+// Package address manages the floating address (the virtual IP) at which clients, chunkservers and metaloggers reach
+// the active master.
 //
-// SpecController decides whether this node should hold it, AddressController
-// makes it so. The address comes last when a node takes over, after the master
-// has answered its own protocol, and goes first when the node gives up: nobody
-// is led to a master that can't answer or may not.
+// SpecController decides whether this node should hold the address, and Controller applies that decision. During a
+// failover the address is added last, after mfsmaster has answered a probe over its own protocol. When the node steps
+// down, the address is removed first. Clients are therefore never directed to a master that cannot or must not answer.
 //
-// # Holding
+// # When the address is held
 //
-// An address is taken when this node holds the epoch's lease and the master of
-// that epoch answers. It is given up at once when the lease is lost, the epoch
-// changes, or the master stops or fails. In between it stays: a probe that is
-// missed, or a master that is restarted in place for a second, does not move
-// it. With the address here and no listener the kernel answers clients with
-// RST and they try again two seconds later; with the address gone they would
-// wait for their time-outs.
+// The address is added when this node holds the lease of the epoch and the master of that epoch answers. It is removed
+// immediately when the lease is lost, the epoch changes, or the master stops or fails. A missed probe, or a master
+// that restarts in place for a second, does not move it. With the address present and no listener, the kernel answers
+// with RST and clients retry two seconds later (traffic.ClientGate drops these RSTs to shorten the delay). Without the
+// address, clients would wait for their timeouts.
 //
-// # Where it is put
+// # Interface and prefix length
 //
-// On the interface whose network contains it, with that network's prefix
-// length, not the configured one: only then does Linux make it a secondary
-// address. That matters to clients on the serving node itself. What they send
-// to a secondary address leaves from the node's own address; MooseFS binds a
-// session to the client's address, so it must be the same when the master has
-// moved away. An IPv6 address is added without duplicate address detection,
-// which would cost a second, and as deprecated, so that it is never chosen as
-// the source of the node's own connections.
+// The address is added to the interface whose network contains it. It gets the prefix length of that network, not the
+// configured one, because only then does Linux make it a secondary address. This matters for clients on the active
+// node itself: their packets to a secondary address have the node's own address as the source. MooseFS binds a session
+// to the client's address, so the source must stay the same after the master has moved.
 //
-// # Telling the neighbours
+// An IPv6 address is added without duplicate address detection, which would take a second. It is also marked
+// deprecated, so that it is never chosen as the source of the node's own connections.
 //
-// Neighbours have the old holder's hardware address in their caches. They are
-// told by gratuitous ARP, in the form of a request and of a reply because
-// implementations differ in which one they heed, and by unsolicited neighbour
-// advertisements with the override flag. One frame may be lost, so it is
-// repeated; and as a node that was frozen may wake up and answer for an address
-// it doesn't hold any more, it is repeated for as long as the address is held.
+// # Announcements
 //
-// Duplicate detection costs no time on the way: the address is added first, and
-// whoever else claims it is heard afterwards. It is reported, and answered with
-// an announcement: the lease says that the address is ours.
+// Neighbors have cached the MAC address of the previous holder. For IPv4, the controller updates their caches with
+// gratuitous ARP, as both a request and a reply because implementations differ in which one they accept. For IPv6, it
+// sends unsolicited neighbor advertisements with the override flag. Announcements are repeated because a frame may be
+// lost. They continue for as long as the address is held, because a frozen node may resume and answer for an address
+// that it no longer holds.
 //
-// # Giving it up
+// Conflict detection does not delay a failover: the address is added first, and conflicting claims are detected
+// afterwards. A conflict is reported and answered with an announcement, since the lease entitles this node to the
+// address.
 //
-// TCP connections on the address are aborted before it is removed, so that
-// their peers get RST rather than silence. An address left by an antlerd that
-// was killed is recognised by its origin (IFA_PROTO, see `ip address show`:
-// "proto 0xa7") and removed unless this node is found to hold it still.
-// A stop of antlerd itself leaves the address alone: it is restarted on purpose
-// while the master goes on.
+// # Removal
+//
+// TCP connections on the address are aborted before it is removed, so that their peers receive RST instead of timing
+// out. An address left by a killed antlerd is recognized by its origin (IFA_PROTO, shown as "proto 0xa7" by `ip
+// address show`), and is removed unless this node turns out to be the holder still. Stopping antlerd does not remove
+// the address, because antlerd can be restarted while the master keeps running.
 package address

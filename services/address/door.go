@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// table is ours in nftables.
-const table = "antler"
+// gateTable is the name of ClientGate's nftables table.
+const gateTable = "antler"
 
 // Offsets in the headers of IPv4 (RFC 791) and TCP (RFC 9293).
 const (
@@ -26,78 +26,73 @@ const (
 	tcpPush     = 0x08
 )
 
-// ClientGate is what clients of the floating addresses meet on the master's ports when
-// the master is not there. It is a table of nftables.
+// ClientGate filters the traffic to the master's ports on the floating addresses while the master starts or stops. It
+// is implemented as an nftables table.
 //
-// Open or not, it keeps this machine from answering with a RST while nobody
-// listens: for a moment after mfsmaster has ended or before it listens. MooseFS's
-// client that is refused sleeps for two seconds; one that hears nothing sends its
-// SYN again after one. The RST for a port that nobody listens on is the one with
-// sequence number 0; connections that exist are reset as ever.
+// In every state, the gate stops this host from answering a SYN with RST while there is no listener, which is briefly
+// the case after mfsmaster exits and before it listens. A MooseFS client that is refused sleeps for two seconds, while
+// one that gets no answer retransmits its SYN after one. Only the RST for a closed port has sequence number 0, so
+// established connections are still reset normally.
 type ClientGate struct {
 	Floating []netip.Addr
-	// First to Last are the master's ports, Requests the one that its clients
-	// send requests to.
+	// FirstPort to LastPort is the range of the master's ports. RequestPort is the one that receives client requests.
 	First, Last, Requests uint16
 }
 
-// Allow lets requests in.
-func (d ClientGate) Allow() error { return d.set(nil) }
+// Allow lets requests reach the master.
+func (g ClientGate) Allow() error { return g.set(nil) }
 
-// DropRequests lets connections be made, and keeps the requests on them out: TCP sends them
-// again, from nodes that are set up for that (tcp_thin_linear_timeouts) each 0.2 s for the
-// first seven times (TCP_THIN_LINEAR_RETRIES), and then, as others do from the start, after
-// twice as long each time.
-func (d ClientGate) DropRequests() error { return d.set(pushed) }
+// DropRequests accepts connections but drops the requests sent on them. TCP retransmits the requests with exponential
+// backoff. Nodes with tcp_thin_linear_timeouts first retransmit every 0.2 s, seven times (TCP_THIN_LINEAR_RETRIES).
+func (g ClientGate) DropRequests() error { return g.set(pushed) }
 
-// DropAll keeps new requests out while answers still leave: what clients send is
-// lost on the way in, so that TCP sends it again, to whoever has the address
-// then. None of it is carried out and not answered.
-func (d ClientGate) DropAll() error { return d.set(incoming) }
+// DropAll drops every packet to the request port, while responses can still leave. TCP retransmits the dropped
+// requests to the next holder of the address. No request is therefore executed without being answered.
+func (g ClientGate) DropAll() error { return g.set(incoming) }
 
-// set drops what comes in for Requests and is what dropped says, if anything is.
-func (d ClientGate) set(dropped func(to netip.Addr, at uint16) []expr.Any) error {
+// set replaces the table. If match is not nil, it selects the packets to RequestPort that are dropped.
+func (g ClientGate) set(match func(to netip.Addr, port uint16) []expr.Any) error {
 	conn, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("hold the door: %w", err)
+		return fmt.Errorf("update nftables table %q: %w", gateTable, err)
 	}
 
-	ours := &nftables.Table{Name: table, Family: nftables.TableFamilyIPv4}
+	table := &nftables.Table{Name: gateTable, Family: nftables.TableFamilyIPv4}
 
-	// Adding before deleting makes the deletion of what isn't there succeed; all
-	// of it is one transaction.
-	conn.AddTable(ours)
-	conn.DelTable(ours)
-	conn.AddTable(ours)
+	// Add the table before deleting it, so that the deletion succeeds if it did not exist. Flush applies all changes
+	// in one transaction.
+	conn.AddTable(table)
+	conn.DelTable(table)
+	conn.AddTable(table)
 
-	output := chain(conn, ours, "output", nftables.ChainHookOutput)
-	input := chain(conn, ours, "input", nftables.ChainHookInput)
+	output := chain(conn, table, "output", nftables.ChainHookOutput)
+	input := chain(conn, table, "input", nftables.ChainHookInput)
 
-	for _, addr := range d.Floating {
+	for _, addr := range g.Floating {
 		if !addr.Is4() {
 			continue
 		}
 
-		conn.AddRule(&nftables.Rule{Table: ours, Chain: output, Exprs: refusal(addr, d.First, d.Last)})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: output, Exprs: refusal(addr, g.First, g.Last)})
 
-		if dropped != nil {
-			conn.AddRule(&nftables.Rule{Table: ours, Chain: input, Exprs: append(dropped(addr, d.Requests), &expr.Verdict{Kind: expr.VerdictDrop})})
+		if match != nil {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(match(addr, g.Requests), &expr.Verdict{Kind: expr.VerdictDrop})})
 		}
 	}
 
 	err = conn.Flush()
 	if err != nil {
-		return fmt.Errorf("hold the door: %w", err)
+		return fmt.Errorf("update nftables table %q: %w", gateTable, err)
 	}
 
 	return nil
 }
 
-func chain(conn *nftables.Conn, in *nftables.Table, name string, hook *nftables.ChainHook) *nftables.Chain {
+func chain(conn *nftables.Conn, table *nftables.Table, name string, hook *nftables.ChainHook) *nftables.Chain {
 	accept := nftables.ChainPolicyAccept
 
 	return conn.AddChain(&nftables.Chain{
-		Name: name, Table: in, Type: nftables.ChainTypeFilter, Hooknum: hook,
+		Name: name, Table: table, Type: nftables.ChainTypeFilter, Hooknum: hook,
 		Priority: nftables.ChainPriorityFilter, Policy: &accept,
 	})
 }
@@ -108,13 +103,13 @@ func field(base expr.PayloadBase, offset, length uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: length}
 }
 
-func compare(how expr.CmpOp, value []byte) expr.Any {
-	return &expr.Cmp{Op: how, Register: register, Data: value}
+func compare(op expr.CmpOp, value []byte) expr.Any {
+	return &expr.Cmp{Op: op, Register: register, Data: value}
 }
 
-func port(number uint16) []byte { return binary.BigEndian.AppendUint16(nil, number) }
+func portBytes(number uint16) []byte { return binary.BigEndian.AppendUint16(nil, number) }
 
-// tcpOf matches TCP with the address at offset of the IP header.
+// matchTCP matches TCP packets that have addr at the given offset of the IP header.
 func tcpOf(addr netip.Addr, offset uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register},
@@ -124,19 +119,19 @@ func tcpOf(addr netip.Addr, offset uint32) []expr.Any {
 	}
 }
 
-// refusal drops a RST that answers a SYN.
+// dropRefusal drops a RST that answers a SYN.
 func refusal(from netip.Addr, first, last uint16) []expr.Any {
 	out := append(tcpOf(from, ipSource),
 		field(expr.PayloadBaseTransportHeader, tcpSource, 2),
-		compare(expr.CmpOpGte, port(first)),
-		compare(expr.CmpOpLte, port(last)),
+		compare(expr.CmpOpGte, portBytes(first)),
+		compare(expr.CmpOpLte, portBytes(last)),
 		field(expr.PayloadBaseTransportHeader, tcpSequence, 4),
 		compare(expr.CmpOpEq, binaryutil.BigEndian.PutUint32(0)))
 
 	return append(append(out, flagged(tcpReset)...), &expr.Verdict{Kind: expr.VerdictDrop})
 }
 
-// flagged matches TCP with the flag set.
+// matchFlag matches TCP packets that have the flag set.
 func flagged(flag byte) []expr.Any {
 	return []expr.Any{
 		field(expr.PayloadBaseTransportHeader, tcpFlags, 1),
@@ -145,14 +140,14 @@ func flagged(flag byte) []expr.Any {
 	}
 }
 
-// incoming matches whatever comes in for the port.
-func incoming(to netip.Addr, at uint16) []expr.Any {
+// matchIncoming matches every packet to the port.
+func incoming(to netip.Addr, port uint16) []expr.Any {
 	return append(tcpOf(to, ipDest),
 		field(expr.PayloadBaseTransportHeader, tcpDest, 2),
-		compare(expr.CmpOpEq, port(at)))
+		compare(expr.CmpOpEq, portBytes(port)))
 }
 
-// pushed matches the end of what was sent to the port: a request.
-func pushed(to netip.Addr, at uint16) []expr.Any {
-	return append(incoming(to, at), flagged(tcpPush)...)
+// matchRequest matches packets to the port that have PSH set, which marks the end of a request.
+func pushed(to netip.Addr, port uint16) []expr.Any {
+	return append(incoming(to, port), flagged(tcpPush)...)
 }

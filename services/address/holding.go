@@ -16,9 +16,8 @@ import (
 	"antler/api/resources"
 )
 
-// holding is what the controller knows of the addresses it has put on this
-// node. It is used from the controller's own goroutine only; claims cross over
-// through a channel.
+// assignments tracks the addresses that the controller has added to this node. Only the controller's goroutine uses
+// it; claims arrive through a channel.
 type holding struct {
 	network Network
 	events  events.Emitter
@@ -29,9 +28,9 @@ type holding struct {
 	epoch  uint64
 	held   map[netip.Addr]*assignment
 	errors []error
-	// homeless says why this node could not hold what it may come to hold.
+	// standbyErrors are the reasons why this standby could not hold the addresses after a failover.
 	homeless []error
-	// swept says that leftovers were removed since this node last held.
+	// cleaned is true if all addresses, including stale ones, have been removed since this node last held any.
 	swept bool
 }
 
@@ -39,17 +38,18 @@ type holding struct {
 type assignment struct {
 	link    string
 	segment Segment
-	// added is when, announced how often its place in the schedule was told.
+	// added is the start of the announcement schedule, announced the number of announcements sent since then, and
+	// lastAnnounced the time of the last attempt.
 	added     time.Time
 	announced int
 	last      time.Time
-	// rival is who else claimed the address, and when that was last heard.
+	// conflictMAC is the last other host that claimed the address, and conflictSeen the time of that claim.
 	rival   net.HardwareAddr
 	heard   time.Time
 	problem error
 }
 
-// claim is a frame of somebody else who says that addr is theirs.
+// claim is a frame in which another host claims addr.
 type claim struct {
 	addr netip.Addr
 	from net.HardwareAddr
@@ -61,80 +61,79 @@ func newHolding(c *Controller, logger *zap.Logger) *holding {
 		events:  c.Events,
 		times:   c.Times,
 		logger:  logger,
-		// One is enough: a claim that finds it full comes again.
+		// A buffer of one is enough: a claim that is dropped will be repeated.
 		claims: make(chan claim, 1),
 		held:   map[netip.Addr]*assignment{},
 	}
 }
 
-// hold adds what is missing and announces what is due.
-func (h *holding) hold(spec resources.AddressSpecSpec) {
-	h.errors, h.homeless, h.swept = nil, nil, false
+// hold adds the missing addresses and sends the announcements that are due.
+func (s *holding) hold(spec resources.AddressSpecSpec) {
+	s.errors, s.homeless, s.swept = nil, nil, false
 
-	if h.epoch != spec.Epoch {
-		h.epoch = spec.Epoch
-		// The address stayed, but who serves may have come back after another
-		// did: the neighbours are told again.
-		for _, a := range h.held {
+	if s.epoch != spec.Epoch {
+		s.epoch = spec.Epoch
+		// The address stayed on this node, but another node may have been active in between. Restart the
+		// announcements.
+		for _, a := range s.held {
 			a.added, a.announced = time.Now(), 0
 		}
 	}
 
 	addrs, err := parse(spec.Addresses)
 	if err != nil {
-		h.errors = append(h.errors, err)
+		s.errors = append(s.errors, err)
 	}
 
-	h.drop(func(addr netip.Addr) bool { return !slices.Contains(addrs, addr) })
+	s.drop(func(addr netip.Addr) bool { return !slices.Contains(addrs, addr) })
 
 	for _, addr := range addrs {
-		if err := h.ensure(addr); err != nil {
-			h.errors = append(h.errors, err)
+		if err := s.ensure(addr); err != nil {
+			s.errors = append(s.errors, err)
 		}
 	}
 }
 
-// ensure puts one address where it belongs and announces it when that is due.
-func (h *holding) ensure(addr netip.Addr) error {
-	link, err := h.network.Add(addr)
+// ensure adds one address to its interface, and announces it if an announcement is due.
+func (s *holding) ensure(addr netip.Addr) error {
+	link, err := s.network.Add(addr)
 	if err != nil {
 		return err
 	}
 
-	a := h.held[addr]
+	a := s.held[addr]
 	if a == nil || a.link != link {
-		a = h.added(addr, link)
+		a = s.added(addr, link)
 	}
 
-	// Where listening fails the address still serves those who ask for it, so
-	// this is tried again and again rather than given up.
+	// Without an announcer the address still works for hosts that resolve it, so keep the address and retry.
 	if a.segment == nil {
-		a.segment, err = h.network.Join(link, addr, h.listen(addr))
+		a.segment, err = s.network.Join(link, addr, s.listen(addr))
 		if err != nil {
 			return fmt.Errorf("announce floating address %s on %s: %w", addr, link, err)
 		}
 	}
 
-	if time.Since(a.added) >= h.due(a) {
-		h.announce(addr, a)
+	if time.Since(a.added) >= s.due(a) {
+		s.announce(addr, a)
 	}
 
 	return a.problem
 }
 
-// added records a new assignment.
-func (h *holding) added(addr netip.Addr, link string) *assignment {
-	h.forget(addr)
+// track records a new assignment.
+func (s *holding) added(addr netip.Addr, link string) *assignment {
+	s.forget(addr)
 
 	a := &assignment{link: link, added: time.Now()}
-	h.held[addr] = a
-	h.events.Emit(events.AddressAdded, h.epoch, fmt.Sprintf("floating address %s is on %s", addr, link))
+	s.held[addr] = a
+	s.events.Emit(events.AddressAdded, s.epoch, fmt.Sprintf("added floating address %s to %s", addr, link))
 
 	return a
 }
 
-// announce tells the neighbours once.
-func (h *holding) announce(addr netip.Addr, a *assignment) {
+// announce sends one announcement.
+func (s *holding) announce(addr netip.Addr, a *assignment) {
 	a.last = time.Now()
 
 	if err := a.segment.Announce(); err != nil {
@@ -147,186 +146,187 @@ func (h *holding) announce(addr netip.Addr, a *assignment) {
 	a.announced++
 
 	if a.announced == 1 {
-		h.events.Emit(events.AddressAnnounced, h.epoch, fmt.Sprintf("floating address %s is announced on %s", addr, a.link))
+		s.events.Emit(events.AddressAnnounced, s.epoch, fmt.Sprintf("announced floating address %s on %s", addr, a.link))
 	}
 }
 
-// due is when the next announcement is, counted from when the address was added.
-func (h *holding) due(a *assignment) time.Duration {
-	if a.announced < len(h.times.Announce) {
-		return h.times.Announce[a.announced]
+// due returns the time of the next announcement, counted from when the address was added.
+func (s *holding) due(a *assignment) time.Duration {
+	if a.announced < len(s.times.Announce) {
+		return s.times.Announce[a.announced]
 	}
 
-	if h.contested(a) {
-		return a.last.Sub(a.added) + h.times.Contest
+	if s.contested(a) {
+		return a.last.Sub(a.added) + s.times.Contest
 	}
 
-	return a.last.Sub(a.added) + h.times.Repeat
+	return a.last.Sub(a.added) + s.times.Repeat
 }
 
-// contested reports whether somebody else claimed the address lately.
-func (h *holding) contested(a *assignment) bool {
-	return a.rival != nil && time.Since(a.heard) < h.times.Claim
+// inConflict reports whether another host has claimed the address recently.
+func (s *holding) contested(a *assignment) bool {
+	return a.rival != nil && time.Since(a.heard) < s.times.Claim
 }
 
-// conflict says who claims an address that is this node's.
-func (h *holding) conflict(addr netip.Addr, from net.HardwareAddr) error {
-	if node, ours := h.network.Node(from); ours {
-		return fmt.Errorf("the node at %s also claims floating address %s: it lets go of it when it hears that another serves; restart it if this stays", node, addr)
+// conflictError describes the other host that claims one of this node's addresses.
+func (s *holding) conflict(addr netip.Addr, from net.HardwareAddr) error {
+	if node, ours := s.network.Node(from); ours {
+		return fmt.Errorf("the node at %s also claims floating address %s: it releases the address once it learns of the new active node; restart it if the conflict persists", node, addr)
 	}
 
-	return fmt.Errorf("%s also claims floating address %s: look for a machine that has it configured", from, addr)
+	return fmt.Errorf("%s also claims floating address %s: find the host with this MAC address and remove the address from it", from, addr)
 }
 
-// listen returns what the segment calls when somebody else claims addr.
-func (h *holding) listen(addr netip.Addr) func(net.HardwareAddr) {
+// claimCallback returns the function that the announcer calls when another host claims addr.
+func (s *holding) listen(addr netip.Addr) func(net.HardwareAddr) {
 	return func(from net.HardwareAddr) {
 		select {
-		case h.claims <- claim{addr, slices.Clone(from)}:
+		case s.claims <- claim{addr, slices.Clone(from)}:
 		default:
 		}
 	}
 }
 
-// hear notes another's claim and answers it.
-func (h *holding) hear(c claim) {
-	a := h.held[c.addr]
+// handleClaim records a conflicting claim and defends the address.
+func (s *holding) hear(c claim) {
+	a := s.held[c.addr]
 	if a == nil || a.segment == nil {
 		return
 	}
 
 	if a.rival.String() != c.from.String() {
-		message := h.conflict(c.addr, c.from).Error()
-		h.events.Emit(events.AddressConflict, h.epoch, message)
-		h.logger.Warn(message)
+		message := s.conflict(c.addr, c.from).Error()
+		s.events.Emit(events.AddressConflict, s.epoch, message)
+		s.logger.Warn(message)
 	}
 
 	a.rival, a.heard = c.from, time.Now()
 
-	if time.Since(a.last) < h.times.Defend {
+	if time.Since(a.last) < s.times.Defend {
 		return
 	}
 
-	// It may be theirs by now, after this antlerd stood still. hold reports the error.
-	if _, err := h.network.Add(c.addr); err == nil {
-		h.announce(c.addr, a)
+	// If antlerd was stalled, the address may belong to the other host by now. Add then fails because the lease has
+	// expired, and hold reports the error.
+	if _, err := s.network.Add(c.addr); err == nil {
+		s.announce(c.addr, a)
 	}
 }
 
-// standBy finds out whether this node could hold the addresses, before it has to.
-func (h *holding) standBy(spec resources.AddressSpecSpec) {
-	h.homeless = nil
+// checkStandby checks ahead of a failover that this node could hold the addresses.
+func (s *holding) standBy(spec resources.AddressSpecSpec) {
+	s.homeless = nil
 
-	// What is wrong with those that can't be read, release says.
+	// release reports parse errors.
 	addrs, _ := parse(spec.Addresses)
 
 	for _, addr := range addrs {
-		if _, err := h.network.Home(addr); err != nil {
-			h.homeless = append(h.homeless, err)
+		if _, err := s.network.Home(addr); err != nil {
+			s.homeless = append(s.homeless, err)
 		}
 	}
 }
 
-// release takes all addresses off this node: those it holds, those of the spec,
-// and once also those of a former antlerd.
-func (h *holding) release(spec resources.AddressSpecSpec) {
-	if h.swept {
+// release removes all floating addresses from this node: those it holds, those in the spec, and those left by an
+// earlier antlerd. After it has succeeded, it does nothing until the next hold.
+func (s *holding) release(spec resources.AddressSpecSpec) {
+	if s.swept {
 		return
 	}
 
-	h.errors = nil
+	s.errors = nil
 
 	addrs, err := parse(spec.Addresses)
 	if err != nil {
-		h.errors = append(h.errors, err)
+		s.errors = append(s.errors, err)
 	}
 
-	leftovers, err := h.network.Leftovers()
+	leftovers, err := s.network.Leftovers()
 	if err != nil {
-		h.errors = append(h.errors, err)
+		s.errors = append(s.errors, err)
 	}
 
-	h.drop(func(netip.Addr) bool { return true })
+	s.drop(func(netip.Addr) bool { return true })
 
 	for _, addr := range append(addrs, leftovers...) {
-		if h.held[addr] != nil {
-			continue // drop could not remove it and has said so
+		if s.held[addr] != nil {
+			continue // removeIf failed to remove it and has recorded the error
 		}
 
-		if err := h.network.Remove(addr); err != nil {
-			h.errors = append(h.errors, err)
+		if err := s.network.Remove(addr); err != nil {
+			s.errors = append(s.errors, err)
 		}
 	}
 
-	h.swept = len(h.errors) == 0
+	s.swept = len(s.errors) == 0
 }
 
-// drop takes off the addresses that it holds and that chosen picks.
-func (h *holding) drop(chosen func(netip.Addr) bool) {
-	for _, addr := range h.addresses() {
-		if !chosen(addr) {
+// removeIf removes the held addresses for which match returns true.
+func (s *holding) drop(match func(netip.Addr) bool) {
+	for _, addr := range s.addresses() {
+		if !match(addr) {
 			continue
 		}
 
-		link := h.held[addr].link
-		if err := h.network.Remove(addr); err != nil {
-			h.errors = append(h.errors, err)
+		link := s.held[addr].link
+		if err := s.network.Remove(addr); err != nil {
+			s.errors = append(s.errors, err)
 
 			continue
 		}
 
-		h.forget(addr)
-		h.events.Emit(events.AddressRemoved, h.epoch, fmt.Sprintf("floating address %s is off %s", addr, link))
+		s.forget(addr)
+		s.events.Emit(events.AddressRemoved, s.epoch, fmt.Sprintf("removed floating address %s from %s", addr, link))
 	}
 }
 
-// forget ends listening for one address, which stays as it is.
-func (h *holding) forget(addr netip.Addr) {
-	if a := h.held[addr]; a != nil && a.segment != nil {
+// untrack closes the announcer of one address. It does not remove the address.
+func (s *holding) forget(addr netip.Addr) {
+	if a := s.held[addr]; a != nil && a.segment != nil {
 		_ = a.segment.Close()
 	}
 
-	delete(h.held, addr)
+	delete(s.held, addr)
 }
 
-// leave ends listening for all addresses, which stay as they are.
-func (h *holding) leave() {
-	for _, addr := range h.addresses() {
-		h.forget(addr)
+// untrackAll closes all announcers. It does not remove the addresses.
+func (s *holding) leave() {
+	for _, addr := range s.addresses() {
+		s.forget(addr)
 	}
 }
 
-// next is the time until something is due.
-func (h *holding) next() time.Duration {
-	wait := h.times.Repeat
-	if len(h.errors) > 0 {
-		wait = h.times.Again
+// next returns the time until the next announcement or retry.
+func (s *holding) next() time.Duration {
+	wait := s.times.Repeat
+	if len(s.errors) > 0 {
+		wait = s.times.Again
 	}
 
-	for _, a := range h.held {
-		// What failed has its own time.
+	for _, a := range s.held {
+		// An assignment that failed follows the retry interval instead.
 		if a.segment != nil && a.problem == nil {
-			wait = min(wait, h.due(a)-time.Since(a.added))
+			wait = min(wait, s.due(a)-time.Since(a.added))
 		}
 	}
 
 	return max(wait, 0)
 }
 
-// addresses returns what is held, in order.
-func (h *holding) addresses() []netip.Addr {
-	return slices.SortedFunc(maps.Keys(h.held), netip.Addr.Compare)
+// addresses returns the held addresses, sorted.
+func (s *holding) addresses() []netip.Addr {
+	return slices.SortedFunc(maps.Keys(s.held), netip.Addr.Compare)
 }
 
-// status returns what is the case now.
-func (h *holding) status() resources.AddressStatusSpec {
-	status := resources.AddressStatusSpec{Epoch: h.epoch, Announced: len(h.held) > 0}
-	problems := slices.Concat(h.errors, h.homeless)
+// status returns the current state as an AddressStatusSpec.
+func (s *holding) status() resources.AddressStatusSpec {
+	status := resources.AddressStatusSpec{Epoch: s.epoch, Announced: len(s.held) > 0}
+	problems := slices.Concat(s.errors, s.homeless)
 
 	var links []string
 
-	for _, addr := range h.addresses() {
-		a := h.held[addr]
+	for _, addr := range s.addresses() {
+		a := s.held[addr]
 		status.Held = append(status.Held, addr.String())
 		status.Announced = status.Announced && a.announced > 0
 
@@ -334,8 +334,8 @@ func (h *holding) status() resources.AddressStatusSpec {
 			links = append(links, a.link)
 		}
 
-		if h.contested(a) {
-			problems = append(problems, h.conflict(addr, a.rival))
+		if s.contested(a) {
+			problems = append(problems, s.conflict(addr, a.rival))
 		}
 	}
 

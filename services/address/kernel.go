@@ -14,23 +14,22 @@ import (
 	"antler/services/host/sockdiag"
 )
 
-// Kernel is the Network of the machine it runs on.
+// Kernel implements Network for the local host.
 type Kernel struct {
-	// Nodes are the cluster's own: they learn by themselves when the address has
-	// moved, see Remove.
+	// Nodes are the addresses of the cluster's nodes. They detect on their own that the address has moved; see Remove.
 	Nodes []netip.Addr
-	// Lasting says for how long an address is valid; nil: for ever.
+	// Lifetime determines how long an address is valid. If it is nil, addresses never expire.
 	Lasting *Lasting
 }
 
-// Here reports whether this machine has any of the addresses.
+// IsLocal reports whether this host has any of the addresses.
 func Here(floating []netip.Prefix) bool {
-	here, err := net.InterfaceAddrs()
+	local, err := net.InterfaceAddrs()
 	if err != nil {
 		return false
 	}
 
-	return slices.ContainsFunc(here, func(a net.Addr) bool {
+	return slices.ContainsFunc(local, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
 
 		return err == nil && slices.ContainsFunc(floating, func(f netip.Prefix) bool { return f.Addr() == prefix.Addr() })
@@ -38,22 +37,21 @@ func Here(floating []netip.Prefix) bool {
 }
 
 const (
-	// ifaProto is IFA_PROTO (linux/if_addr.h, since Linux 5.18), the origin of
-	// an address. Older kernels drop it: there leftovers are not recognised.
+	// ifaProto is IFA_PROTO (linux/if_addr.h, since Linux 5.18), the origin of an address. Older kernels ignore it, so
+	// on them addresses left by an earlier antlerd are not recognized.
 	ifaProto = 11
-	// origin marks our addresses. The kernel itself uses 1 to 3; the rest is
-	// free for all.
+	// origin marks the addresses that antlerd adds. The kernel uses 1 to 3; other values are unassigned.
 	origin = 0xa7
 )
 
-// assigned is an address that some interface has.
+// linkAddress is an address on an interface.
 type assigned struct {
 	link   int
 	prefix netip.Prefix
 	origin byte
 }
 
-// Home implements Network.
+// FindLink implements Network.
 func (Kernel) Home(addr netip.Addr) (string, error) {
 	_, name, err := home(addr)
 
@@ -63,7 +61,7 @@ func (Kernel) Home(addr netip.Addr) (string, error) {
 // Add implements Network.
 func (k Kernel) Add(addr netip.Addr) (string, error) {
 	if k.Lasting.over() {
-		return "", fmt.Errorf("floating address %s is not held any more: this node's lease is over", addr)
+		return "", fmt.Errorf("cannot hold floating address %s: this node's lease has expired", addr)
 	}
 
 	at, name, err := home(addr)
@@ -81,8 +79,8 @@ func (k Kernel) Add(addr netip.Addr) (string, error) {
 	return name, nil
 }
 
-// home returns addr as an interface has it, or else an address of the network that
-// addr belongs to; and the interface's name.
+// findLink returns the interface address that equals addr, or else one whose network contains addr, and the name of
+// its interface.
 func home(addr netip.Addr) (assigned, string, error) {
 	all, err := assignedAddresses()
 	if err != nil {
@@ -125,9 +123,8 @@ func (k Kernel) Remove(addr netip.Addr) error {
 			continue
 		}
 
-		// While the address is still here, so that the RSTs have a source. The
-		// cluster's own nodes get none: a client that is told too early tries
-		// again at once, in vain, and then only every two seconds.
+		// Abort while the address is still present, so that the RSTs have a source address. Cluster nodes get no RST:
+		// a client that is reset too early retries immediately, fails, and then retries only every two seconds.
 		abortConnections(addr, k.Nodes)
 
 		if err := request(unix.RTM_DELADDR, 0, a.link, a.prefix); err != nil {
@@ -138,7 +135,7 @@ func (k Kernel) Remove(addr netip.Addr) error {
 	return nil
 }
 
-// Leftovers implements Network.
+// Managed implements Network.
 func (Kernel) Leftovers() ([]netip.Addr, error) {
 	all, err := assignedAddresses()
 	if err != nil {
@@ -156,7 +153,7 @@ func (Kernel) Leftovers() ([]netip.Addr, error) {
 	return out, nil
 }
 
-// Node implements Network. The kernel knows the hardware addresses of those that it has talked to lately.
+// NodeByMAC implements Network. It searches the kernel's neighbor table, which holds the hosts contacted recently.
 func (k Kernel) Node(hardware net.HardwareAddr) (netip.Addr, bool) {
 	neighbours, err := netlink.NeighList(0, netlink.FAMILY_ALL)
 	if err != nil {
@@ -173,11 +170,10 @@ func (k Kernel) Node(hardware net.HardwareAddr) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// abortConnections ends the TCP connections on addr, and their peers get RST.
-// It is a favour to the peers, so it doesn't fail: without INET_DIAG_DESTROY
-// in the kernel they find out when the next holder answers RST. It is
-// done for IPv4 only, which is all that MooseFS speaks.
-func abortConnections(addr netip.Addr, but []netip.Addr) {
+// abortConnections aborts the TCP connections on addr, except those with the given peers, so that the other ends
+// receive RST. It is best effort: if the kernel lacks INET_DIAG_DESTROY, they get their RST from the next holder. It
+// handles only IPv4, because MooseFS does not support IPv6.
+func abortConnections(addr netip.Addr, except []netip.Addr) {
 	if !addr.Is4() {
 		return
 	}
@@ -192,7 +188,7 @@ func abortConnections(addr netip.Addr, but []netip.Addr) {
 			continue
 		}
 
-		if peer, ok := netip.AddrFromSlice(s.ID.Destination); ok && slices.Contains(but, peer.Unmap()) {
+		if peer, ok := netip.AddrFromSlice(s.ID.Destination); ok && slices.Contains(except, peer.Unmap()) {
 			continue
 		}
 
@@ -219,8 +215,8 @@ func usableLinks() (map[int]string, error) {
 	return out, nil
 }
 
-// assignedAddresses lists all addresses of all interfaces. It reads the
-// kernel's answer itself because the library leaves out IFA_PROTO.
+// listAddresses lists the addresses of all interfaces. It parses the netlink response itself, because the library
+// omits IFA_PROTO.
 func assignedAddresses() ([]assigned, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
 	req.AddData(nl.NewIfAddrmsg(unix.AF_UNSPEC))
@@ -246,11 +242,11 @@ func assignedAddresses() ([]assigned, error) {
 	return out, nil
 }
 
-// parseAddress reads one RTM_NEWADDR. It returns false for what isn't an
-// address of a network, such as the two ends of a tunnel.
+// parseAddress parses one RTM_NEWADDR message. It returns false if the address does not belong to a network, as with
+// the endpoints of a tunnel.
 func parseAddress(message []byte) (assigned, bool, error) {
 	if len(message) < unix.SizeofIfAddrmsg {
-		return assigned{}, false, fmt.Errorf("answer of %d bytes is too short", len(message))
+		return assigned{}, false, fmt.Errorf("netlink message of %d bytes is too short", len(message))
 	}
 
 	header := nl.DeserializeIfAddrmsg(message)
@@ -278,7 +274,7 @@ func parseAddress(message []byte) (assigned, bool, error) {
 	return a, a.prefix.IsValid(), nil
 }
 
-// request sends one message about an address and waits for the answer.
+// request sends one netlink address request and waits for the acknowledgement.
 func request(kind, flags, link int, prefix netip.Prefix, attrs ...*nl.RtAttr) error {
 	family := unix.AF_INET
 	if prefix.Addr().Is6() {
@@ -303,7 +299,7 @@ func request(kind, flags, link int, prefix netip.Prefix, attrs ...*nl.RtAttr) er
 	return err
 }
 
-// describe names the networks that the node has, for an error.
+// describeNetworks lists the node's networks for an error message.
 func describe(all []assigned, links map[int]string) string {
 	var out []string
 

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The floating addresses of these tests, the node's own, and a neighbour's.
+// The floating addresses of these tests.
 var (
 	floating4 = netip.MustParseAddr("10.77.0.100")
 	floating6 = netip.MustParseAddr("fd77::100")
@@ -28,7 +28,7 @@ var (
 
 func ignore(net.HardwareAddr) {}
 
-func TestKernelAddsToTheRightNetworkAndRemoves(t *testing.T) {
+func TestKernelAddsAndRemovesAddress(t *testing.T) {
 	newWire(t)
 
 	k := Kernel{}
@@ -38,41 +38,41 @@ func TestKernelAddsToTheRightNetworkAndRemoves(t *testing.T) {
 		require.Equal(t, "node0", link)
 
 		again, err := k.Add(addr)
-		require.NoError(t, err, "adding twice is no error")
+		require.NoError(t, err, "Add must be idempotent")
 		require.Equal(t, "node0", again)
 	}
 
-	require.Contains(t, addresses(t), "10.77.0.100/24", "the network's prefix length, so that it is a secondary address")
+	require.Contains(t, addresses(t), "10.77.0.100/24", "a secondary address needs the network's prefix length")
 	require.Contains(t, addresses(t), "fd77::100/64")
 
 	left, err := k.Leftovers()
 	require.NoError(t, err)
-	require.ElementsMatch(t, []netip.Addr{floating4, floating6}, left, "only ours are recognised as ours")
+	require.ElementsMatch(t, []netip.Addr{floating4, floating6}, left, "only floating addresses are managed")
 
 	for _, addr := range left {
 		require.NoError(t, k.Remove(addr))
-		require.NoError(t, k.Remove(addr), "removing twice is no error")
+		require.NoError(t, k.Remove(addr), "Remove must be idempotent")
 	}
 
 	require.NotContains(t, addresses(t), "100/")
 	require.Contains(t, addresses(t), "10.77.0.1/24")
 }
 
-// The kernel takes it off when antlerd doesn't.
-func TestAnAddressLastsAsLongAsTheLease(t *testing.T) {
+// The kernel removes the address if antlerd does not.
+func TestAddressLifetimeFollowsLease(t *testing.T) {
 	newWire(t)
 
 	lasting := NewLasting([]netip.Addr{floating4, floating6})
 	lasting.Until(time.Now().Add(10 * time.Second))
 	require.NoError(t, lasting.Keep())
-	require.NotContains(t, addresses(t), "100/", "it is added by nobody but the controller")
+	require.NotContains(t, addresses(t), "100/", "Refresh must not add an address")
 
 	for _, addr := range lasting.floating {
 		_, err := Kernel{Lasting: lasting}.Add(addr)
 		require.NoError(t, err)
 	}
 
-	require.Equal(t, []int{11, 11}, validity(t, lasting.floating), "also if antlerd hangs now")
+	require.Equal(t, []int{11, 11}, validity(t, lasting.floating), "the lifetime must be set by Add, in case antlerd hangs right after it")
 
 	for _, lease := range []time.Duration{10 * time.Second, time.Minute, time.Hour} {
 		lasting.Until(time.Now().Add(lease))
@@ -86,18 +86,18 @@ func TestAnAddressLastsAsLongAsTheLease(t *testing.T) {
 	routes, err := exec.CommandContext(t.Context(), "ip", "-6", "route", "show", "fd77::/64").CombinedOutput()
 	require.NoError(t, err)
 	require.Contains(t, string(routes), "node0")
-	require.NotContains(t, string(routes), "expires", "the node's own address needs it")
+	require.NotContains(t, string(routes), "expires", "the prefix route belongs to the node's own address and must not expire")
 
-	// Another node may have it. An antlerd that stood still doesn't know yet.
+	// Another node may hold the address by now, and a stalled antlerd would not know.
 	lasting.Until(time.Now())
 
 	for _, addr := range lasting.floating {
 		_, err := Kernel{Lasting: lasting}.Add(addr)
-		require.ErrorContains(t, err, "lease is over")
+		require.ErrorContains(t, err, "lease has expired")
 	}
 }
 
-// validity of the addresses on node0 in seconds. All others are valid for ever.
+// lifetimes returns the valid lifetimes, in seconds, of addrs on node0. It checks that no other address expires.
 func validity(t *testing.T, addrs []netip.Addr) []int {
 	t.Helper()
 
@@ -122,7 +122,7 @@ func validity(t *testing.T, addrs []netip.Addr) []int {
 	return seconds
 }
 
-func TestKernelLeavesTheNodesOwnSourceAddress(t *testing.T) {
+func TestFloatingAddressIsNeverTheSource(t *testing.T) {
 	newWire(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
@@ -132,19 +132,19 @@ func TestKernelLeavesTheNodesOwnSourceAddress(t *testing.T) {
 
 	for to, want := range map[string]string{
 		"10.77.0.2:9": "10.77.0.1", "[fd77::2]:9": "fd77::1",
-		// A client on the serving node itself.
+		// A client on the active node itself.
 		"10.77.0.100:9": "10.77.0.1",
 	} {
 		conn, err := net.Dial("udp", to)
 		require.NoError(t, err)
 
 		from := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-		require.Equal(t, want, from.String(), "source of what goes to %s", to)
+		require.Equal(t, want, from.String(), "source address for %s", to)
 		conn.Close()
 	}
 }
 
-func TestKernelTellsOfChanges(t *testing.T) {
+func TestWatchReportsChanges(t *testing.T) {
 	for name, change := range map[string]func() error{
 		"address": func() error {
 			link, err := netlink.LinkByName("lo")
@@ -160,13 +160,13 @@ func TestKernelTellsOfChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			newWire(t)
 
-			// A machine of which there is nothing else to tell.
+			// Use an empty namespace, in which nothing else causes notifications.
 			quiet, err := netns.New()
 			require.NoError(t, err)
 
 			defer quiet.Close()
 
-			// Nothing is told of an interface that is down and stays so.
+			// The kernel sends no notifications for an interface that stays down.
 			lo, err := netlink.LinkByName("lo")
 			require.NoError(t, err)
 			require.NoError(t, netlink.LinkSetUp(lo))
@@ -177,7 +177,7 @@ func TestKernelTellsOfChanges(t *testing.T) {
 			go func() {
 				defer close(done)
 
-				// Never unlocked: the thread ends with the goroutine.
+				// The thread is never unlocked, so it exits with the goroutine.
 				runtime.LockOSThread()
 
 				if netns.Set(quiet) == nil {
@@ -185,19 +185,19 @@ func TestKernelTellsOfChanges(t *testing.T) {
 				}
 			}()
 
-			told := func(what string) {
+			expect := func(what string) {
 				select {
 				case <-changed:
 				case <-done:
-					t.Fatalf("nothing is watched any more: waited for %s", what)
+					t.Fatalf("the watch exited before %s", what)
 				case <-time.After(5 * time.Second):
-					t.Fatalf("waited 5 s for %s", what)
+					t.Fatalf("timed out after 5 s waiting for %s", what)
 				}
 			}
 
-			told("what may have changed before")
+			expect("the initial notification")
 			require.NoError(t, change())
-			told("the change")
+			expect("the change")
 
 			cancel()
 			<-done
@@ -205,7 +205,7 @@ func TestKernelTellsOfChanges(t *testing.T) {
 	}
 }
 
-func TestKernelRefusesForeignNetwork(t *testing.T) {
+func TestKernelRejectsAddressOutsideLocalNetworks(t *testing.T) {
 	newWire(t)
 
 	_, err := Kernel{}.Add(netip.MustParseAddr("192.0.2.7"))
@@ -214,7 +214,7 @@ func TestKernelRefusesForeignNetwork(t *testing.T) {
 	require.ErrorContains(t, err, "node0 10.77.0.1/24")
 }
 
-func TestAnnouncementChangesTheNeighboursCache(t *testing.T) {
+func TestAnnouncementUpdatesNeighborCache(t *testing.T) {
 	w := newWire(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
@@ -227,15 +227,14 @@ func TestAnnouncementChangesTheNeighboursCache(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, segment.Announce())
 
-		// A veth delivers on the sender's processor, but not necessarily before
-		// the sender returns.
+		// A veth delivers on the sender's CPU, but not necessarily before the send returns.
 		mine := w.mac(t, w.node, "node0").String()
-		await(t, "the neighbour's cache to have "+addr.String(), func() bool { return w.neighbour(t, addr) == mine })
+		await(t, "the neighbor cache entry for "+addr.String(), func() bool { return w.neighbour(t, addr) == mine })
 		require.NoError(t, segment.Close())
 	}
 }
 
-func TestAnnouncementHasBothForms(t *testing.T) {
+func TestAnnouncementSendsRequestReplyAndProbe(t *testing.T) {
 	w := newWire(t)
 
 	var peer *packet.Conn
@@ -282,7 +281,7 @@ func describeARP(frame []byte) string {
 	return op + " from " + from.String()
 }
 
-func TestAnotherHolderIsHeard(t *testing.T) {
+func TestConflictingHostIsDetected(t *testing.T) {
 	w := newWire(t)
 
 	// The peer has both addresses too.
@@ -296,21 +295,21 @@ func TestAnotherHolderIsHeard(t *testing.T) {
 		segment, err := Kernel{}.Join(link, addr, func(mac net.HardwareAddr) { claims <- mac })
 		require.NoError(t, err)
 
-		require.Equal(t, w.mac(t, w.peer, "peer0"), heard(t, segment, claims), "who has %s as well", addr)
+		require.Equal(t, w.mac(t, w.peer, "peer0"), heard(t, segment, claims), "conflicting host for %s", addr)
 
 		require.NoError(t, segment.Close())
 	}
 }
 
-// heard announces again and again, as the controller does, until somebody
-// claims the address: a peer whose link has just come up misses the first.
+// awaitClaim repeats the announcement, as the controller does, until another host claims the address. A peer whose
+// link has just come up misses the first one.
 func heard(t *testing.T, segment Segment, claims <-chan net.HardwareAddr) net.HardwareAddr {
 	t.Helper()
 
-	again := time.NewTicker(100 * time.Millisecond)
-	defer again.Stop()
+	retry := time.NewTicker(100 * time.Millisecond)
+	defer retry.Stop()
 
-	give := time.After(5 * time.Second)
+	timeout := time.After(5 * time.Second)
 
 	for {
 		require.NoError(t, segment.Announce())
@@ -318,14 +317,14 @@ func heard(t *testing.T, segment Segment, claims <-chan net.HardwareAddr) net.Ha
 		select {
 		case mac := <-claims:
 			return mac
-		case <-again.C:
-		case <-give:
-			require.Fail(t, "nobody claims the address")
+		case <-retry.C:
+		case <-timeout:
+			require.Fail(t, "timed out waiting for a conflicting claim")
 		}
 	}
 }
 
-func TestNobodyElseIsHeardWithoutAnotherHolder(t *testing.T) {
+func TestOwnAnnouncementIsNotAConflict(t *testing.T) {
 	newWire(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
@@ -337,7 +336,7 @@ func TestNobodyElseIsHeardWithoutAnotherHolder(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, segment.Announce())
 		require.NoError(t, segment.Close())
-		require.Empty(t, claims, "our own announcement of %s was taken for somebody else's", addr)
+		require.Empty(t, claims, "this node's own announcement of %s was reported as a conflict", addr)
 	}
 }
 
@@ -368,12 +367,11 @@ func TestRemoveAbortsConnections(t *testing.T) {
 	require.NoError(t, client.SetReadDeadline(time.Now().Add(5*time.Second)))
 
 	_, err = client.Read(make([]byte, 1))
-	require.ErrorIs(t, err, unix.ECONNRESET, "the client must learn at once that its master is gone")
+	require.ErrorIs(t, err, unix.ECONNRESET, "the client must be reset immediately")
 }
 
-// A client whose connection nobody accepts hears nothing on MooseFS's ports, and
-// a refusal on any other.
-func TestDoor(t *testing.T) {
+// Without a listener, a SYN to a MooseFS port is ignored, while a SYN to any other port is refused.
+func TestClientGate(t *testing.T) {
 	newWire(t)
 
 	lo, err := netlink.LinkByName("lo")
@@ -383,15 +381,15 @@ func TestDoor(t *testing.T) {
 	_, err = Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	door := ClientGate{Floating: []netip.Addr{floating4, floating6}, First: 9419, Last: 9421, Requests: 9421}
+	gate := ClientGate{Floating: []netip.Addr{floating4, floating6}, First: 9419, Last: 9421, Requests: 9421}
 
-	err = door.Allow()
+	err = gate.Allow()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skip("this kernel has no nftables")
 	}
 
 	require.NoError(t, err)
-	require.NoError(t, door.Allow(), "twice is no error")
+	require.NoError(t, gate.Allow(), "Allow must be idempotent")
 
 	dial := func(address string) error {
 		conn, err := net.DialTimeout("tcp", address, 200*time.Millisecond)
@@ -410,7 +408,7 @@ func TestDoor(t *testing.T) {
 		require.ErrorIs(t, dial(address), unix.ECONNREFUSED, address)
 	}
 
-	// Where somebody listens nothing changes, and an abort reaches the peer.
+	// With a listener, connections work normally, and an abort reaches the peer.
 	listener, err := net.Listen("tcp", "10.77.0.100:9421")
 	require.NoError(t, err)
 
@@ -423,8 +421,9 @@ func TestDoor(t *testing.T) {
 
 	server, err := listener.Accept()
 	require.NoError(t, err)
-	// Held, a connection can be made, and requests don't come in.
-	require.NoError(t, door.DropRequests())
+
+	// DropRequests accepts connections but drops requests.
+	require.NoError(t, gate.DropRequests())
 
 	early, err := net.DialTimeout("tcp", "10.77.0.100:9421", time.Second)
 	require.NoError(t, err)
@@ -442,14 +441,13 @@ func TestDoor(t *testing.T) {
 	_, err = held.Read(make([]byte, 1))
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 
-	require.NoError(t, door.Allow())
+	require.NoError(t, gate.Allow())
 	require.NoError(t, held.SetReadDeadline(time.Now().Add(5*time.Second)))
 	_, err = held.Read(make([]byte, 1))
-	require.NoError(t, err, "TCP has not forgotten it")
+	require.NoError(t, err, "TCP must retransmit the request")
 
-	// Closed, answers leave and requests don't come in; open again, they do: TCP
-	// has not forgotten them.
-	require.NoError(t, door.DropAll())
+	// DropAll drops requests but lets responses out. After Allow, TCP retransmits the requests.
+	require.NoError(t, gate.DropAll())
 
 	_, err = client.Write([]byte{1})
 	require.NoError(t, err)
@@ -466,7 +464,7 @@ func TestDoor(t *testing.T) {
 	_, err = server.Read(answer)
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 
-	require.NoError(t, door.Allow())
+	require.NoError(t, gate.Allow())
 	require.NoError(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
 	_, err = server.Read(answer)
 	require.NoError(t, err)

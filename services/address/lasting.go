@@ -15,23 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Lasting has the kernel take the floating addresses off this node when its lease is over, also where antlerd hangs or
-// is gone: another node may have them by then.
+// LifetimeRefresher ties the lifetime (valid_lft) of the floating addresses to the lease, and extends it on each lease
+// renewal. The kernel therefore removes the addresses when the lease expires, even if antlerd hangs or has exited.
+// Another node may hold them by then.
 type Lasting struct {
 	floating []netip.Addr
 	news     chan struct{}
 
 	mu sync.Mutex
-	// until is when the lease ends, as known; ends when the kernel takes the addresses off at the earliest.
+	// leaseExpiry is the last known expiry of the lease. addressExpiry is the earliest time at which the kernel
+	// removes the addresses.
 	until, ends time.Time
 }
 
-// NewLasting returns one that knows of no lease.
+// NewLifetimeRefresher returns a refresher that has no lease yet.
 func NewLasting(floating []netip.Addr) *Lasting {
 	return &Lasting{floating: floating, news: make(chan struct{}, 1)}
 }
 
-// Until is the end of the lease from now on. It waits for nobody: the kernel may be busy with other interfaces.
+// SetLeaseExpiry records a new expiry of the lease and wakes Run. It does not call the kernel, which may be busy with
+// other interfaces, and so never blocks.
 func (l *Lasting) Until(end time.Time) {
 	l.mu.Lock()
 	l.until = end
@@ -43,7 +46,7 @@ func (l *Lasting) Until(end time.Time) {
 	}
 }
 
-// Run tells the kernel until ctx ends.
+// Run refreshes the lifetime after each SetLeaseExpiry until ctx is done.
 func (l *Lasting) Run(ctx context.Context, logger *zap.Logger) {
 	for {
 		select {
@@ -54,13 +57,13 @@ func (l *Lasting) Run(ctx context.Context, logger *zap.Logger) {
 
 		err := l.Keep()
 		if err != nil {
-			logger.Warn("the floating address may go before the lease does", zap.Error(err))
+			logger.Warn("the floating address may expire before the lease", zap.Error(err))
 		}
 	}
 }
 
-// valid is for how many seconds an address is from now on. The kernel counts whole ones, and one is to spare. Before
-// any lease, and without a Lasting, it is for ever.
+// validSeconds returns the lifetime to give an address now. The kernel counts whole seconds, so the remaining lease is
+// rounded up, and one second is added as a margin. The lifetime is infinite before the first lease, and if l is nil.
 func (l *Lasting) valid() uint32 {
 	if l == nil {
 		return math.MaxUint32
@@ -76,7 +79,8 @@ func (l *Lasting) valid() uint32 {
 	return 1 + uint32(math.Ceil(max(0, time.Until(l.until).Seconds())))
 }
 
-// over reports whether the lease has ended. What antlerd knew before it stood still counts for nothing then.
+// leaseExpired reports whether the lease has expired. If it has, any decision that antlerd made before a stall is
+// stale.
 func (l *Lasting) over() bool {
 	if l == nil {
 		return false
@@ -88,10 +92,11 @@ func (l *Lasting) over() bool {
 	return !l.until.IsZero() && !time.Now().Before(l.until)
 }
 
-// changing is held while an address is removed or lengthened: one that isn't there would be added.
+// addressMu serializes the removal of an address with the extension of its lifetime, which would otherwise add the
+// removed address again.
 var changing sync.Mutex
 
-// Keep has the addresses that are here last until the lease ends, if they don't yet.
+// Refresh extends the lifetime of the floating addresses on this node to the expiry of the lease, if it is shorter.
 func (l *Lasting) Keep() error {
 	l.mu.Lock()
 	covered := !l.ends.Before(l.until)
@@ -114,7 +119,7 @@ func (l *Lasting) Keep() error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("have the floating address last as long as the lease: %w", err)
+		return fmt.Errorf("extend the lifetime of the floating address: %w", err)
 	}
 
 	l.mu.Lock()
@@ -124,14 +129,15 @@ func (l *Lasting) Keep() error {
 	return nil
 }
 
-// put an address of ours on a link, or change for how many seconds it is valid.
+// replaceAddress adds a floating address to a link, or updates its lifetime in seconds.
 func put(link int, prefix netip.Prefix, valid uint32) error {
-	times := unix.IfaCacheinfo{Valid: valid, Prefered: valid} //nolint:misspell // the kernel's word
+	times := unix.IfaCacheinfo{Valid: valid, Prefered: valid} //nolint:misspell // the kernel's spelling
 	attrs := []*nl.RtAttr{nl.NewRtAttr(ifaProto, []byte{origin})}
 
 	if prefix.Addr().Is6() {
-		// Preferred for no time: deprecated. And the route to its network is the node's own, which must not end with it.
-		times.Prefered = 0 //nolint:misspell // the same
+		// A preferred lifetime of zero marks the address deprecated. No prefix route is added: the route to the
+		// network belongs to the node's own address and must not expire with this one.
+		times.Prefered = 0 //nolint:misspell // the kernel's spelling
 		attrs = append(attrs, nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
 	}
 

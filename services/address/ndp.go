@@ -12,8 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Offsets in an Ethernet frame that carries a neighbour advertisement without
-// extension headers (RFC 8200, RFC 4861).
+// Offsets in an Ethernet frame that carries a neighbor advertisement without extension headers (RFC 8200, RFC 4861).
 const (
 	ip6NextHeader  = etherHeader + 6
 	icmp6Type      = etherHeader + 40
@@ -23,7 +22,7 @@ const (
 	etherSenderOff = 6
 )
 
-// ndpSegment announces an IPv6 address.
+// ndpAnnouncer announces an IPv6 address.
 type ndpSegment struct {
 	*hearing
 	conn *ndp.Conn
@@ -32,19 +31,18 @@ type ndpSegment struct {
 }
 
 func joinNDP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*ndpSegment, error) {
-	h, err := hear(ifi, unix.ETH_P_IPV6, advertisementsOf(addr), ndpClaim, claimed)
+	l, err := hear(ifi, unix.ETH_P_IPV6, advertisementsOf(addr), ndpClaim, claimed)
 	if err != nil {
 		return nil, err
 	}
 
-	// From the address itself: it is here and in use, which a link-local one
-	// need not be yet.
+	// Send from the floating address itself: it is already usable, while the link-local address may not be yet.
 	conn, _, err := ndp.Listen(ifi, ndp.Addr(addr.String()))
 	if err != nil {
-		return nil, errors.Join(err, h.Close())
+		return nil, errors.Join(err, l.Close())
 	}
 
-	s := &ndpSegment{hearing: h, conn: conn, ifi: ifi, addr: addr}
+	s := &ndpSegment{hearing: l, conn: conn, ifi: ifi, addr: addr}
 	// The kernel answers solicitations; this socket only sends.
 	var none ipv6.ICMPFilter
 	none.SetAll(true)
@@ -56,7 +54,7 @@ func joinNDP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)
 	return s, nil
 }
 
-// advertisementsOf passes neighbour advertisements for addr.
+// advertisementFilter returns a socket filter that accepts only neighbor advertisements for addr.
 func advertisementsOf(addr netip.Addr) []bpf.Instruction {
 	target := addr.As16()
 
@@ -76,8 +74,8 @@ func advertisementsOf(addr netip.Addr) []bpf.Instruction {
 	return append(program, bpf.RetConstant{Val: 256}, bpf.RetConstant{Val: 0})
 }
 
-// ndpClaim returns the sender of a neighbour advertisement. Its Ethernet source
-// is enough: a proxy that answers for another is a conflict as well.
+// ndpClaim returns the sender of a neighbor advertisement. The Ethernet source is sufficient: a proxy that answers for
+// another host is also a conflict.
 func ndpClaim(frame []byte) (net.HardwareAddr, bool) {
 	if len(frame) < ndpFrameSize {
 		return nil, false
@@ -86,16 +84,15 @@ func ndpClaim(frame []byte) (net.HardwareAddr, bool) {
 	return frame[etherSenderOff : etherSenderOff+6], true
 }
 
-// Announce implements Segment: an unsolicited advertisement with the override
-// flag to all nodes (RFC 4861, section 7.2.6), then a solicitation that only
-// another holder answers.
+// Announce implements Announcer. It sends an unsolicited advertisement with the override flag to all nodes (RFC 4861,
+// section 7.2.6), then a solicitation that only another holder of the address answers.
 func (s *ndpSegment) Announce() error {
-	here := &ndp.NeighborAdvertisement{
+	advert := &ndp.NeighborAdvertisement{
 		Override:      true,
 		TargetAddress: s.addr,
 		Options:       []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: s.ifi.HardwareAddr}},
 	}
-	anybody := &ndp.NeighborSolicitation{
+	probe := &ndp.NeighborSolicitation{
 		TargetAddress: s.addr,
 		Options:       []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: s.ifi.HardwareAddr}},
 	}
@@ -106,10 +103,10 @@ func (s *ndpSegment) Announce() error {
 	}
 
 	return errors.Join(
-		s.conn.WriteTo(here, nil, netip.IPv6LinkLocalAllNodes()),
-		s.conn.WriteTo(anybody, nil, group),
+		s.conn.WriteTo(advert, nil, netip.IPv6LinkLocalAllNodes()),
+		s.conn.WriteTo(probe, nil, group),
 	)
 }
 
-// Close implements Segment.
+// Close implements Announcer.
 func (s *ndpSegment) Close() error { return errors.Join(s.conn.Close(), s.hearing.Close()) }

@@ -10,26 +10,28 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// pauseTable is another than ClientGate's, so that neither undoes what the other has set.
+// pauseTable is separate from ClientGate's table, so that neither undoes the other's rules.
 const pauseTable = "antler-pause"
 
-// Pause keeps the requests of all the master's clients but one waiting for a moment, while
-// the master goes on. TCP sends them again (see ClientGate.DropRequests), so it costs clients some tenths of
-// a second and no error.
+// Pause quiesces all but one of the master's clients for a snapshot, by briefly dropping their requests while the
+// master keeps running. TCP retransmits the requests (see ClientGate.DropRequests), so clients see a delay of a few
+// tenths of a second and no error.
 type Pause struct {
 	Floating []netip.Addr
-	// Requests is the master's port that its clients send requests to.
+	// RequestPort is the master's port that receives client requests.
 	Requests uint16
 }
 
-// During holds the requests of all but the client whose connection comes from the port except
-// of this machine, until do returns or ctx ends. That client waits as well once it has had to connect
-// anew, and no signal ends a program that waits for it: so the pause can't wait for do. During itself
-// does, and returns ctx's error then, since do was not alone to its end.
+// During runs do while the requests of all clients are dropped, except those from source port except, which belongs to
+// a client on this host. The pause lasts until do returns or ctx is done.
+//
+// The pause must not depend on do alone: if the exempt client reconnects from another port, it is paused too, and no
+// signal interrupts a process that waits for it. If ctx is done first, During ends the pause, waits for do, and
+// returns the context's error, because do did not run to completion with the clients paused.
 func (p Pause) During(ctx context.Context, except uint16, do func() error) error {
 	err := p.set(&except)
 	if err != nil {
-		// The kernel may have done it all the same.
+		// The kernel may have applied the rules despite the error.
 		return errors.Join(err, p.End())
 	}
 
@@ -48,11 +50,11 @@ func (p Pause) During(ctx context.Context, except uint16, do func() error) error
 	}
 }
 
-// End lets the requests in. It is no error if they are.
+// End lets requests reach the master again. It is idempotent.
 func (p Pause) End() error {
 	err := p.set(nil)
 	if err != nil {
-		return fmt.Errorf("clients may be kept waiting (restart antlerd): %w", err)
+		return fmt.Errorf("resume client requests: clients may stay blocked until antlerd is restarted: %w", err)
 	}
 
 	return nil
@@ -61,25 +63,25 @@ func (p Pause) End() error {
 func (p Pause) set(except *uint16) error {
 	conn, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("hold clients' requests: %w", err)
+		return fmt.Errorf("update nftables table %q: %w", pauseTable, err)
 	}
 
-	ours := &nftables.Table{Name: pauseTable, Family: nftables.TableFamilyIPv4}
+	table := &nftables.Table{Name: pauseTable, Family: nftables.TableFamilyIPv4}
 
-	// As in ClientGate.set.
-	conn.AddTable(ours)
-	conn.DelTable(ours)
+	// Add before deleting, as in ClientGate.set.
+	conn.AddTable(table)
+	conn.DelTable(table)
 
 	if except != nil {
-		conn.AddTable(ours)
+		conn.AddTable(table)
 
-		input := chain(conn, ours, "input", nftables.ChainHookInput)
+		input := chain(conn, table, "input", nftables.ChainHookInput)
 
 		for _, addr := range p.Floating {
 			if addr.Is4() {
-				conn.AddRule(&nftables.Rule{Table: ours, Chain: input, Exprs: append(pushed(addr, p.Requests),
+				conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(pushed(addr, p.Requests),
 					field(expr.PayloadBaseTransportHeader, tcpSource, 2),
-					compare(expr.CmpOpNeq, port(*except)),
+					compare(expr.CmpOpNeq, portBytes(*except)),
 					&expr.Verdict{Kind: expr.VerdictDrop})})
 			}
 		}
@@ -87,7 +89,7 @@ func (p Pause) set(except *uint16) error {
 
 	err = conn.Flush()
 	if err != nil {
-		return fmt.Errorf("hold clients' requests: %w", err)
+		return fmt.Errorf("update nftables table %q: %w", pauseTable, err)
 	}
 
 	return nil

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// client is a connection to the master of a test, with the master's end of it.
+// client holds both ends of a connection to the test's master.
 type client struct{ near, far net.Conn }
 
 func connect(t *testing.T, listener net.Listener) client {
@@ -40,9 +40,9 @@ func (c client) ask() error {
 	return err
 }
 
-// heard returns os.ErrDeadlineExceeded unless a request reaches the master within the time.
-func (c client) heard(within time.Duration) error {
-	err := c.far.SetReadDeadline(time.Now().Add(within))
+// receive returns os.ErrDeadlineExceeded unless a request reaches the master within the timeout.
+func (c client) heard(timeout time.Duration) error {
+	err := c.far.SetReadDeadline(time.Now().Add(timeout))
 	if err == nil {
 		_, err = c.far.Read(make([]byte, 1))
 	}
@@ -50,7 +50,7 @@ func (c client) heard(within time.Duration) error {
 	return err
 }
 
-// pausable is a master with two clients.
+// newPauseFixture starts a fake master with two clients.
 func pausable(t *testing.T) (pause Pause, ours, others client) {
 	t.Helper()
 	newWire(t)
@@ -69,7 +69,7 @@ func pausable(t *testing.T) (pause Pause, ours, others client) {
 		t.Skip("this kernel has no nftables")
 	}
 
-	require.NoError(t, err, "there is none, which is no error")
+	require.NoError(t, err, "End must succeed without a pause")
 
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(floating4, 9421).String())
 	require.NoError(t, err)
@@ -78,8 +78,8 @@ func pausable(t *testing.T) (pause Pause, ours, others client) {
 	return pause, connect(t, listener), connect(t, listener)
 }
 
-// Requests of all clients but one wait, and none is lost.
-func TestPause(t *testing.T) {
+// The requests of all clients but one are delayed, and none is lost.
+func TestPauseDelaysOtherClients(t *testing.T) {
 	pause, ours, others := pausable(t)
 
 	require.NoError(t, pause.During(t.Context(), ours.port(), func() error {
@@ -89,11 +89,11 @@ func TestPause(t *testing.T) {
 
 		return nil
 	}))
-	require.NoError(t, others.heard(5*time.Second), "TCP has not forgotten it")
+	require.NoError(t, others.heard(5*time.Second), "TCP must retransmit the request")
 }
 
-// The one client that is heard has connected anew, and what uses it hangs until it is heard again.
-func TestPauseEndsThoughWhatItIsForWaitsForIt(t *testing.T) {
+// The exempt client has reconnected from another port, so the callback blocks until the pause ends.
+func TestPauseEndsOnCancelWhileCallbackIsBlocked(t *testing.T) {
 	pause, before, anew := pausable(t)
 
 	ctx, giveUp := context.WithCancel(t.Context())
@@ -106,5 +106,5 @@ func TestPauseEndsThoughWhatItIsForWaitsForIt(t *testing.T) {
 
 		return nil
 	})
-	require.ErrorIs(t, err, context.Canceled, "what was made is of no one moment")
+	require.ErrorIs(t, err, context.Canceled, "a snapshot that outlasts the pause is not consistent")
 }

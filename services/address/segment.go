@@ -11,10 +11,10 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// sendTimeout ends an announcement that the link doesn't take.
+// sendTimeout bounds the time for which a link may block an announcement.
 const sendTimeout = 200 * time.Millisecond
 
-// Join implements Network.
+// NewAnnouncer implements Network.
 func (Kernel) Join(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Segment, error) {
 	ifi, err := net.InterfaceByName(link)
 	if err != nil {
@@ -22,7 +22,7 @@ func (Kernel) Join(link string, addr netip.Addr, claimed func(net.HardwareAddr))
 	}
 
 	if len(ifi.HardwareAddr) != 6 {
-		return nil, fmt.Errorf("interface %s is not an Ethernet: neighbours can't be told", link)
+		return nil, fmt.Errorf("interface %s is not Ethernet: the address cannot be announced to neighbors", link)
 	}
 
 	if addr.Is4() {
@@ -32,15 +32,15 @@ func (Kernel) Join(link string, addr netip.Addr, claimed func(net.HardwareAddr))
 	return joinNDP(ifi, addr, claimed)
 }
 
-// hearing is a raw socket that sees frames by which somebody claims an address.
+// claimListener is a raw socket that receives the frames in which other hosts claim an address.
 type hearing struct {
 	conn *packet.Conn
 	done chan struct{}
 }
 
-// hear opens a raw socket for frames of one protocol that pass the filter, and
-// calls claimed with the hardware address of each that isn't from ourselves.
-// sender returns who claims, or false if the frame is no claim.
+// listenForClaims opens a raw socket for the frames of one protocol that pass the filter. It calls claimed with the
+// MAC address of every sender other than this interface. sender extracts that address, and returns false if the frame
+// is not a claim.
 func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 	sender func(frame []byte) (net.HardwareAddr, bool), claimed func(net.HardwareAddr),
 ) (*hearing, error) {
@@ -54,18 +54,18 @@ func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 		return nil, err
 	}
 
-	h := &hearing{conn: conn, done: make(chan struct{})}
+	l := &hearing{conn: conn, done: make(chan struct{})}
 
 	go func() {
-		defer close(h.done)
+		defer close(l.done)
 
 		frame := make([]byte, 256)
 
 		for {
 			n, _, err := conn.ReadFrom(frame)
 			if err != nil {
-				// Closed, or the interface is gone: then the next check finds the
-				// address gone as well and joins anew.
+				// The socket was closed, or the interface is gone. In the second case the next reconcile finds the
+				// address missing and creates a new announcer.
 				return
 			}
 
@@ -75,24 +75,24 @@ func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 		}
 	}()
 
-	return h, nil
+	return l, nil
 }
 
-// send puts one frame on the wire.
-func (h *hearing) send(frame []byte) error {
-	if err := h.conn.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
+// send transmits one frame.
+func (l *hearing) send(frame []byte) error {
+	if err := l.conn.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
 		return err
 	}
 
-	_, err := h.conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:6]})
+	_, err := l.conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:6]})
 
 	return err
 }
 
-// Close ends listening; claimed isn't called afterwards.
-func (h *hearing) Close() error {
-	err := h.conn.Close()
-	<-h.done
+// Close stops the listener. claimed is not called after Close returns.
+func (l *hearing) Close() error {
+	err := l.conn.Close()
+	<-l.done
 
 	return err
 }

@@ -88,25 +88,24 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("write what to do with the floating address: %w", err)
+		return fmt.Errorf("write floating address spec: %w", err)
 	}
 
 	return nil
 }
 
-// verdict on the floating address.
+// decision is the action to take on the floating address.
 type verdict int
 
 const (
-	// undecided leaves what was decided before, and the address of an antlerd
-	// that ran before where it is.
+	// undecided keeps the previous decision, and leaves an address from an earlier antlerd in place.
 	undecided verdict = iota
 	hold
 	release
 )
 
-// decide is the whole decision. before is what was decided last, nil after a
-// start of antlerd, when an address may be here from before.
+// decide determines whether this node holds the address. previous is the last decision. It is nil after antlerd has
+// started, when an address from an earlier run may still be present.
 func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatusSpec, before *resources.AddressSpecSpec) verdict {
 	if record.Starting {
 		return undecided
@@ -133,7 +132,7 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 			return hold
 		}
 	case resources.MasterPhaseStopped:
-		// Of an earlier epoch, or nothing was found yet of what runs.
+		// The status is from an earlier epoch, or antlerd has not yet discovered the running master.
 		if !current {
 			return orRelease(before)
 		}
@@ -147,8 +146,8 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 	return orRelease(before)
 }
 
-// orRelease is for a holder whose master does not answer yet: it takes no
-// address, and right after a start of antlerd it takes none away either.
+// releaseUnlessStarting is the decision for a holder whose master does not answer yet. The address is not added, but
+// right after antlerd has started it is not removed either.
 func orRelease(before *resources.AddressSpecSpec) verdict {
 	if before == nil {
 		return undecided

@@ -43,31 +43,31 @@ func TestDecide(t *testing.T) {
 		before *resources.AddressSpecSpec
 		want   verdict
 	}{
-		{"everything as it should be", holder, serving, free, hold},
-		{"still so", holder, serving, held, hold},
+		{"lease valid and master answering", holder, serving, free, hold},
+		{"already held", holder, serving, held, hold},
 		{"adopted after a restart of antlerd", holder, serving, nil, hold},
-		{"the lease is lost", noLease, serving, held, release},
-		{"another node holds", noHolder, serving, held, release},
-		{"a master of another epoch", holder, master(resources.MasterPhaseServing, epoch-1, true), heldBefore, release},
-		{"a new epoch on the same node", holder, serving, heldBefore, hold},
-		{"no answer yet", holder, master(resources.MasterPhaseServing, epoch, false), free, release},
-		{"one probe was missed", holder, master(resources.MasterPhaseServing, epoch, false), held, hold},
-		{"one probe was missed, but held in an older epoch", holder, master(resources.MasterPhaseServing, epoch, false), heldBefore, release},
+		{"lease lost", noLease, serving, held, release},
+		{"another node is the holder", noHolder, serving, held, release},
+		{"master from an earlier epoch", holder, master(resources.MasterPhaseServing, epoch-1, true), heldBefore, release},
+		{"new epoch on the same node", holder, serving, heldBefore, hold},
+		{"master has not answered yet", holder, master(resources.MasterPhaseServing, epoch, false), free, release},
+		{"missed probe", holder, master(resources.MasterPhaseServing, epoch, false), held, hold},
+		{"missed probe, address held in an earlier epoch", holder, master(resources.MasterPhaseServing, epoch, false), heldBefore, release},
 		{"restarted in place", holder, master(resources.MasterPhaseRestarting, epoch, false), held, hold},
-		{"restarted before it ever answered", holder, master(resources.MasterPhaseRestarting, epoch, false), free, release},
+		{"restarted before its first answer", holder, master(resources.MasterPhaseRestarting, epoch, false), free, release},
 		{"restarted in place without a lease", noLease, master(resources.MasterPhaseRestarting, epoch, false), held, release},
 		{"stopping", holder, master(resources.MasterPhaseStopping, epoch, true), held, release},
 		{"unmounting", holder, master(resources.MasterPhaseUnmounting, epoch, false), held, release},
 		{"failed", holder, master(resources.MasterPhaseFailed, epoch, true), held, release},
 		{"stopped", holder, master(resources.MasterPhaseStopped, epoch, false), nil, release},
-		{"on the way up", holder, master(resources.MasterPhaseMounting, epoch, false), free, release},
-		{"on the way up again, which is no restart in place", holder, master(resources.MasterPhaseStarting, epoch, false), held, release},
-		{"antlerd restarts: the lease is not known yet", starting, serving, nil, undecided},
-		{"antlerd restarts: the master is not known yet", holder, nil, nil, undecided},
-		{"antlerd restarts: the master is being looked at", holder, master(resources.MasterPhaseStarting, epoch, false), nil, undecided},
-		{"antlerd restarts: what runs was not found yet", holder, master(resources.MasterPhaseStopped, 0, false), nil, undecided},
-		{"antlerd restarts: it is known that another node holds", noHolder, nil, nil, release},
-		{"the master's status is gone", holder, nil, held, release},
+		{"mounting", holder, master(resources.MasterPhaseMounting, epoch, false), free, release},
+		{"starting is not a restart in place", holder, master(resources.MasterPhaseStarting, epoch, false), held, release},
+		{"antlerd restart: lease unknown", starting, serving, nil, undecided},
+		{"antlerd restart: master status unknown", holder, nil, nil, undecided},
+		{"antlerd restart: master being probed", holder, master(resources.MasterPhaseStarting, epoch, false), nil, undecided},
+		{"antlerd restart: running master not discovered yet", holder, master(resources.MasterPhaseStopped, 0, false), nil, undecided},
+		{"antlerd restart: another node is the holder", noHolder, nil, nil, release},
+		{"master status removed", holder, nil, held, release},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			assert.Equal(t, c.want, decide(c.record, c.master, c.before))
@@ -75,7 +75,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// engine runs controllers on a state in memory until the test ends.
+// startControllers runs controllers on an in-memory state until the test ends.
 func engine(t *testing.T, controllers ...controller.Controller) (context.Context, state.State) {
 	t.Helper()
 
@@ -142,6 +142,6 @@ func TestSpecControllerFollowsLeaseAndMaster(t *testing.T) {
 	rtestutils.AssertResource(ctx, t, st, resources.AddressSpecID, func(r *resources.AddressSpec, a *assert.Assertions) {
 		a.False(r.TypedSpec().Hold)
 		a.True(r.TypedSpec().Candidate)
-		a.Equal([]string{"10.77.0.100/24"}, r.TypedSpec().Addresses, "so that it is known what to take off")
+		a.Equal([]string{"10.77.0.100/24"}, r.TypedSpec().Addresses, "the controller needs the addresses in order to remove them")
 	})
 }

@@ -8,32 +8,31 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"antler/services/host/wait"
 )
 
-// watchAgain is the pause before the kernel is asked anew to tell of changes: it stops
-// where it had to drop some, for want of memory.
-const watchAgain = time.Second
+// resubscribeDelay is the delay before subscribing to kernel notifications again. A subscription fails when the kernel
+// has had to drop notifications for lack of memory.
+const resubscribeDelay = time.Second
 
 // Watch implements Network.
 func (Kernel) Watch(ctx context.Context) <-chan struct{} {
-	// One is enough: it only says that there is something to look at.
+	// A buffer of one is enough: a notification only triggers a reconcile.
 	changed := make(chan struct{}, 1)
 
 	go func() {
 		for ctx.Err() == nil {
 			watchOnce(ctx, changed)
 
-			select {
-			case <-ctx.Done():
-			case <-time.After(watchAgain):
-			}
+			_ = wait.Sleep(ctx, resubscribeDelay)
 		}
 	}()
 
 	return changed
 }
 
-// watchOnce returns when the kernel no longer tells of changes.
+// watchOnce forwards kernel notifications until the subscription fails or ctx is done.
 func watchOnce(ctx context.Context, changed chan<- struct{}) {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 	if err != nil {
@@ -45,7 +44,7 @@ func watchOnce(ctx context.Context, changed chan<- struct{}) {
 
 	context.AfterFunc(ctx, socket.Close)
 
-	// Nobody has told of what has changed until now.
+	// Changes made before the subscription were not reported.
 	tell(changed)
 
 	for {
@@ -60,7 +59,8 @@ func watchOnce(ctx context.Context, changed chan<- struct{}) {
 	}
 }
 
-// isNews is all but that one of our own addresses is there, which is told each time that it is lengthened: see Lasting.
+// isRelevant accepts every message except RTM_NEWADDR for a floating address, which the kernel sends each time
+// LifetimeRefresher extends the lifetime.
 func isNews(message syscall.NetlinkMessage) bool {
 	if message.Header.Type != unix.RTM_NEWADDR {
 		return true

@@ -18,16 +18,15 @@ import (
 	"antler/api/resources"
 )
 
-// storeRetry is how often a store that is not ready is looked at again: a disk
-// may come late, or be cleared by a person.
+// storeRetryInterval is how often a store that is not ready is retried. A disk may appear late, or the operator may
+// wipe it.
 const storeRetry = 10 * time.Second
 
-// ChunkserverController runs mfschunkserver on nodes with that role, with the
-// chunk stores that are ready.
+// ChunkserverController runs mfschunkserver on nodes with the chunkserver role, using the chunk stores that are ready.
 type ChunkserverController struct {
 	Stores Stores
 	Events events.Emitter
-	// DataPath is the chunkserver's own directory on the host.
+	// DataPath is the chunkserver's directory on the host.
 	DataPath string
 }
 
@@ -86,7 +85,7 @@ func (c *ChunkserverController) Run(ctx context.Context, r controller.Runtime, l
 	}
 }
 
-// reconcile reports whether every store is ready.
+// reconcile prepares the stores and writes the container spec. It reports whether every store is ready.
 func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runtime, cfg *config.Config, logger *zap.Logger) (bool, error) {
 	durable := cfg.Cluster.Storage.Durability != config.DurabilityLoseSecondsOnPowerCut
 
@@ -95,7 +94,7 @@ func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runt
 	for index, configured := range cfg.Node.Chunks {
 		store, storeErr := c.Stores.Prepare(ctx, index, configured, durable)
 		if storeErr != nil {
-			logger.Warn("chunk store is not in use", zap.Error(storeErr))
+			logger.Warn("chunk store is not ready", zap.Error(storeErr))
 		} else {
 			ready = append(ready, store)
 		}
@@ -107,7 +106,7 @@ func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runt
 	}
 
 	if len(ready) == 0 {
-		// A chunkserver that runs with what it was given goes on.
+		// A running chunkserver keeps its current stores.
 		return false, nil
 	}
 
@@ -142,7 +141,7 @@ func (c *ChunkserverController) report(
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report chunk store %s: %w", place, err)
+		return fmt.Errorf("write status of chunk store %s: %w", place, err)
 	}
 
 	if storeErr != nil && !wasReady {

@@ -103,10 +103,10 @@ func (f fakeStores) Prepare(_ context.Context, index int, store config.ChunkStor
 	return Store{Index: index, Device: store.Device, Path: place + "/chunks"}, f[place]
 }
 
-func TestChunkserverRunsWithTheStoresThatAreReady(t *testing.T) {
+func TestChunkserverUsesReadyStores(t *testing.T) {
 	events := &recordedEvents{}
 	ctx, st := startControllers(t, &ChunkserverController{
-		Stores:   fakeStores{"/srv/chunks": errors.New("refused: somebody's photos")},
+		Stores:   fakeStores{"/srv/chunks": errors.New("refused: holds photos")},
 		Events:   events,
 		DataPath: filepath.Join(t.TempDir(), "chunkserver"),
 	})
@@ -131,10 +131,10 @@ func TestChunkserverRunsWithTheStoresThatAreReady(t *testing.T) {
 		assert.False(s.TypedSpec().Ready)
 		assert.Contains(s.TypedSpec().Error, "photos")
 	})
-	assert.Contains(t, events.text(), "chunkstore.refused: refused: somebody's photos")
+	assert.Contains(t, events.text(), "chunkstore.refused: refused: holds photos")
 }
 
-func TestMetaloggerTellsHowFarItIs(t *testing.T) {
+func TestMetaloggerStatusReportsProgress(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "changelog_ml.0.mfs"), []byte("41: 1795402287|A()\n42: 1795402299|B()\n"), 0o600))
 
@@ -145,7 +145,7 @@ func TestMetaloggerTellsHowFarItIs(t *testing.T) {
 	})
 }
 
-func TestMetalogger(t *testing.T) {
+func TestMetaloggerChangesDirectoryAfterForcedFailover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "metalogger")
 	ctx, st := startControllers(t, &MetaloggerController{DataPath: path})
 
@@ -165,12 +165,12 @@ func TestMetalogger(t *testing.T) {
 	})
 	require.NoError(t, err)
 	rtestutils.AssertResource(ctx, t, st, MetaloggerContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
-		assert.Equal(path+"-7", c.TypedSpec().Mounts[0].Source, "it would go on with what was given up")
+		assert.Equal(path+"-7", c.TypedSpec().Mounts[0].Source, "the metalogger must not continue the discarded history")
 	})
 }
 
-// Without the quorum a node knows only what was decided before it was off.
-func TestMetaloggerWaitsForTheQuorum(t *testing.T) {
+// Without a quorum, a node knows only the decisions made before it went down.
+func TestMetaloggerWaitsForQuorum(t *testing.T) {
 	c := &MetaloggerController{DataPath: filepath.Join(t.TempDir(), "metalogger")}
 	record := &resources.AuthorityStatusSpec{ConsentID: "consent"}
 	require.Empty(t, c.directory(record))
@@ -188,7 +188,7 @@ func updateMaster(ctx context.Context, st state.State, change func(*resources.Ma
 	})
 }
 
-func TestMounts(t *testing.T) {
+func TestMountControllerWritesClientAndAdminSpecs(t *testing.T) {
 	ctx, st := startControllers(t, &MountController{ClientPath: "/m/client", AdminPath: "/m/admin"})
 
 	rtestutils.AssertResource(ctx, t, st, ClientMountContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
@@ -202,7 +202,7 @@ func TestMounts(t *testing.T) {
 		assert.False(spec.RestartOnChange)
 	})
 
-	// Before there is a master.
+	// The admin mount exists before there is a master.
 	rtestutils.AssertResource(ctx, t, st, AdminMountContainer, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Contains(c.TypedSpec().Files["mfs/mfsmount.cfg"].Content, "mfspassword=admin-secret\n")
 		assert.Contains(c.TypedSpec().Files["mfs/mfsmount.cfg"].Content, "mfsxattrcacheto=0\n")
@@ -214,7 +214,7 @@ type fakeProber struct{ err error }
 
 func (p fakeProber) Probe(context.Context, string) (bool, error) { return true, p.err }
 
-func TestMountStatus(t *testing.T) {
+func TestMountStatusFollowsContainer(t *testing.T) {
 	ctx, st := startControllers(t, &MountStatusController{
 		Prober: fakeProber{}, Paths: map[string]string{ClientMountContainer: "/m"},
 	})
@@ -233,17 +233,17 @@ func TestMountStatus(t *testing.T) {
 	rtestutils.AssertNoResource[*resources.MountStatus](ctx, t, st, ClientMountContainer)
 }
 
-func TestHostMountsSeesNoMount(t *testing.T) {
+func TestHostMountsReportsPlainDirectoryAsUnmounted(t *testing.T) {
 	mounted, err := (&HostMounts{}).Probe(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	assert.False(t, mounted)
 }
 
-func TestStatusOnTheServingNode(t *testing.T) {
-	synctest.Test(t, statusOnTheServingNode)
+func TestStatusOnActiveNode(t *testing.T) {
+	synctest.Test(t, testStatusOnActiveNode)
 }
 
-func statusOnTheServingNode(t *testing.T) {
+func testStatusOnActiveNode(t *testing.T) {
 	run := &fakeRunner{answers: map[string]string{
 		"mfsgetsclass /m":         "/m: 2CP\n",
 		"mfsgettrashretention /m": "/m: 24 (1d)\n",
@@ -264,7 +264,7 @@ func statusOnTheServingNode(t *testing.T) {
 	time.Sleep(afterTakeover / 2)
 	synctest.Wait()
 	rtestutils.AssertNoResource[*resources.MooseFSStatus](ctx, t, st, resources.MooseFSStatusID)
-	assert.Empty(t, events.text(), "clients come first")
+	assert.Empty(t, events.text(), "the master must not be polled right after a failover")
 
 	rtestutils.AssertResource(ctx, t, st, resources.MooseFSStatusID, func(s *resources.MooseFSStatus, assert *assert.Assertions) {
 		spec := s.TypedSpec()
@@ -289,7 +289,7 @@ func statusOnTheServingNode(t *testing.T) {
 	assert.Contains(t, events.text(), "storage.defaults: new data gets 2 copies")
 }
 
-// answeringMaster has one chunkserver of two, and one session of two.
+// answeringMaster reports two chunkservers and two sessions, one of each connected.
 type answeringMaster struct{}
 
 func (answeringMaster) Info(context.Context) (protocol.Info, error) {

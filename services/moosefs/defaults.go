@@ -11,13 +11,11 @@ import (
 	"antler/api/config"
 )
 
-// Every MooseFS since 4.57 begins with the storage classes "2CP" and "3CP", and
-// the root of a new file system has 2CP: two copies on two chunkservers
-// (storageclass.c). Whatever is created inherits the class of its directory, so
-// the root's is the default of everything that doesn't say otherwise.
+// Since 4.57, MooseFS starts with the storage classes "2CP" and "3CP", and the root of a new file system has 2CP: two
+// copies on two chunkservers (storageclass.c). New files inherit the class of their directory, so the root's class is
+// the default for everything that does not override it.
 
-// defaultClass returns the class for a number of copies, and whether MooseFS
-// brings it along.
+// defaultClass returns the storage class for a number of copies, and whether it is built into MooseFS.
 func defaultClass(copies int) (name string, builtin bool) {
 	switch copies {
 	case 2, 3:
@@ -27,9 +25,8 @@ func defaultClass(copies int) (name string, builtin bool) {
 	}
 }
 
-// SetDefaults sees to it that new data below the root has the configured number
-// of copies and trash time. It looks first and changes only what differs, and
-// never touches what exists below the root: that may have its own class.
+// SetDefaults ensures that new data below the root gets the configured number of copies and trash time. It changes
+// only the settings that differ, and never touches existing files, which may have their own class.
 func SetDefaults(ctx context.Context, run Runner, mount string, storage config.Storage) error {
 	class, builtin := defaultClass(storage.Copies)
 
@@ -48,14 +45,14 @@ func SetDefaults(ctx context.Context, run Runner, mount string, storage config.S
 	if have != class {
 		_, err = run.Run(ctx, "mfssetsclass", class, mount)
 		if err != nil {
-			return fmt.Errorf("make %s the storage class of new data: %w", class, err)
+			return fmt.Errorf("set default storage class %s: %w", class, err)
 		}
 	}
 
 	return setTrashTime(ctx, run, mount, time.Duration(storage.TrashTime)*time.Second)
 }
 
-// setTrashTime: MooseFS counts it in hours; less is rounded up.
+// setTrashTime sets the root's trash time, rounded up to whole hours as MooseFS requires.
 func setTrashTime(ctx context.Context, run Runner, mount string, trash time.Duration) error {
 	hours := strconv.Itoa(int((trash + time.Hour - 1) / time.Hour))
 
@@ -64,20 +61,20 @@ func setTrashTime(ctx context.Context, run Runner, mount string, trash time.Dura
 		return err
 	}
 
-	// "24 (1d)"
+	// The value looks like "24 (1d)".
 	if current, _, _ := strings.Cut(have, " "); current == hours {
 		return nil
 	}
 
 	_, err = run.Run(ctx, "mfssettrashretention", hours, mount)
 	if err != nil {
-		return fmt.Errorf("keep deleted files for %s hours: %w", hours, err)
+		return fmt.Errorf("set trash time to %s hours: %w", hours, err)
 	}
 
 	return nil
 }
 
-// ensureClass creates the class unless it is there.
+// ensureClass creates the storage class if it does not exist.
 func ensureClass(ctx context.Context, run Runner, mount, class string, copies int) error {
 	out, err := run.Run(ctx, "mfslistsclass", "-M", mount)
 	if err != nil {
@@ -98,19 +95,19 @@ func ensureClass(ctx context.Context, run Runner, mount, class string, copies in
 	return nil
 }
 
-// errOutput: a tool said something else than it used to.
+// errUnexpectedOutput is returned if a MooseFS tool prints an unknown format.
 var errOutput = errors.New("unexpected output")
 
-// attribute asks a MooseFS tool about the mount's root: "MOUNT: VALUE".
+// rootAttribute runs a MooseFS tool on the mount's root and returns the value from its output, "MOUNT: VALUE".
 func attribute(ctx context.Context, run Runner, mount, tool string) (string, error) {
 	out, err := run.Run(ctx, tool, mount)
 	if err != nil {
-		return "", fmt.Errorf("ask for the defaults of new data: %w", err)
+		return "", fmt.Errorf("read storage defaults: %w", err)
 	}
 
 	value, found := strings.CutPrefix(strings.TrimSpace(out), mount+": ")
 	if !found {
-		return "", fmt.Errorf("ask for the defaults of new data: %s: %w: %q", tool, errOutput, out)
+		return "", fmt.Errorf("read storage defaults: %s: %w: %q", tool, errOutput, out)
 	}
 
 	return value, nil

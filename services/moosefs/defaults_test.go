@@ -14,7 +14,7 @@ import (
 	"antler/services/host/command"
 )
 
-// fakeRunner answers questions and records everything else.
+// fakeRunner returns canned output for known commands, and records all others.
 type fakeRunner struct {
 	mu      sync.Mutex
 	answers map[string]string
@@ -48,12 +48,12 @@ func TestSetDefaultsChangesOnlyWhatDiffers(t *testing.T) {
 		class, classes string
 		want           []string
 	}{
-		{"as MooseFS begins", config.Storage{Copies: 2, TrashTime: 86400}, "2CP", "", nil},
+		{"MooseFS defaults", config.Storage{Copies: 2, TrashTime: 86400}, "2CP", "", nil},
 		{"three copies", config.Storage{Copies: 3, TrashTime: 86400}, "2CP", "", []string{"mfssetsclass 3CP /m"}},
-		{"a class of its own", config.Storage{Copies: 1, TrashTime: 86400}, "2CP", "2CP\n3CP\n", []string{
+		{"custom class", config.Storage{Copies: 1, TrashTime: 86400}, "2CP", "2CP\n3CP\n", []string{
 			"mfscreatesclass -M /m -K 1 antler-1", "mfssetsclass antler-1 /m",
 		}},
-		{"that is there", config.Storage{Copies: 1, TrashTime: 86400}, "antler-1", "2CP\nantler-1\n", nil},
+		{"custom class exists", config.Storage{Copies: 1, TrashTime: 86400}, "antler-1", "2CP\nantler-1\n", nil},
 		{"trash, rounded up", config.Storage{Copies: 2, TrashTime: 5400}, "2CP", "", []string{"mfssettrashretention 2 /m"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -68,12 +68,12 @@ func TestSetDefaultsChangesOnlyWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestSetDefaultsDistrustsOutput(t *testing.T) {
+func TestSetDefaultsRejectsUnexpectedOutput(t *testing.T) {
 	run := &fakeRunner{answers: map[string]string{"mfsgetsclass /m": "/m is no MooseFS object\n"}}
 	assert.ErrorIs(t, SetDefaults(t.Context(), run, "/m", config.Storage{Copies: 2}), errOutput)
 }
 
-// The manual's number: 30 retries end after about 132 s.
+// According to the MooseFS manual, 30 retries take about 132 s.
 func TestIORetries(t *testing.T) {
 	assert.Equal(t, 30, ioRetries(130*time.Second))
 	assert.Equal(t, 8656, ioRetries(clientPatience))

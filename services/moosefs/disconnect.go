@@ -16,29 +16,26 @@ import (
 	"antler/api/resources"
 )
 
-// Machines asks whether machines are there at all.
+// HostProber checks whether a host is reachable.
 type Machines interface {
-	// Gone reports that the kernel of the machine at the address says nothing at all, not
-	// even that nobody listens. It takes a little more than a second to find that out.
+	// Unreachable reports whether the host's kernel gives no response at all, not even a RST. Finding that out takes
+	// slightly more than a second.
 	Gone(ctx context.Context, ip netip.Addr) bool
 }
 
-// chunkserverPorts are those at which chunkservers meet others: the master's for
-// them, and their own.
+// chunkserverPorts are the ports of chunkserver traffic: the master's port for chunkservers, and the chunkservers'
+// own.
 var chunkserverPorts = []uint16{constants.MasterChunkserverPort, constants.ChunkserverPort}
 
-// Disconnector ends this node's connections with the chunkserver of a machine that is
-// gone, be it this node's master, chunkserver or mount that has them. By themselves
-// they find out late: the master after 10 s, and until then it waits for that
-// chunkserver with each change of a chunk that has a copy there; a client after 5 s
-// (MATOCS_TIMEOUT, which can't be less, and CHUNKSERVER_ACTIVITY_TIMEOUT).
+// Disconnector aborts the connections between this node's master, chunkserver or mounts and the chunkserver of an
+// unreachable host. Their own timeouts are long. The master takes 10 s (MATOCS_TIMEOUT, which cannot be set lower),
+// and until then every change to a chunk with a copy on that chunkserver waits for it. A client takes 5 s
+// (CHUNKSERVER_ACTIVITY_TIMEOUT).
 //
-// Two things make a node suspect: the quorum doesn't hear from it, or its replica has no
-// connection to this node's. Neither means that its chunkserver is gone, since antlerd
-// may be restarting and DRBD may stand alone. So the machine is asked, by this node, since it
-// is the link from here that counts. A connection over which anything was
-// heard meanwhile is left alone; one that is ended in error is made again within
-// a second.
+// A node becomes suspect when the quorum loses contact with it, or when its replica is disconnected from this node's.
+// Neither proves that its chunkserver is down: antlerd may be restarting, and DRBD may be StandAlone. This node
+// therefore probes the host itself, since only the path from here matters. A connection that received anything during
+// the probe is kept, and one that is aborted by mistake is reestablished within a second.
 type Disconnector struct {
 	Sockets  Sockets
 	Machines Machines
@@ -47,34 +44,35 @@ type Disconnector struct {
 	suspects map[string]*suspect
 }
 
-// suspect is a node that may be gone.
+// suspect is a node that may be down.
 type suspect struct {
 	suspicion
 
-	// since is when it became suspect for these reasons, asked when it was last asked.
+	// since is when the node became suspect for the current reasons, and lastProbe when it was last probed.
 	since, asked time.Time
 }
 
-// suspicion is what speaks against a node.
+// suspicion holds the reasons to suspect a node.
 type suspicion struct {
 	address netip.Addr
-	// unheard by the quorum, unlinked with this node's replica.
+	// noContact means that the quorum has lost contact with the node. replicaDisconnected means that its replica is
+	// disconnected from this node's.
 	unheard, unlinked bool
 }
 
-// more reports whether something speaks against the node that didn't before.
+// hasNewReason reports whether s has a reason, or an address, that before did not.
 func (s suspicion) more(before suspicion) bool {
 	return s.unheard && !before.unheard || s.unlinked && !before.unlinked || s.address != before.address
 }
 
-// The first times a suspect is asked each second, then after half as long again as it
-// has been suspect: a replica may stand alone for days, and a machine be off.
+// A suspect is probed every second at first. The interval then backs off to half the time for which it has been
+// suspect, because a replica may stay disconnected, or a host powered off, for days.
 const (
 	askAgain    = time.Second
 	askAgainMax = 30 * time.Second
 )
 
-// due is when it is to be asked again.
+// due returns the time of the next probe.
 func (s *suspect) due() time.Time {
 	if s.asked.IsZero() {
 		return s.since
@@ -120,7 +118,7 @@ func (c *Disconnector) Run(ctx context.Context, r controller.Runtime, logger *za
 		c.note(found, time.Now())
 		c.ask(ctx, logger)
 
-		if next, some := c.next(); some {
+		if next, ok := c.next(); ok {
 			timer.Reset(time.Until(next))
 		}
 
@@ -128,7 +126,7 @@ func (c *Disconnector) Run(ctx context.Context, r controller.Runtime, logger *za
 	}
 }
 
-// suspected is what speaks against other nodes, by their names.
+// findSuspects returns the reasons to suspect other nodes, by node name.
 func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[string]suspicion, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
@@ -137,7 +135,7 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 
 	reports, err := safe.ReaderListAll[*resources.NodeReport](ctx, r)
 	if err != nil {
-		return nil, fmt.Errorf("list the nodes' reports: %w", err)
+		return nil, fmt.Errorf("list node reports: %w", err)
 	}
 
 	peer, err := c.lostPeer(ctx, r)
@@ -152,7 +150,7 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 		member, known := cfg.TypedSpec().Cluster.Member(name)
 		against := suspicion{address: member.Address, unheard: !report.TypedSpec().Alive, unlinked: name == peer}
 
-		// MooseFS speaks IPv4 only.
+		// MooseFS supports only IPv4.
 		if known && name != cfg.TypedSpec().Node.Name && member.Address.Is4() && (against.unheard || against.unlinked) {
 			found[name] = against
 		}
@@ -161,7 +159,7 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 	return found, nil
 }
 
-// lostPeer is the node with the other replica, if the two have no connection.
+// disconnectedPeer returns the node with the other replica if this node's replica is up but disconnected from it.
 func (*Disconnector) lostPeer(ctx context.Context, r controller.Reader) (string, error) {
 	spec, err := resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 	if err != nil || spec == nil {
@@ -176,7 +174,7 @@ func (*Disconnector) lostPeer(ctx context.Context, r controller.Reader) (string,
 	return spec.Peer, nil
 }
 
-// note who is suspect now. Another reason is a new suspicion.
+// updateSuspects replaces the set of suspects. A new reason restarts a suspect's probe schedule.
 func (c *Disconnector) note(found map[string]suspicion, now time.Time) {
 	before := c.suspects
 	c.suspects = map[string]*suspect{}
@@ -192,7 +190,7 @@ func (c *Disconnector) note(found map[string]suspicion, now time.Time) {
 	}
 }
 
-// ask those that are due, all at once, and end the connections of those that don't answer.
+// probeSuspects concurrently probes the suspects that are due, and aborts the connections to the unreachable ones.
 func (c *Disconnector) ask(ctx context.Context, logger *zap.Logger) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -216,23 +214,23 @@ func (c *Disconnector) ask(ctx context.Context, logger *zap.Logger) {
 func (c *Disconnector) disconnect(name string, s *suspect, logger *zap.Logger) {
 	count, err := c.Sockets.Part(s.address, chunkserverPorts, s.asked)
 	if err != nil {
-		// Their owners give them up by themselves, later.
-		logger.Warn("end connections with a chunkserver that is gone", zap.String("node", name), zap.Error(err))
+		// The connections will time out on their own, only later.
+		logger.Warn("failed to abort connections to an unreachable chunkserver", zap.String("node", name), zap.Error(err))
 	}
 
 	if count > 0 {
 		c.Events.Emit(events.ChunkserversDisconnected, 0,
-			fmt.Sprintf("%s does not answer: ended %d connections with it, of chunkservers", name, count))
+			fmt.Sprintf("%s is unreachable: aborted %d chunkserver connections", name, count))
 	}
 }
 
-// next is when somebody is to be asked, if anybody is.
-func (c *Disconnector) next() (next time.Time, some bool) {
+// next returns the time of the next probe, or false if there are no suspects.
+func (c *Disconnector) next() (next time.Time, ok bool) {
 	for _, s := range c.suspects {
-		if due := s.due(); !some || due.Before(next) {
-			next, some = due, true
+		if due := s.due(); !ok || due.Before(next) {
+			next, ok = due, true
 		}
 	}
 
-	return next, some
+	return next, ok
 }

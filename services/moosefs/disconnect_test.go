@@ -20,7 +20,7 @@ import (
 	"antler/api/resources"
 )
 
-// fakeMachines counts how often they are asked; those that are not up take their time.
+// fakeHostProber counts probes. A probe of a host that is not up takes the full timeout.
 type fakeMachines struct {
 	mu    sync.Mutex
 	up    map[netip.Addr]bool
@@ -45,16 +45,16 @@ func (f *fakeMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 	}
 }
 
-// partedSockets notes whose connections were ended.
+// peerSockets records the calls of AbortWithPeer.
 type partedSockets chan destroyed
 
 func (partedSockets) Destroy(netip.Addr, []uint16, time.Time) (int, error) {
-	return 0, errors.New("this is not about the master's address")
+	return 0, errors.New("unexpected call of AbortOutbound")
 }
 
 func (p partedSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
 	if len(ports) != 2 {
-		return 0, errors.New("two ports are the chunkservers'")
+		return 0, errors.New("expected the two chunkserver ports")
 	}
 
 	p <- destroyed{remote, since}
@@ -64,23 +64,23 @@ func (p partedSockets) Part(remote netip.Addr, ports []uint16, since time.Time) 
 
 var peerAddress = netip.MustParseAddr("10.77.0.1") // n2 in testConfig
 
-func TestDisconnectorEndsWhatAMachineThatIsGoneHas(t *testing.T) {
-	// Room for as often as a slow machine lets it ask.
+func TestDisconnectorAbortsConnectionsToUnreachableHost(t *testing.T) {
+	// The buffer allows for repeated probes on a slow machine.
 	sockets, events := make(partedSockets, 100), &recordedEvents{}
 	ctx, st := startControllers(t, &Disconnector{Sockets: sockets, Machines: &fakeMachines{}, Events: events})
 
-	for _, name := range []string{"n1", "n2", "stranger"} { // the first is this node
+	for _, name := range []string{"n1", "n2", "stranger"} { // n1 is this node
 		require.NoError(t, st.Create(ctx, resources.NewNodeReport(name)))
 	}
 
 	require.Equal(t, peerAddress, (<-sockets).remote)
 	require.Eventually(t, func() bool {
 		return strings.HasPrefix(events.text(),
-			"chunkservers.disconnected: n2 does not answer: ended 3 connections with it, of chunkservers")
+			"chunkservers.disconnected: n2 is unreachable: aborted 3 chunkserver connections")
 	}, time.Second, time.Millisecond)
 }
 
-func TestDisconnectorSuspects(t *testing.T) {
+func TestDisconnectorFindsSuspects(t *testing.T) {
 	ctx, st := startControllers(t)
 	c := &Disconnector{}
 
@@ -93,7 +93,7 @@ func TestDisconnectorSuspects(t *testing.T) {
 		return found
 	}
 
-	require.Empty(t, suspects(), "nothing is known yet")
+	require.Empty(t, suspects(), "no reports yet")
 
 	report := resources.NewNodeReport("n2")
 	report.TypedSpec().Alive = true
@@ -113,7 +113,7 @@ func TestDisconnectorSuspects(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unlinked: true}}, suspects(), "the replica's link is gone, whatever the quorum hears")
+	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unlinked: true}}, suspects(), "a disconnected replica is suspect even if the quorum has contact")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *resources.ReplicaStatus) error {
 		r.TypedSpec().Phase = resources.ReplicaPhaseDown
@@ -121,7 +121,7 @@ func TestDisconnectorSuspects(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Empty(t, suspects(), "a replica that is down has no link to lose")
+	require.Empty(t, suspects(), "a local replica that is down is no evidence")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Alive = false
@@ -129,10 +129,10 @@ func TestDisconnectorSuspects(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unheard: true}}, suspects(), "the quorum does not hear of it")
+	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unheard: true}}, suspects(), "the quorum has lost contact")
 }
 
-func TestDisconnectorAsksLessAndLess(t *testing.T) {
+func TestDisconnectorBacksOffProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sockets, events := make(partedSockets, 1), &recordedEvents{}
 		machines := &fakeMachines{up: map[netip.Addr]bool{peerAddress: true}}
@@ -156,18 +156,18 @@ func TestDisconnectorAsksLessAndLess(t *testing.T) {
 
 		assert.Equal(t, 8, machines.asked)
 		assert.Equal(t, []time.Duration{0, 1e9, 2e9, 3e9, 4.5e9, 6.75e9, 10.125e9, 15.1875e9}, asked)
-		assert.Empty(t, sockets, "it answered each time")
+		assert.Empty(t, sockets, "the host answered every probe")
 
-		// Its power is cut while it is suspect, and the quorum tells: that is asked about at once.
+		// The suspect loses power and the quorum loses contact. The new reason triggers an immediate probe.
 		c.ask(t.Context(), logger)
 
 		machines.up = nil
 		at := time.Now()
 		c.note(map[string]suspicion{"n2": {address: peerAddress, unlinked: true, unheard: true}}, at)
 		c.ask(t.Context(), logger)
-		assert.Equal(t, destroyed{peerAddress, at}, <-sockets, "what is not silent since then stays")
+		assert.Equal(t, destroyed{peerAddress, at}, <-sockets, "connections that were active during the probe must be kept")
 
-		// Nobody says that it was back for a while: it is asked again all the same.
+		// The host may come back briefly without any report, so probing continues.
 		next, some := c.next()
 		require.True(t, some)
 		time.Sleep(time.Until(next))
@@ -181,7 +181,7 @@ func TestDisconnectorAsksLessAndLess(t *testing.T) {
 	})
 }
 
-func TestMachineThatSaysSomethingIsThere(t *testing.T) {
+func TestTCPProberIgnoresRefusalsAndLocalErrors(t *testing.T) {
 	nobodyListens := netip.MustParseAddr("127.0.0.1")
 	require.False(t, HostMachines{}.Gone(t.Context(), nobodyListens))
 
@@ -189,12 +189,12 @@ func TestMachineThatSaysSomethingIsThere(t *testing.T) {
 	cancel()
 	require.False(t, HostMachines{}.Gone(cancelled, nobodyListens))
 
-	// What this machine says itself: the address is no host's (EACCES or ENETUNREACH).
+	// A local error (EACCES or ENETUNREACH), because this is not a host address.
 	require.False(t, HostMachines{}.Gone(t.Context(), netip.MustParseAddr("255.255.255.255")))
 }
 
-// A master's connection with a chunkserver that called it: its own end is at the port.
-func TestPartEndsConnectionsThatTheOtherSideMade(t *testing.T) {
+// On a connection that a chunkserver opened to the master, the listed port is at the local end.
+func TestAbortWithPeerAbortsInboundConnection(t *testing.T) {
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	require.NoError(t, err)
 
@@ -217,14 +217,14 @@ func TestPartEndsConnectionsThatTheOtherSideMade(t *testing.T) {
 
 	count, err := HostSockets{}.Destroy(remote, []uint16{port}, time.Now().Add(time.Hour))
 	if err != nil {
-		t.Skipf("no sock_diag here: %v", err)
+		t.Skipf("sock_diag is unavailable: %v", err)
 	}
 
-	require.Zero(t, count, "the other end's port is another")
+	require.Zero(t, count, "the remote port does not match")
 
 	count, err = HostSockets{}.Part(remote, []uint16{port}, time.Now().Add(time.Hour))
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
-		t.Skipf("no SOCK_DESTROY here: %v", err)
+		t.Skipf("SOCK_DESTROY is unavailable: %v", err)
 	}
 
 	require.NoError(t, err)

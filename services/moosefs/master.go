@@ -2,12 +2,11 @@ package moosefs
 
 import (
 	"context"
-	"net/netip"
 
 	"antler/services/mfs/protocol"
 )
 
-// Master is asked about the storage. Client is one.
+// Master queries mfsmaster for the storage status. Client implements it.
 type Master interface {
 	Info(ctx context.Context) (protocol.Info, error)
 	Chunkservers(ctx context.Context) ([]protocol.Chunkserver, error)
@@ -16,12 +15,5 @@ type Master interface {
 	Health(ctx context.Context) (protocol.Health, error)
 }
 
-// AskMaster asks the one at addr about itself.
-func AskMaster(ctx context.Context, addr netip.AddrPort) error {
-	_, err := protocol.Probe(ctx, addr.String())
-
-	return err
-}
-
-// Client is the Master that asks over the network.
+// Client implements Master over the network.
 type Client = protocol.Client

@@ -13,10 +13,10 @@ import (
 	"antler/services/mfs/files"
 )
 
-// MetaloggerController runs mfsmetalogger on nodes with that role. It ends when
-// it can't reach a master at its start, and is started again until it does.
+// MetaloggerController runs mfsmetalogger on nodes with the metalogger role. mfsmetalogger exits if it cannot reach a
+// master at startup, and is restarted until it can.
 type MetaloggerController struct {
-	// DataPath is the metalogger's own directory on the host; see files.LoggedPath.
+	// DataPath is the metalogger's directory on the host; see files.MetaloggerPath.
 	DataPath string
 }
 
@@ -80,8 +80,9 @@ func (c *MetaloggerController) Run(ctx context.Context, r controller.Runtime, _ 
 	}
 }
 
-// directory is where the metalogger writes; "" before anybody has served, and while there is no quorum to say what a person has
-// decided meanwhile: in the wrong one it would remove what it finds.
+// directory returns the metalogger's data directory. It returns "" before the cluster is bootstrapped, and while there
+// is no quorum: the operator may have forced a failover in the meantime, and in the wrong directory the metalogger
+// would delete the files it finds.
 func (c *MetaloggerController) directory(record *resources.AuthorityStatusSpec) string {
 	if record == nil || record.ConsentID == "" || !record.HaveQuorum {
 		return ""

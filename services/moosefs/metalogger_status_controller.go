@@ -14,14 +14,13 @@ import (
 	"antler/services/mfs/files"
 )
 
-// metaloggerInterval is how often it is looked how far the metalogger is. A master makes a
-// change each half minute, if nobody else does.
+// metaloggerInterval is how often the metalogger's progress is read. Even an idle master logs a change every 30 s.
 const metaloggerInterval = 10 * time.Second
 
-// MetaloggerStatusController reports how far the metadata goes that this node's metalogger
-// holds: nobody waits for metaloggers, and one that lags is noticed only when it is needed.
+// MetaloggerStatusController reports the metadata version that this node's metalogger has reached. The master does not
+// wait for metaloggers, so a lagging one would otherwise go unnoticed until it is needed.
 type MetaloggerStatusController struct {
-	// DataPath is the metalogger's own directory on the host; see files.LoggedPath.
+	// DataPath is the metalogger's directory on the host; see files.MetaloggerPath.
 	DataPath string
 }
 
@@ -62,7 +61,7 @@ func (c *MetaloggerStatusController) Run(ctx context.Context, r controller.Runti
 
 		version, last, err := files.MetaloggerProgress(files.MetaloggerPath(c.DataPath, 0))
 		if err != nil {
-			return fmt.Errorf("look how far the metalogger is: %w", err)
+			return fmt.Errorf("read metalogger progress: %w", err)
 		}
 
 		err = safe.WriterModify(ctx, r, resources.NewMetaloggerStatus(), func(res *resources.MetaloggerStatus) error {
@@ -71,7 +70,7 @@ func (c *MetaloggerStatusController) Run(ctx context.Context, r controller.Runti
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("report the metalogger: %w", err)
+			return fmt.Errorf("write metalogger status: %w", err)
 		}
 
 		r.ResetRestartBackoff()

@@ -12,13 +12,11 @@ import (
 	"antler/api/resources"
 )
 
-// MountController mounts MooseFS: at ClientPath on nodes with the client role,
-// and at AdminPath, with the right to set quotas and storage classes, on those
-// that may serve. It is there before they do: making a container in the middle
-// of a takeover would hold that up.
+// MountController mounts MooseFS at ClientPath on nodes with the client role, and at AdminPath on nodes with the
+// metadata role. The admin mount may set quotas and storage classes. It also runs on the standby, because creating a
+// container during a failover would delay the failover.
 type MountController struct {
-	// ClientPath and AdminPath on the host; config.MountPath and
-	// config.AdminMountPath.
+	// ClientPath and AdminPath are host paths: constants.MountPath and constants.AdminMountPath.
 	ClientPath, AdminPath string
 }
 
@@ -63,8 +61,8 @@ func (c *MountController) Run(ctx context.Context, r controller.Runtime, _ *zap.
 	}
 }
 
-// client keeps the node-wide mount. It is never restarted for a changed
-// setting: programs have files open there.
+// reconcileClient maintains the node-wide mount. The mount is never restarted for a changed setting, because
+// applications have files open on it.
 func (c *MountController) client(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
 	if !cfg.Self().Has(config.RoleClient) {
 		return nil
@@ -88,15 +86,14 @@ func (c *MountController) admin(ctx context.Context, r controller.Runtime, cfg *
 		return err
 	}
 
-	// Marks of volumes are extended attributes. This mount may have seen one
-	// before another node served and changed it, and mfsmount would remember it
-	// for 30 s.
+	// Volume markers are extended attributes. mfsmount would cache them for 30 s, and could return a stale value after
+	// another node was active and changed it.
 	file := spec.Files[mountConfig]
 	file.Content += "mfsxattrcacheto=0\n" + writeCacheOf(adminWriteCache) + "\n"
 	spec.Files[mountConfig] = file
 
 	spec.RestartOnChange = true
-	// Whoever works through it is antlerd, and asks again.
+	// Only antlerd uses this mount, and it retries.
 	spec.StopTimeout = 1
 
 	return writeContainer(ctx, r, AdminMountContainer, spec)

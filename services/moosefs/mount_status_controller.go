@@ -16,28 +16,27 @@ import (
 )
 
 const (
-	// mountInterval is how often a mount is asked whether it lives; until it
-	// does for the first time, mountStartInterval.
+	// mountInterval is how often mounts are probed. While a running mount does not answer, as during its startup,
+	// mountStartInterval applies instead.
 	mountInterval      = 5 * time.Second
 	mountStartInterval = 250 * time.Millisecond
-	// mountDeadline is for an answer. A mount without a master gives none until
-	// its patience ends.
+	// mountProbeTimeout bounds one probe. A mount without a master blocks until clientIOTimeout.
 	mountDeadline = 2 * time.Second
 )
 
-// MountProber says whether a MooseFS mount is there and answers.
+// MountProber checks whether a MooseFS mount exists and responds.
 type MountProber interface {
-	// Probe returns whether a FUSE file system is mounted at path, and an error
-	// if it is but gives no answer before ctx ends.
+	// Probe reports whether a FUSE file system is mounted at path. It returns an error if the mount does not respond
+	// before ctx is done.
 	Probe(ctx context.Context, path string) (mounted bool, err error)
 }
 
 // MountStatusController watches the mounts of this node.
 type MountStatusController struct {
 	Prober MountProber
-	// Paths of the mounts by the name of the container that makes them.
+	// Paths maps container names to their mount points.
 	Paths map[string]string
-	// VolumeDir holds the mounts of single volumes; config.VolumeMountDir.
+	// VolumeDir holds the per-volume mounts: constants.VolumeMountDir.
 	VolumeDir string
 }
 
@@ -106,20 +105,20 @@ func (c *MountStatusController) reconcile(ctx context.Context, r controller.Runt
 			return nil
 		})
 		if err != nil {
-			return 0, fmt.Errorf("report mount %s: %w", spec.Path, err)
+			return 0, fmt.Errorf("write status of mount %s: %w", spec.Path, err)
 		}
 	}
 
 	return next, safe.CleanupOutputs[*resources.MountStatus](ctx, r)
 }
 
-// mount is one to be asked.
+// mount is a mount to probe.
 type mount struct {
 	path, volume string
 	container    resources.ContainerStatusSpec
 }
 
-// mounts returns those that have a container, by its name.
+// mounts returns the mounts that have a container, by container name.
 func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader) (map[string]mount, error) {
 	known := map[string]mount{}
 	for name, path := range c.Paths {
@@ -128,7 +127,7 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 
 	volumes, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
-		return nil, fmt.Errorf("list the mounts of volumes: %w", err)
+		return nil, fmt.Errorf("list volume mounts: %w", err)
 	}
 
 	for v := range volumes.All() {
@@ -155,7 +154,7 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 	return out, nil
 }
 
-// probeAll asks all of them at once: one that gives no answer holds up no other.
+// probeAll probes the mounts concurrently, so that one that hangs does not delay the others.
 func (c *MountStatusController) probeAll(ctx context.Context, mounts map[string]mount) map[string]resources.MountStatusSpec {
 	var (
 		group sync.WaitGroup
@@ -207,11 +206,10 @@ type HostMounts struct {
 // fuseMagic is the type of a FUSE file system in statfs(2).
 const fuseMagic = 0x65735546
 
-// errNoMaster is what a mount without an answer most likely means.
-var errNoMaster = errors.New("mount gives no answer: it has no connection to a master")
+// errNoMaster gives the most likely reason why a mount does not respond.
+var errNoMaster = errors.New("mount is not responding: it has no connection to a master")
 
-// Probe implements MountProber. A statfs that hangs holds one thread; there is
-// never a second for the same path.
+// Probe implements MountProber. A statfs call that hangs occupies a thread, so at most one runs per path.
 func (h *HostMounts) Probe(ctx context.Context, path string) (bool, error) {
 	h.mu.Lock()
 
@@ -232,7 +230,7 @@ func (h *HostMounts) Probe(ctx context.Context, path string) (bool, error) {
 
 	select {
 	case <-ctx.Done():
-		// It is FUSE: nothing else hangs.
+		// Only a FUSE mount can hang, so the path is mounted.
 		return true, fmt.Errorf("%w (%s)", errNoMaster, path)
 	case err = <-done:
 	}
@@ -255,7 +253,7 @@ func statMount(path string) error {
 
 	err := unix.Statfs(path, &stat)
 	if err != nil {
-		return fmt.Errorf("ask the mount at %s: %w", path, err)
+		return fmt.Errorf("statfs %s: %w", path, err)
 	}
 
 	if stat.Type != fuseMagic {

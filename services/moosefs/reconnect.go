@@ -16,119 +16,115 @@ import (
 	"antler/api/constants"
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/host/wait"
 )
 
-// Sockets ends TCP connections of this host, whoever owns them.
+// Sockets aborts TCP connections of any process on this host.
 type Sockets interface {
-	// Destroy ends the connections to remote, at any of the ports, over which
-	// nothing was heard from since on. Their owners get an error at once.
-	// It returns how many there were.
+	// AbortOutbound aborts the connections to any of the ports of remote that have received nothing after since. Their
+	// owners get an error immediately. It returns the number of aborted connections.
 	Destroy(remote netip.Addr, ports []uint16, since time.Time) (int, error)
-	// Part does the same to the connections with remote of which either end is at one of
-	// the ports.
+	// AbortWithPeer is like AbortOutbound, but matches connections with remote that have one of the ports at either
+	// end.
 	Part(remote netip.Addr, ports []uint16, since time.Time) (int, error)
 }
 
-// Hastener makes connections quicker.
+// FastSYN provides fast SYN retransmission.
 type Hastener interface {
-	// Hasten has this host try the ports of the master at remote again and again,
-	// without the pause of a second that TCP makes, until the closer is closed.
+	// EnableFastSYN makes this host retransmit SYNs to the master's ports at remote without TCP's initial timeout of
+	// one second, until the returned closer is closed.
 	Hasten(remote netip.Addr) (io.Closer, error)
 }
 
-// Neighbours tells which machine of the local network has an address.
+// Neighbors reports which host on the local network has an IP address.
 type Neighbours interface {
-	// Watch sends the link-layer address of ip each time the kernel tells of it, until
-	// ctx ends.
+	// Watch sends the MAC address of ip each time the kernel reports it, until ctx is done.
 	Watch(ctx context.Context, ip netip.Addr) (<-chan string, error)
-	// Forget has the kernel find out anew who has ip.
+	// Flush deletes the neighbor entry of ip, so that the kernel resolves it again.
 	Forget(ip netip.Addr) error
 }
 
-// storagePorts are those of the master that chunkservers and metaloggers are connected
-// to, clientPorts those of mounts.
+// storagePorts are the master's ports for chunkservers and metaloggers. clientPorts are its ports for mounts.
 var (
 	storagePorts = []uint16{constants.MasterMetaloggerPort, constants.MasterChunkserverPort}
 	clientPorts  = []uint16{constants.MasterClientPort}
 )
 
-// here stands for this machine among the link-layer addresses.
+// localMAC stands for this host in place of a MAC address.
 const here = "here"
 
-// freshly is how old a connection may be that was made to the new master
-// already when this node learns where the address is. An old master has been
-// silent for longer by then: its successor had to be granted the epoch, to mount
-// and to start.
+// minSilence is how long a connection must have been silent to count as stale when this node learns that the address
+// has moved. A connection that was active more recently may already lead to the new master. The old master has been
+// silent for longer, because its successor had to be granted the epoch, mount the replica and start.
 const freshly = 150 * time.Millisecond
 
-// admission is how long clients may be kept out by a new master, for want of
-// chunkservers (ChunkserverWait of the table of times, and some more).
+// admissionTimeout is how long a new master may block client requests while it waits for chunkservers: timing's
+// ChunkserverWait plus a margin.
 const admission = 12 * time.Second
 
-// askEvery is how long a master that keeps clients out is given for its answer before it is
-// asked once more: about one round of its door's repetitions, tens of round trips.
+// probeInterval is how long a probe of a gated master may stay unanswered before another probe starts. It is about one
+// retransmission of a request that the gate dropped, and tens of round trips.
 const askEvery = 300 * time.Millisecond
 
-// settling is for how long after the first epoch that antlerd hears of it takes
-// epochs for those in which everybody is connected already: the record of the
-// past arrives in that time, and ending good connections would make every restart
-// of antlerd a small outage. It is also how long the signs of one move take to
-// arrive.
+// settleTime has two uses. Epochs that antlerd sees within this time after its first one are treated as history: the
+// replicated state is catching up, all clients are already connected, and aborting their connections would turn every
+// restart of antlerd into a short outage. It is also the time within which all signals of one failover arrive.
 const settling = 5 * time.Second
 
-// Reconnector ends this node's connections to a master that is gone, as soon as
-// another lets requests in at the floating address. Their owners connect again at once;
-// by themselves they would find out when TCP's next retransmission meets the
-// new machine, and the pauses between those double.
+// Reconnector aborts this node's connections to the old master as soon as a new master accepts requests at the
+// floating address. Their owners then reconnect immediately. Otherwise they would notice the failover only when a TCP
+// retransmission reaches the new host, and retransmissions back off exponentially.
 //
-// There are three signs, and the first that comes is enough. The network says
-// that the address has another machine now: that comes with the announcement
-// itself, in milliseconds. Or the address has come to this very node. Or, when
-// both were missed, a node reports that its master answers in a new epoch;
-// what has been silent since that epoch began then has no other end any more.
-// A connection that is being made is left alone: its next SYN, which the kernel is
-// made to send without a pause (Hasten), finds the new machine.
+// Any one of three signals is enough:
 //
-// A client whose connection is ended before the new master lets it in (address.Door)
-// tries its requests after pauses that grow by 0.3 s. So the new master is asked for
-// something first, which is answered to this node's clients as soon as it is to us.
+//   - The neighbor table shows a new MAC address for the floating address. This follows the announcement within
+//     milliseconds.
+//   - The floating address has been added to this node.
+//   - If both were missed, a node reports that its master answers in a new epoch. A connection that has been silent
+//     since that epoch began has lost its peer.
 //
-// Chunkservers and metaloggers are told before that, when a new epoch is granted, of
-// which the old master knows nothing any more: they try once a second, all of them as
-// the second begins (masterconn_reconnect), so that most are under way when the new
-// one listens. A client that is told too early would sleep for two.
+// Connections that are still being established are not aborted: their next SYN, which FastSYN sends early, reaches the
+// new host.
 //
-// The signs of one move arrive within moments of each other, and those after the
-// first find connections to the new master. Ending one of these would lose the
-// answer to a request that was carried out, and its client, asking again, would
-// be told that the file exists. What was acknowledged since the first sign is
-// therefore left alone.
+// If a client's connection is aborted before the new master's ClientGate lets requests in, the client retries its
+// requests with delays that grow by 0.3 s. Reconnector therefore probes the new master first. Once the probe is
+// answered, the requests of this node's clients will be too.
+//
+// The connections of chunkservers and metaloggers are aborted earlier, when a new epoch is granted, in which the old
+// master has no part. These daemons retry once a second, all at the start of the second (masterconn_reconnect), so
+// most are already connecting when the new master listens. A client that is reset this early would sleep for two
+// seconds.
+//
+// The signals of one failover arrive close together, and the later ones find connections to the new master. Aborting
+// such a connection could lose the response to a request that was executed, and the client's retry would then fail
+// with "file exists". Connections that have received anything since the first signal are therefore kept.
 type Reconnector struct {
 	Sockets    Sockets
 	Hastener   Hastener
 	Neighbours Neighbours
-	// Ask returns nil once the master answers a request.
+	// Probe returns nil once the master answers a request.
 	Ask    func(ctx context.Context, master netip.AddrPort) error
 	Events events.Emitter
 
-	// heard is when this run of the controller heard of an epoch for the first time.
+	// firstEpochSeen is when the controller first saw any epoch.
 	heard time.Time
-	// began is when this node first saw the current epoch, which is fresh until
-	// chunkservers and metalogger are told of it, or of a sign.
+	// epochSeen is when this node first saw the current epoch. epochIsNew stays true until the connections of the
+	// chunkserver and the metalogger have been aborted, for the epoch or for a signal. storageAborted is true after
+	// that.
 	epoch       uint64
 	began       time.Time
 	fresh, told bool
-	// answered: the epoch has had its sign of a new master. signed: there was another
-	// since, of an epoch that this node has not heard of.
+	// signaled is true if the current epoch has had its signal. signaledEarly is true if there has been another signal
+	// since, for an epoch that this node has not seen yet.
 	answered, signed bool
-	// machine had the floating address last, as far as is known.
+	// ownerMAC is the last known holder of the floating address.
 	machine string
-	// admitted tells that clients are let in, whose asking the waiting is; stop ends that.
+	// admitted receives a failover once the new master accepts client requests. cancelProbe cancels the wait for that.
 	admitted chan move
 	stop     context.CancelFunc
-	// looked is when connections to an old master were last ended.
+	// lastSignal is when the last signal was acted on.
 	looked time.Time
-	// held is the epoch for which the second sign was acted upon.
+	// localEpoch is the last epoch for which the second signal (the address was added to this node) was acted on.
 	held uint64
 }
 
@@ -150,7 +146,7 @@ func (*Reconnector) Outputs() []controller.Output { return nil }
 
 // Run implements controller.Controller.
 func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	// The runtime's context goes on when this run ends.
+	// ctx outlives this run of the controller.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -167,7 +163,7 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 		case <-r.EventCh():
 		case machine = <-machines:
 			if machine == "" {
-				return fmt.Errorf("watch the neighbours: the kernel's messages ended")
+				return fmt.Errorf("watch the neighbor table: netlink subscription closed")
 			}
 		case to := <-c.admitted:
 			c.reconnect(to.floating, clientPorts, to.since, to.sign, logger)
@@ -203,11 +199,11 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 	}
 }
 
-// hasten returns what ends it.
+// enableFastSYN enables fast SYN retransmission and returns a function that disables it.
 func (c *Reconnector) hasten(floating netip.Addr, logger *zap.Logger) func() {
 	hastened, err := c.Hastener.Hasten(floating)
 	if err != nil {
-		logger.Warn("the new master will be found up to a second later", zap.Error(err))
+		logger.Warn("fast SYN retransmission is unavailable; reconnecting to a new master may take up to a second longer", zap.Error(err))
 
 		return func() {}
 	}
@@ -215,8 +211,8 @@ func (c *Reconnector) hasten(floating netip.Addr, logger *zap.Logger) func() {
 	return func() { _ = hastened.Close() }
 }
 
-// pass looks at what has changed; machine is the one that the kernel has just told to have
-// the floating address, if it has.
+// reconcile acts on the current state. mac is the MAC address that the kernel has just reported for the floating
+// address, or empty.
 func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating netip.Addr, machine string, logger *zap.Logger) error {
 	local, err := resources.Spec[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
 	if err != nil {
@@ -232,12 +228,13 @@ func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating ne
 
 	switch {
 	case sign == "" && c.fresh:
-		c.reconnect(floating, storagePorts, time.Now().Add(-freshly), "another epoch begins", logger)
+		c.reconnect(floating, storagePorts, time.Now().Add(-freshly), "new epoch granted", logger)
 	case sign != "" && !c.told:
 		c.reconnect(floating, storagePorts, since, sign, logger)
 	}
 
-	// From now on they may be connected to the new master, and have nothing to say to it.
+	// From now on, chunkservers and metaloggers may have idle connections to the new master, which must not be
+	// aborted.
 	c.told, c.fresh = c.told || c.fresh || sign != "", false
 
 	if sign != "" {
@@ -247,15 +244,16 @@ func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating ne
 	return nil
 }
 
-// move of the floating address to a new master: connections that were silent since then
-// are to the old one, as the sign says.
+// failover is a move of the floating address to a new master, detected by signal. Connections that have been silent
+// after since lead to the old master.
 type move struct {
 	floating netip.Addr
 	since    time.Time
 	sign     string
 }
 
-// awaitAdmission tells when the new master lets clients in, or should have.
+// awaitAdmission sends the failover to c.admitted when the new master accepts client requests, or after
+// admissionTimeout.
 func (c *Reconnector) awaitAdmission(ctx context.Context, to move) {
 	if c.stop != nil {
 		c.stop()
@@ -274,9 +272,8 @@ func (c *Reconnector) awaitAdmission(ctx context.Context, to move) {
 	}()
 }
 
-// ask returns when the master answers, or should have. A request that is dropped at its door
-// (address.Door) comes again after ever longer pauses, so others follow, each over a new
-// connection, and the first answer counts.
+// probeUntilAdmitted returns when the master answers, or after admissionTimeout. A probe that ClientGate drops is
+// retransmitted with growing backoff, so further probes start on new connections, and the first answer counts.
 func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, admission)
 	defer cancel()
@@ -304,9 +301,7 @@ func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
 			return
 		}
 
-		select {
-		case <-time.After(synEvery):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, synInterval) != nil {
 			return
 		}
 	}
@@ -315,14 +310,14 @@ func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
 func (c *Reconnector) reconnect(floating netip.Addr, ports []uint16, since time.Time, sign string, logger *zap.Logger) {
 	count, err := c.Sockets.Destroy(floating, ports, since)
 	if err != nil {
-		// They come back by themselves, later.
-		logger.Warn("end connections to the old master", zap.Error(err))
+		// The clients will reconnect on their own, only later.
+		logger.Warn("failed to abort connections to the old master", zap.Error(err))
 	}
 
-	logger.Debug("looked for connections to an old master",
-		zap.String("sign", sign), zap.Duration("silence", time.Since(since)), zap.Int("ended", count))
+	logger.Debug("checked for connections to the old master",
+		zap.String("signal", sign), zap.Duration("silence", time.Since(since)), zap.Int("aborted", count))
 
 	if count > 0 {
-		c.Events.Emit(events.ClientsReconnect, c.epoch, fmt.Sprintf("%s: ended %d connections to the old master", sign, count))
+		c.Events.Emit(events.ClientsReconnect, c.epoch, fmt.Sprintf("%s: aborted %d connections to the old master", sign, count))
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"antler/api/resources"
 )
 
-// sign says what speaks for a new master, if anything does, and since when a
-// connection must have been silent to be one to the old.
+// detectFailover returns a description of the signal that indicates a new master, or "" if there is none. It also
+// returns the time since which a connection must have been silent to count as stale.
 func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *resources.AddressStatusSpec, moved bool) (time.Time, string, error) {
 	now := time.Now()
 
@@ -23,7 +23,7 @@ func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *reso
 		return now, "", err
 	}
 
-	since, text := now.Add(-freshly), "the address moved"
+	since, text := now.Add(-freshly), "floating address moved"
 
 	if !moved {
 		since, text, err = c.silentSign(ctx, r, local, since)
@@ -32,12 +32,12 @@ func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *reso
 		}
 	}
 
-	// A sign of the same move, and not of a later one.
+	// This signal belongs to the same failover as the last one.
 	if c.looked.After(c.began) && now.Sub(c.looked) < settling {
 		since = c.looked
 	}
 
-	// Those of one move arrive within moments of each other.
+	// The signals of one failover arrive close together, so this one belongs to the next failover.
 	if c.answered && now.Sub(c.looked) >= settling {
 		c.signed, c.told = true, false
 	}
@@ -47,26 +47,25 @@ func (c *Reconnector) sign(ctx context.Context, r controller.Reader, local *reso
 	return since, text, nil
 }
 
-// silentSign is one that this node has to find for itself.
+// resourceSignal looks for the second and third signal, which come from resources instead of the neighbor table.
 func (c *Reconnector) silentSign(
-	ctx context.Context, r controller.Reader, local *resources.AddressStatusSpec, fresh time.Time,
+	ctx context.Context, r controller.Reader, local *resources.AddressStatusSpec, since time.Time,
 ) (time.Time, string, error) {
 	if local != nil && c.epoch > 0 && local.Announced && local.Epoch > c.held {
 		c.held = local.Epoch
 
-		return fresh, "the address came to this node", nil
+		return since, "floating address moved to this node", nil
 	}
 
 	text, err := c.report(ctx, r)
-	if c.began.Before(fresh) {
-		fresh = c.began
+	if c.began.Before(since) {
+		since = c.began
 	}
 
-	return fresh, text, err
+	return since, text, err
 }
 
-// noteEpoch keeps the current epoch. Those that are heard of while settling are
-// of the past.
+// observeEpoch tracks the current epoch. Epochs seen within settleTime of the first one are history.
 func (c *Reconnector) noteEpoch(ctx context.Context, r controller.Reader, now time.Time) error {
 	record, err := resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil || record == nil || record.Epoch <= c.epoch {
@@ -79,7 +78,7 @@ func (c *Reconnector) noteEpoch(ctx context.Context, r controller.Reader, now ti
 
 	past := now.Sub(c.heard) < settling
 
-	// Who hears of it after its first sign, be it long after, finds all connected.
+	// If the signal came before the epoch, however long before, everything is already connected to the new master.
 	c.answered, c.signed = c.signed || past, false
 	c.told, c.fresh = c.answered, !c.answered
 	c.epoch, c.began = record.Epoch, now
@@ -91,16 +90,16 @@ func (c *Reconnector) noteEpoch(ctx context.Context, r controller.Reader, now ti
 	return nil
 }
 
-// report is the third sign.
+// reportSignal looks for the third signal: a node reports that its master answers in the current epoch.
 func (c *Reconnector) report(ctx context.Context, r controller.Reader) (string, error) {
-	// After another sign it is no news.
+	// After another signal, the report adds no information.
 	if c.epoch == 0 || c.answered {
 		return "", nil
 	}
 
 	reports, err := safe.ReaderListAll[*resources.NodeReport](ctx, r)
 	if err != nil {
-		return "", fmt.Errorf("list the nodes' reports: %w", err)
+		return "", fmt.Errorf("list node reports: %w", err)
 	}
 
 	for report := range reports.All() {
@@ -109,21 +108,21 @@ func (c *Reconnector) report(ctx context.Context, r controller.Reader) (string, 
 			continue
 		}
 
-		return "node " + report.Metadata().ID() + " serves", nil
+		return "node " + report.Metadata().ID() + " is active", nil
 	}
 
 	return "", nil
 }
 
-// moved reports whether the address is at another machine than before. While it is here
-// the kernel may yet tell of who had it once, and afterwards must not believe that.
+// addressMoved reports whether the floating address has moved to another host. While the address is local, the kernel
+// may still report the previous holder. That entry is ignored and flushed, so that the kernel does not use it later.
 func (c *Reconnector) moved(floating netip.Addr, machine string, isHere bool, logger *zap.Logger) bool {
 	if isHere && c.machine != here {
 		c.machine = here
 
 		err := c.Neighbours.Forget(floating)
 		if err != nil {
-			logger.Warn("forget who had the floating address", zap.Error(err))
+			logger.Warn("failed to flush the neighbor entry of the floating address", zap.Error(err))
 		}
 	}
 

@@ -28,14 +28,14 @@ type destroyed struct {
 	since  time.Time
 }
 
-// ended is what was destroyed of the master's connections.
+// outboundAbort is a call of AbortOutbound.
 type ended struct {
 	destroyed
 
 	ports []uint16
 }
 
-// fakeSockets tells of what is destroyed, and counts what hastens.
+// fakeSockets records the calls of AbortOutbound, and counts how often fast SYN retransmission is enabled.
 type fakeSockets struct {
 	ended    chan ended
 	hastened atomic.Int32
@@ -60,10 +60,10 @@ func (f *fakeSockets) Close() error {
 }
 
 func (*fakeSockets) Part(netip.Addr, []uint16, time.Time) (int, error) {
-	return 0, errors.New("the master's address is not a machine's")
+	return 0, errors.New("unexpected call of AbortWithPeer")
 }
 
-// fakeNeighbours is what they tell; forgotten counts what they are to forget.
+// fakeNeighbors delivers the MAC addresses sent to macs, and counts the calls of Flush.
 type fakeNeighbours struct {
 	machines  chan string
 	forgotten atomic.Int32
@@ -79,7 +79,7 @@ func (f *fakeNeighbours) Forget(netip.Addr) error {
 	return nil
 }
 
-func TestReconnectorFollowsTheSigns(t *testing.T) {
+func TestReconnectorAbortsStaleConnectionsAfterFailover(t *testing.T) {
 	sockets, neighbours := &fakeSockets{ended: make(chan ended, 1)}, &fakeNeighbours{machines: make(chan string)}
 	asked := make(chan error)
 	c := &Reconnector{Sockets: sockets, Hastener: sockets, Neighbours: neighbours, Events: &recordedEvents{}, Ask: func(ctx context.Context, master netip.AddrPort) error {
@@ -89,7 +89,7 @@ func TestReconnectorFollowsTheSigns(t *testing.T) {
 	}}
 	ctx, st := startControllers(t, c)
 
-	// What antlerd learns of at its start is no news: everybody is connected.
+	// The state that antlerd finds at startup is not a failover: all clients are connected.
 	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Epoch = 4
 	require.NoError(t, st.Create(ctx, record))
@@ -100,7 +100,7 @@ func TestReconnectorFollowsTheSigns(t *testing.T) {
 
 	neighbours.machines <- "02:00:00:00:00:01"
 
-	// The network says so: what is to the floating address is stale.
+	// The MAC address changes, so connections to the floating address are stale.
 	before := time.Now()
 	neighbours.machines <- "02:00:00:00:00:02"
 	got := <-sockets.ended
@@ -108,7 +108,7 @@ func TestReconnectorFollowsTheSigns(t *testing.T) {
 	assert.Equal(t, storagePorts, got.ports)
 	assert.WithinRange(t, got.since, before.Add(-freshly), time.Now().Add(-freshly))
 
-	// Nothing came before it, and clients wait until they are let in.
+	// Nothing else was aborted: client connections are kept until the master accepts requests.
 	assert.Empty(t, sockets.ended)
 
 	asked <- errors.New("i/o timeout")
@@ -116,14 +116,13 @@ func TestReconnectorFollowsTheSigns(t *testing.T) {
 
 	clients := <-sockets.ended
 	assert.Equal(t, clientPorts, clients.ports)
-	assert.Equal(t, got.since, clients.since, "what was acknowledged meanwhile is the new master's")
+	assert.Equal(t, got.since, clients.since, "connections that were active since the signal lead to the new master")
 	assert.Empty(t, sockets.ended)
 	assert.Equal(t, int32(1), sockets.hastened.Load())
 }
 
-// A request that the master's door drops isn't what the clients' waiting depends on, however
-// late it comes again.
-func TestARequestThatIsDroppedDoesNotDelay(t *testing.T) {
+// Clients do not wait for a probe that the gate dropped, however late it is retransmitted.
+func TestDroppedProbeDoesNotDelayAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tries atomic.Int32
 
@@ -148,7 +147,7 @@ func TestARequestThatIsDroppedDoesNotDelay(t *testing.T) {
 		assert.LessOrEqual(t, time.Since(began), time.Second+askEvery)
 		assert.LessOrEqual(t, tries.Load(), int32(6))
 
-		// And it isn't waited for without end.
+		// The wait has a timeout.
 		c.Ask = func(ctx context.Context, _ netip.AddrPort) error { <-ctx.Done(); return ctx.Err() }
 		again := time.Now()
 
@@ -157,8 +156,8 @@ func TestARequestThatIsDroppedDoesNotDelay(t *testing.T) {
 	})
 }
 
-// Chunkservers are told when the epoch begins, and nobody who has heard of its master.
-func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
+// Chunkserver connections are aborted when an epoch begins, unless its master has already been detected.
+func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	ctx, st := startControllers(t)
 	sockets := &fakeSockets{ended: make(chan ended, 1)}
 	c := &Reconnector{Sockets: sockets, Neighbours: &fakeNeighbours{}, Events: &recordedEvents{}, heard: time.Now().Add(-time.Hour), epoch: 4}
@@ -175,14 +174,14 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 
 	got := <-sockets.ended
 	assert.Equal(t, []uint16{9419, 9420}, got.ports)
-	assert.Empty(t, sockets.ended, "once")
+	assert.Empty(t, sockets.ended, "connections must be aborted only once")
 
-	// By now they may be connected to its master, so its signs are for clients.
+	// Chunkservers may be connected to the new master by now, so signals affect only clients.
 	require.NoError(t, st.Create(ctx, answering(5)))
 	require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 
 	assert.Empty(t, sockets.ended)
-	assert.Equal(t, "node n2 serves", (<-c.admitted).sign)
+	assert.Equal(t, "node n2 is active", (<-c.admitted).sign)
 
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 6
@@ -193,7 +192,7 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 
 	require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 
-	// And the next epoch is like this one.
+	// The next epoch behaves the same way.
 	require.Len(t, sockets.ended, 1)
 	assert.Equal(t, storagePorts, (<-sockets.ended).ports)
 
@@ -202,14 +201,14 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 		require.NoError(t, c.pass(ctx, reader{st}, floating, machine, zaptest.NewLogger(t)))
 	}
 
-	assert.Equal(t, "the address moved", (<-c.admitted).sign)
+	assert.Equal(t, "floating address moved", (<-c.admitted).sign)
 
-	// Its network is cut, and the quorum's word comes long after its master's.
+	// This node is partitioned, and learns of the epoch long after it has detected that epoch's master.
 	c.looked = time.Now().Add(-time.Minute)
 	require.NoError(t, c.pass(ctx, reader{st}, floating, "02:00:00:00:00:03", zaptest.NewLogger(t)))
 	require.Len(t, sockets.ended, 1)
 	assert.Equal(t, storagePorts, (<-sockets.ended).ports)
-	assert.Equal(t, "the address moved", (<-c.admitted).sign)
+	assert.Equal(t, "floating address moved", (<-c.admitted).sign)
 
 	c.looked = time.Now().Add(-time.Minute)
 	_, err = safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
@@ -230,10 +229,10 @@ func TestChunkserversAreToldOfTheEpoch(t *testing.T) {
 		require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 	}
 
-	assert.Empty(t, sockets.ended, "they are connected to the master of the epoch already")
+	assert.Empty(t, sockets.ended, "chunkservers are already connected to this epoch's master")
 }
 
-func TestTheAddressMoves(t *testing.T) {
+func TestAddressMoved(t *testing.T) {
 	floating := netip.MustParseAddr("10.0.0.100")
 	neighbours := &fakeNeighbours{}
 	c := &Reconnector{Neighbours: neighbours}
@@ -244,18 +243,18 @@ func TestTheAddressMoves(t *testing.T) {
 	}{
 		{"first seen", "one", false, false},
 		{"same", "one", false, false},
-		{"nothing", "", false, false},
+		{"no update", "", false, false},
 		{"moved", "two", false, true},
 		{"announced again", "two", false, false},
-		{"comes to this node, which has a sign of its own", "", true, false},
-		{"the kernel's old entry", "two", true, false},
-		{"leaves", "", false, false},
-		{"back at the one before", "two", false, true},
+		{"moves to this node, which is a separate signal", "", true, false},
+		{"stale kernel entry", "two", true, false},
+		{"leaves this node", "", false, false},
+		{"returns to the previous holder", "two", false, true},
 	} {
 		assert.Equal(t, step.moved, c.moved(floating, step.machine, step.isHere, zaptest.NewLogger(t)), step.name)
 	}
 
-	assert.Equal(t, int32(1), neighbours.forgotten.Load(), "once it is here")
+	assert.Equal(t, int32(1), neighbours.forgotten.Load(), "the entry must be flushed once, when the address becomes local")
 }
 
 func answering(epoch uint64) *resources.NodeReport {
@@ -265,7 +264,7 @@ func answering(epoch uint64) *resources.NodeReport {
 	return report
 }
 
-func TestReconnectorSigns(t *testing.T) {
+func TestDetectFailover(t *testing.T) {
 	ctx, st := startControllers(t)
 	c := &Reconnector{}
 
@@ -296,7 +295,7 @@ func TestReconnectorSigns(t *testing.T) {
 	require.NoError(t, st.Create(ctx, local))
 
 	_, text = sign(false)
-	assert.Empty(t, text, "an antlerd that was restarted finds everybody connected")
+	assert.Empty(t, text, "a restart of antlerd is not a failover")
 
 	c.heard = time.Now().Add(-time.Hour)
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
@@ -307,7 +306,7 @@ func TestReconnectorSigns(t *testing.T) {
 	require.NoError(t, err)
 
 	_, text = sign(false)
-	assert.Empty(t, text, "granted, but it is the old master that answered")
+	assert.Empty(t, text, "the epoch is granted, but the report is from the old master")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Report.Master.Epoch = 5
@@ -320,15 +319,15 @@ func TestReconnectorSigns(t *testing.T) {
 	since, text := sign(false)
 	first := c.looked
 
-	assert.Equal(t, "node n2 serves", text)
+	assert.Equal(t, "node n2 is active", text)
 	assert.Equal(t, c.began, since, "silent since the epoch began")
 
 	_, text = sign(false)
-	assert.Empty(t, text, "once is enough")
+	assert.Empty(t, text, "a report must signal only once")
 
 	since, text = sign(true)
-	assert.Equal(t, "the address moved", text)
-	assert.Equal(t, first, since, "connections made since the first sign are the new master's")
+	assert.Equal(t, "floating address moved", text)
+	assert.Equal(t, first, since, "connections made since the first signal lead to the new master")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, local.Metadata(), func(r *resources.AddressStatus) error {
 		r.TypedSpec().Epoch = 6
@@ -339,14 +338,14 @@ func TestReconnectorSigns(t *testing.T) {
 
 	c.looked = time.Now().Add(-time.Hour)
 	since, text = sign(false)
-	assert.Equal(t, "the address came to this node", text)
+	assert.Equal(t, "floating address moved to this node", text)
 	assert.Equal(t, freshly, c.looked.Sub(since))
 
 	_, text = sign(false)
 	assert.Empty(t, text)
 }
 
-func TestMachineOfANeighbour(t *testing.T) {
+func TestMACOfNeighborUpdate(t *testing.T) {
 	floating := netip.MustParseAddr("10.0.0.100")
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
@@ -359,20 +358,19 @@ func TestMachineOfANeighbour(t *testing.T) {
 		update netlink.NeighUpdate
 		want   string
 	}{
-		{"seen", update("10.0.0.100", mac, unix.RTM_NEWNEIGH, netlink.NUD_REACHABLE), "02:00:00:00:00:01"},
-		{"long ago", update("10.0.0.100", mac, unix.RTM_NEWNEIGH, netlink.NUD_STALE), "02:00:00:00:00:01"},
+		{"reachable", update("10.0.0.100", mac, unix.RTM_NEWNEIGH, netlink.NUD_REACHABLE), "02:00:00:00:00:01"},
+		{"stale", update("10.0.0.100", mac, unix.RTM_NEWNEIGH, netlink.NUD_STALE), "02:00:00:00:00:01"},
 		{"another address", update("10.0.0.7", mac, unix.RTM_NEWNEIGH, netlink.NUD_STALE), ""},
 		{"failed", update("10.0.0.100", nil, unix.RTM_NEWNEIGH, netlink.NUD_FAILED), ""},
-		{"asked for", update("10.0.0.100", nil, unix.RTM_NEWNEIGH, netlink.NUD_INCOMPLETE), ""},
-		{"forgotten", update("10.0.0.100", mac, unix.RTM_DELNEIGH, netlink.NUD_STALE), ""},
+		{"incomplete", update("10.0.0.100", nil, unix.RTM_NEWNEIGH, netlink.NUD_INCOMPLETE), ""},
+		{"deleted", update("10.0.0.100", mac, unix.RTM_DELNEIGH, netlink.NUD_STALE), ""},
 	} {
 		assert.Equal(t, step.want, machineOf(floating, step.update), step.name)
 	}
 }
 
-// A real connection over the loopback device is ended by the kernel. It needs
-// CAP_NET_ADMIN.
-func TestDestroyEndsRealConnections(t *testing.T) {
+// This test aborts a real loopback connection. It needs CAP_NET_ADMIN.
+func TestAbortOutboundAbortsStaleConnection(t *testing.T) {
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	require.NoError(t, err)
 
@@ -389,10 +387,10 @@ func TestDestroyEndsRealConnections(t *testing.T) {
 
 	count, err := HostSockets{}.Destroy(loopback, []uint16{port}, time.Now().Add(-time.Hour))
 	if err != nil {
-		t.Skipf("no sock_diag here: %v", err)
+		t.Skipf("sock_diag is unavailable: %v", err)
 	}
 
-	assert.Zero(t, count, "it was not silent for an hour")
+	assert.Zero(t, count, "the connection has not been silent for an hour")
 
 	count, err = HostSockets{}.Destroy(loopback, []uint16{port + 1}, time.Now().Add(time.Hour))
 	require.NoError(t, err)
@@ -400,7 +398,7 @@ func TestDestroyEndsRealConnections(t *testing.T) {
 
 	count, err = HostSockets{}.Destroy(loopback, []uint16{port}, time.Now().Add(time.Hour))
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
-		t.Skipf("no SOCK_DESTROY here: %v", err)
+		t.Skipf("SOCK_DESTROY is unavailable: %v", err)
 	}
 
 	require.NoError(t, err)
@@ -410,7 +408,7 @@ func TestDestroyEndsRealConnections(t *testing.T) {
 	assert.ErrorIs(t, err, unix.ECONNABORTED)
 }
 
-// reader lets a state be read as a controller reads it.
+// reader adapts a state.State to controller.Reader.
 type reader struct{ state.State }
 
 func (r reader) Get(ctx context.Context, p resource.Pointer, opts ...state.GetOption) (resource.Resource, error) {

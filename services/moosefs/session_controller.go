@@ -18,20 +18,17 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// SessionController ends the sessions that mounts of this node have left behind whose
-// process is gone, because the node lost its power or the process died: see Sessions.
-// A mount that is only cut off from the master keeps its own.
+// SessionController ends the stale sessions of this node's mounts, which remain after a power loss or a crash of
+// mfsmount; see Sessions. A mount that is only disconnected from the master keeps its session.
 type SessionController struct {
-	// Master returns the one at an address, for several questions; done is called after
-	// the last one.
+	// Master returns a client for several queries to the master at address. Call done after the last query.
 	Master func(address string) (s Sessions, done func())
-	// VolumeDir holds the mounts of single volumes; config.VolumeMountDir.
+	// VolumeDir holds the per-volume mounts: constants.VolumeMountDir.
 	VolumeDir string
 	Events    events.Emitter
 }
 
-// sessionsAgain is when the master is asked again that gave no answer, or hasn't missed
-// a process yet that is gone.
+// sessionRetryInterval is the retry delay if the master did not answer, or has not yet noticed that a process is gone.
 const sessionsAgain = 5 * time.Second
 
 // Name implements controller.Controller.
@@ -51,7 +48,7 @@ func (*SessionController) Outputs() []controller.Output { return nil }
 
 // Run implements controller.Controller.
 func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	// The mounts for which everything is ended that was before them.
+	// done holds the mounts whose earlier sessions have all been ended.
 	var done map[string]int
 
 	timer := time.NewTimer(sessionsAgain)
@@ -76,7 +73,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 
 		all, err := c.endOver(ctx, r, mounts)
 		if err != nil {
-			logger.Info("locks of mounts that are gone may still be held", zap.Error(err))
+			logger.Info("failed to end stale sessions; their file locks may still be held", zap.Error(err))
 		}
 
 		if all {
@@ -89,12 +86,12 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 	}
 }
 
-// processes are those of the mounts that live, by their paths: with another one, the
-// last one's session is over.
+// mountPIDs returns the process IDs of the live mounts, by path. A new process means that the previous one's session
+// is stale.
 func processes(ctx context.Context, r controller.Reader) (map[string]int, error) {
 	mounts, err := safe.ReaderListAll[*resources.MountStatus](ctx, r)
 	if err != nil {
-		return nil, fmt.Errorf("list the mounts: %w", err)
+		return nil, fmt.Errorf("list mounts: %w", err)
 	}
 
 	out := map[string]int{}
@@ -108,9 +105,9 @@ func processes(ctx context.Context, r controller.Reader) (map[string]int, error)
 	return out, nil
 }
 
-// endOver ends the sessions that are over, and reports whether those were all. They were
-// not if the master thinks that one of them is connected, or knows too little: to one that
-// has just started not all mounts have come back.
+// endStaleSessions ends this node's stale sessions and reports whether none can be left. It returns false if the
+// master still considers one of them connected, or if a live mount has no connected session, as happens shortly after
+// the master starts.
 func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mounts map[string]int) (bool, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
@@ -130,7 +127,8 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 		return false, err
 	}
 
-	// Only now: a mount that is made from here on has a session that isn't among them.
+	// List the mounts after the sessions. A mount that is created later then has no session in the list, so none is
+	// ended by mistake.
 	gone, err := c.notWanted(ctx, r)
 	if err != nil {
 		return false, err
@@ -139,13 +137,12 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 	self := cfg.TypedSpec().Self().Address
 	last := lastOf(all, self)
 
-	// One path has one process at a time, and a master gives each session a higher number
-	// than the last.
+	// A path has one process at a time, and the master assigns increasing session IDs.
 	ended, connected, err := endSessions(ctx, master, all, func(s protocol.Session) bool {
 		return s.Address == self && (s.ID < last[s.Path] || gone(s.Path))
 	})
 	if ended > 0 {
-		c.Events.Emit(events.SessionsEnded, 0, fmt.Sprintf("ended %d sessions of mounts that are gone from this node: their file locks are free", ended))
+		c.Events.Emit(events.SessionsEnded, 0, fmt.Sprintf("ended %d stale mount sessions of this node and released their file locks", ended))
 	}
 
 	for path := range mounts {
@@ -157,12 +154,12 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 	return err == nil && connected == 0, err
 }
 
-// notWanted returns what tells whether a path is one for the mount of a volume that has
-// none here: kubelet mounts after a restart of the node what its pods use then.
+// unwantedVolumePaths returns a predicate that matches the paths of volume mounts that are not requested on this node.
+// After a reboot, kubelet stages only the volumes that its pods still use.
 func (c *SessionController) notWanted(ctx context.Context, r controller.Reader) (func(path string) bool, error) {
 	specs, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
-		return nil, fmt.Errorf("list the mounts of volumes: %w", err)
+		return nil, fmt.Errorf("list volume mounts: %w", err)
 	}
 
 	wanted := map[string]bool{}
@@ -173,7 +170,7 @@ func (c *SessionController) notWanted(ctx context.Context, r controller.Reader) 
 	return func(path string) bool { return filepath.Dir(path) == c.VolumeDir && !wanted[path] }, nil
 }
 
-// lastOf returns the machine's newest session with a connection at each path.
+// newestSessions returns the ID of the host's newest connected session for each path.
 func lastOf(all []protocol.Session, machine netip.Addr) map[string]uint32 {
 	last := map[string]uint32{}
 

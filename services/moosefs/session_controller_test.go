@@ -18,7 +18,7 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// sessionMaster knows sessions, and ends those without a connection.
+// sessionMaster is a fake master that ends only disconnected sessions.
 type sessionMaster struct {
 	mu     sync.Mutex
 	all    []protocol.Session
@@ -55,7 +55,7 @@ func (m *sessionMaster) set(silent error, all ...protocol.Session) {
 	m.all, m.silent, m.asked = all, silent, 0
 }
 
-// left are the numbers of the sessions that there are, and how often somebody asked.
+// remaining returns the IDs of the remaining sessions, and the number of queries.
 func (m *sessionMaster) left() (ids []uint32, asked int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -72,7 +72,7 @@ var (
 	other = netip.MustParseAddr("10.77.0.1")
 )
 
-func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
+func TestSessionControllerEndsStaleSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master, events := &sessionMaster{}, &recordedEvents{}
 		ctx, st := startControllers(t, &SessionController{
@@ -81,18 +81,18 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 		before := protocol.Session{ID: 1, Address: self, Path: "/mnt"}
 		now := protocol.Session{ID: 5, Address: self, Path: "/mnt", Connected: true}
 
-		// Cut off, as this node may be for long: nothing has come in its place.
+		// The node is partitioned, possibly for a long time. No newer session has replaced this one.
 		master.set(nil, before)
 		mounted(ctx, t, st, 100, false)
 		time.Sleep(sessionsAgain + time.Second/10)
 		require.Empty(t, events.text())
 
-		// The node lost its power. At first the master thinks that the old process is there.
+		// The node lost power. At first the master considers the old process connected.
 		before.Connected = true
 		master.set(nil, before, now,
 			protocol.Session{ID: 2, Address: self, Path: "/mounts/unstaged"},
 			protocol.Session{ID: 3, Address: self, Path: "/mounts/staged"},
-			protocol.Session{ID: 4, Address: self, Path: "/somebody/elses"},
+			protocol.Session{ID: 4, Address: self, Path: "/not/managed"},
 			protocol.Session{ID: 6, Address: other, Path: "/mnt"},
 			protocol.Session{ID: 7, Address: self, Path: "/mounts/ended", Closed: true})
 		require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec("staged")))
@@ -102,9 +102,9 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 		ids, _ := master.left()
 		require.Equal(t, []uint32{1, 5, 3, 4, 6, 7}, ids)
 
-		// The master moves: it gives no answer, and then nobody is back yet.
+		// The master fails over. It does not answer at first, and then no client has reconnected yet.
 		before.Connected, now.Connected = false, false
-		master.set(errors.New("it is elsewhere by now"), before, now)
+		master.set(errors.New("master moved"), before, now)
 		time.Sleep(sessionsAgain + time.Second/10)
 
 		master.set(nil, before, now)
@@ -120,7 +120,7 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 		ids, _ = master.left()
 		require.Equal(t, []uint32{5}, ids)
 
-		// Of a process that is the same nothing is over, whatever the master thinks.
+		// The session of an unchanged process is not stale, even if the master shows it as disconnected.
 		now.Connected = false
 		master.set(nil, now)
 		mounted(ctx, t, st, 200, false)
@@ -131,18 +131,18 @@ func TestSessionsOfMountsThatAreGoneEnd(t *testing.T) {
 		require.Equal(t, []uint32{5}, ids)
 		require.Zero(t, asked)
 
-		// It died, and another one was started.
+		// The process died and was restarted.
 		master.set(nil, now, protocol.Session{ID: 8, Address: self, Path: "/mnt", Connected: true})
 		mounted(ctx, t, st, 300, true)
 		time.Sleep(time.Second)
 
 		ids, _ = master.left()
 		require.Equal(t, []uint32{8}, ids)
-		require.Contains(t, events.text(), "sessions.ended: ended 1 sessions of mounts that are gone from this node")
+		require.Contains(t, events.text(), "sessions.ended: ended 1 stale mount sessions of this node")
 	})
 }
 
-// mounted says how the node-wide mount is.
+// setMountStatus writes the status of the node-wide mount.
 func mounted(ctx context.Context, t *testing.T, st state.State, pid int, alive bool) {
 	t.Helper()
 
@@ -162,7 +162,7 @@ func mounted(ctx context.Context, t *testing.T, st state.State, pid int, alive b
 	require.NoError(t, err)
 }
 
-func TestEndSessionsOfAMachine(t *testing.T) {
+func TestEndSessionsOfHost(t *testing.T) {
 	master := &sessionMaster{}
 	master.set(nil, protocol.Session{ID: 1, Address: other, Path: "/a"}, protocol.Session{ID: 2, Address: other, Path: "/b", Connected: true},
 		protocol.Session{ID: 3, Address: self, Path: "/a"})

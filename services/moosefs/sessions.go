@@ -8,19 +8,17 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// Sessions are the clients that a master knows. It keeps one that it has no connection
-// with for a day (SESSION_SUSTAIN_TIME), since its client may only be cut off, and with
-// it the client's file locks: a program that waits for one would wait as long for a
-// client that is gone. Who knows that it is gone ends its session.
+// Sessions lists and ends the master's client sessions. The master keeps a disconnected session and its file locks for
+// a day (SESSION_SUSTAIN_TIME), because the client may only be partitioned. If the client is dead, an application that
+// needs one of its locks would wait that long, so Antler ends the sessions of clients that it knows to be dead.
 type Sessions interface {
 	Sessions(ctx context.Context) ([]protocol.Session, error)
-	// EndSession reports whether the session is no more: a master keeps one that has a
-	// connection.
+	// EndSession ends a session and reports whether it is gone. The master keeps a session that is still connected.
 	EndSession(ctx context.Context, id uint32) (bool, error)
 }
 
-// EndSessions ends the sessions of a machine that is without power or was reset. Those
-// with a connection stay, and are counted: the master misses a machine after 10 s.
+// EndSessions ends the sessions of a host that is powered off or was reset. Sessions that are still connected are kept
+// and counted: the master takes 10 s to notice that a host is gone.
 func EndSessions(ctx context.Context, master Sessions, machine netip.Addr) (ended, connected int, err error) {
 	all, err := master.Sessions(ctx)
 	if err != nil {
@@ -30,7 +28,7 @@ func EndSessions(ctx context.Context, master Sessions, machine netip.Addr) (ende
 	return endSessions(ctx, master, all, func(s protocol.Session) bool { return s.Address == machine })
 }
 
-// endSessions ends those that are over, and counts those that it couldn't.
+// endSessions ends the sessions for which isStale returns true, and counts those that are still connected.
 func endSessions(ctx context.Context, master Sessions, all []protocol.Session, over func(protocol.Session) bool) (ended, connected int, err error) {
 	for _, s := range all {
 		if s.Closed || !over(s) {

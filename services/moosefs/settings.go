@@ -14,7 +14,7 @@ import (
 	"antler/services/volume"
 )
 
-// Names of the containers, and of their resources.
+// Container names, which are also the IDs of the containers' resources.
 const (
 	ChunkserverContainer = "mfschunkserver"
 	MetaloggerContainer  = "mfsmetalogger"
@@ -28,7 +28,7 @@ const dataPath = "/var/lib/mfs"
 // setting is one line of a MooseFS configuration file.
 type setting struct{ key, value string }
 
-// lines writes MooseFS's "KEY = value" form.
+// formatSettings renders settings in MooseFS's "KEY = value" format.
 func lines(settings []setting) string {
 	var out strings.Builder
 
@@ -39,18 +39,18 @@ func lines(settings []setting) string {
 	return out.String()
 }
 
-// common are the settings of both daemons. BIND_HOST: the node that serves
-// reaches the floating address from that very address unless told otherwise,
-// and the master takes what comes from another address for another server.
+// commonSettings returns the settings that the chunkserver and the metalogger share. BIND_HOST is needed because the
+// active node would otherwise connect to the floating address from that same address, and the master treats a
+// different source address as a different server.
 func common(self config.Member, floating netip.Addr) []setting {
 	return []setting{
 		{"WORKING_USER", "mfs"},
 		{"WORKING_GROUP", "mfs"},
 		{"DATA_PATH", dataPath},
 		{"LOCK_MEMORY", "0"},
-		// -19, the default, would starve the node's own supervision.
+		// The default of -19 would starve the node's own supervision.
 		{"NICE_LEVEL", "0"},
-		// The score is set from outside, where the privilege for it is.
+		// The OOM score is set from outside the container, which lacks the privilege.
 		{"DISABLE_OOM_KILLER", "0"},
 		{"MASTER_HOST", floating.String()},
 		{"BIND_HOST", self.Address.String()},
@@ -58,8 +58,8 @@ func common(self config.Member, floating netip.Addr) []setting {
 	}
 }
 
-// storeReserve is left free on each chunk store: room for the file system's own
-// needs. MooseFS's default of 256 MiB is a lot for a small disk.
+// Space left free on each chunk store for the file system's own use. MooseFS's default of 256 MiB is a lot for a small
+// disk.
 const (
 	deviceReserve = "64MiB"
 	pathReserve   = "256MiB"
@@ -78,10 +78,10 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 		setting{"CSSERV_LISTEN_HOST", self.Address.String()},
 		setting{"CSSERV_LISTEN_PORT", strconv.Itoa(constants.ChunkserverPort)},
 		setting{"HDD_CONF_FILENAME", "/etc/mfs/mfshdd.cfg"},
-		// It bounds how long a chunk that nobody writes to stays in memory only;
-		// see the package's documentation for what makes a write durable.
+		// This only bounds how long an idle chunk stays in the page cache alone. See the package documentation for
+		// what makes a write durable.
 		setting{"HDD_FSYNC_BEFORE_CLOSE", "1"},
-		// A disk that fails must not keep the others from being served.
+		// One failed disk must not take the others out of service.
 		setting{"ALLOW_STARTING_WITH_INVALID_DISKS", "1"},
 	)
 
@@ -104,7 +104,8 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 
 	return resources.ContainerSpecSpec{
 		Args: []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
-		// Its table of chunks, 128 MiB however few they are, takes memory only where it is written to: see image/preload.
+		// The preload makes the chunk table, which is 128 MiB regardless of the number of chunks, use memory only for
+		// the pages that are written. See image/preload.
 		Env: []string{"LD_PRELOAD=/usr/lib/antler/tables.so"},
 		Files: map[string]resources.ContainerFile{
 			"mfs/mfschunkserver.cfg": {Content: lines(settings), Owner: constants.MFSUser},
@@ -114,7 +115,7 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 		Capabilities:    []string{"CAP_SYS_NICE"},
 		Restart:         true,
 		RestartOnChange: true,
-		// It flushes and writes its chunk database: give it time.
+		// On shutdown the chunkserver flushes its data and writes its chunk database.
 		StopTimeout: 20,
 		OOMScoreAdj: -500,
 	}, nil
@@ -129,9 +130,8 @@ func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpe
 	settings := append(common(cfg.Self(), floating),
 		setting{"MASTER_PORT", strconv.Itoa(constants.MasterMetaloggerPort)},
 		setting{"MASTER_TIMEOUT", "10"},
-		// The whole metadata every six hours, and changelogs (one an hour) for
-		// twelve times as long: a download that fails a few times in a row
-		// breaks no chain.
+		// Download the full metadata every six hours, and keep the hourly changelogs for twelve times as long, so that
+		// a few failed downloads in a row leave no gap.
 		setting{"META_DOWNLOAD_FREQ", "6"},
 		setting{"BACK_LOGS", "72"},
 		setting{"BACK_META_KEEP_PREVIOUS", "3"},
@@ -149,18 +149,17 @@ func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpe
 	}, nil
 }
 
-// clientPatience is for how long a mount waits for a master before a program
-// gets an I/O error. A day without storage is an incident that people repair;
-// programs that got EIO have to be repaired one by one after it.
+// clientIOTimeout is how long a mount waits for a master before it returns an I/O error. An operator can fix a storage
+// outage within a day, whereas applications that got EIO have to be repaired one by one afterwards.
 const clientPatience = 24 * time.Hour
 
-// ioRetries returns mfsioretries for a patience. The pauses before a request is
-// repeated are 1 ms + 0.3 s * (n-1) for n in 1..29, 121.8 s in all, then 10 s each
-// (mastercomm.c; the workers of writedata.c and readdata.c count alike).
-func ioRetries(patience time.Duration) int {
+// ioRetries returns the value of mfsioretries that gives the timeout. The delay before retry n is 1 ms + 0.3 s * (n-1)
+// for n in 1..29, which adds up to 121.8 s, and 10 s after that (mastercomm.c; the workers in writedata.c and
+// readdata.c count the same way).
+func ioRetries(timeout time.Duration) int {
 	total, n := time.Duration(0), 0
 
-	for total < patience {
+	for total < timeout {
 		n++
 
 		if n < 30 {
@@ -173,16 +172,15 @@ func ioRetries(patience time.Duration) int {
 	return n
 }
 
-// mountConfig is the file of a mount's options, below /etc.
+// mountConfig is the path of a mount's options file, relative to /etc.
 const mountConfig = "mfs/mfsmount.cfg"
 
-// What a mount has for data on their way to chunkservers, in MiB. mfsmount touches all of it when it
-// starts, and with the kernel's huge pages that is memory taken for good. By itself it takes 256, and
-// six mounts then leave a node of 2 GiB nothing to run with.
+// Sizes of a mount's write cache, in MiB. mfsmount touches the whole cache at startup, and with transparent huge pages
+// that memory stays allocated. With the default of 256, six mounts would exhaust a node with 2 GiB.
 const (
 	writeCache       = 64
 	volumeWriteCache = 32
-	// adminWriteCache is mfsmount's least: no data but copies of backups go through that mount.
+	// adminWriteCache is mfsmount's minimum. Only backup copies are written through the admin mount.
 	adminWriteCache = 16
 )
 
@@ -194,27 +192,27 @@ func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSp
 		return resources.ContainerSpecSpec{}, err
 	}
 
-	// mfsmount reads /etc/mfs/mfsmount.cfg by itself; one option to a line.
+	// mfsmount reads /etc/mfs/mfsmount.cfg by default. The file has one option per line.
 	options := []string{
 		"mfsmaster=" + floating.String(),
 		"mfsport=" + strconv.Itoa(constants.MasterClientPort),
-		// A session is taken up again only from the same address.
+		// A session can be resumed only from the same address.
 		"mfsbind=" + cfg.Self().Address.String(),
 		"mfspassword=" + password,
 		"mfsioretries=" + strconv.Itoa(ioRetries(clientPatience)),
-		// With that patience, what can't come back must not be waited for: these
-		// two apply only while every known chunkserver is connected.
+		// With such a long timeout, permanent failures must return an error instead of waiting. These two options
+		// apply only while every known chunkserver is connected.
 		"mfserroronlostchunk",
 		"mfserroronnospace",
-		// Other clients' changes show as the master tells of them.
+		// Changes by other clients become visible when the master reports them.
 		"mfscachemode=AUTO",
-		// Always fsync on close: a program that doesn't call fsync has its data
-		// on two chunkservers when close returns.
+		// Always fsync on close, so that an application that does not call fsync still has its data on two
+		// chunkservers when close returns.
 		"mfsfsyncmintime=0.0",
 		"mfsrlimitnofile=65536",
 		writeCacheOf(writeCache),
 		"mfsallowoomkiller",
-		// The mount is there at once, and whoever uses it waits for the master.
+		// Mount immediately; accesses block until the master is reachable.
 		"mfsdelayedinit",
 	}
 
@@ -232,8 +230,8 @@ func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSp
 	}, nil
 }
 
-// volumeMountSpec is that of a mount that shows one volume. Of an option that is
-// there twice mfsmount takes the last.
+// volumeMountSpec returns the container spec for the mount of a single volume. If an option occurs twice, mfsmount
+// uses the last one.
 func volumeMountSpec(cfg *config.Config, path string, mount resources.VolumeMountSpecSpec) (resources.ContainerSpecSpec, error) {
 	spec, err := mountSpec(cfg, path, cfg.Cluster.Password)
 	if err != nil {

@@ -18,22 +18,21 @@ import (
 	"antler/services/host/sockdiag"
 )
 
-// HostSockets ends connections of this machine: see package sockdiag.
+// HostSockets implements Sockets and FastSYN for the local host. See package sockdiag.
 type HostSockets struct{}
 
-// endedStates are those in which a connection still counts on its other end
-// (enum in net/tcp_states.h): ESTABLISHED, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT,
-// LAST_ACK, CLOSING. Not SYN_SENT.
+// abortableStates are the TCP states in which a connection still depends on its peer (enum in net/tcp_states.h):
+// ESTABLISHED, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT, LAST_ACK and CLOSING. SYN_SENT is excluded.
 var endedStates = []uint8{1, 4, 5, 8, 9, 11}
 
-// Destroy implements Sockets.
+// AbortOutbound implements Sockets.
 func (HostSockets) Destroy(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
 	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool {
 		return slices.Contains(ports, found.InetDiagMsg.ID.DestinationPort) && stale(found, remote, since)
 	})
 }
 
-// Part implements Sockets.
+// AbortWithPeer implements Sockets.
 func (HostSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
 	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool {
 		id := found.InetDiagMsg.ID
@@ -42,12 +41,12 @@ func (HostSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int
 	})
 }
 
-// Drop ends all connections that were made to the port of this machine, and returns how many.
+// AbortInbound aborts all connections to a local port and returns their number.
 func (HostSockets) Drop(port uint16) (int, error) {
 	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool { return found.InetDiagMsg.ID.SourcePort == port })
 }
 
-// PortOf returns the port from which the process has a connection to the address.
+// LocalPort returns the source port of the process's connection to the address.
 func (HostSockets) PortOf(pid int, to netip.AddrPort) (uint16, error) {
 	all, err := connections()
 	if err != nil {
@@ -62,7 +61,7 @@ func (HostSockets) PortOf(pid int, to netip.AddrPort) (uint16, error) {
 	owned := map[string]bool{}
 
 	for _, file := range files {
-		target, _ := os.Readlink(file) // it may be closed by now
+		target, _ := os.Readlink(file) // the descriptor may have been closed
 		owned[target] = true
 	}
 
@@ -73,10 +72,10 @@ func (HostSockets) PortOf(pid int, to netip.AddrPort) (uint16, error) {
 		}
 	}
 
-	return 0, fmt.Errorf("process %d has no connection to %s now", pid, to)
+	return 0, fmt.Errorf("process %d has no connection to %s", pid, to)
 }
 
-// connections are those that still count on their other end.
+// connections lists the IPv4 connections that are in one of abortableStates.
 func connections() ([]*netlink.InetDiagTCPInfoResp, error) {
 	all, err := netlink.SocketDiagTCPInfo(unix.AF_INET)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -88,7 +87,7 @@ func connections() ([]*netlink.InetDiagTCPInfoResp, error) {
 	}), nil
 }
 
-// destroy the connections that are meant.
+// abortMatching aborts the connections for which match returns true, and returns their number.
 func destroy(meant func(*netlink.InetDiagTCPInfoResp) bool) (int, error) {
 	all, err := connections()
 	if err != nil {
@@ -121,28 +120,27 @@ func addrOf(ip net.IP) netip.Addr {
 	return addr.Unmap()
 }
 
-// stale reports whether nothing was heard over a connection to remote since then.
+// stale reports whether the connection leads to remote and has received nothing after since.
 func stale(found *netlink.InetDiagTCPInfoResp, remote netip.Addr, since time.Time) bool {
 	if found.TCPInfo == nil || addrOf(found.InetDiagMsg.ID.Destination) != remote {
 		return false
 	}
 
-	// Data that comes with no new acknowledgement counts apart. The time is taken after the
-	// kernel told, so that what errs, errs towards leaving one alone.
+	// The kernel tracks data without a new acknowledgement separately. The clock is read after the kernel's snapshot,
+	// so any error favors keeping the connection.
 	heard := min(found.TCPInfo.Last_ack_recv, found.TCPInfo.Last_data_recv)
 
 	return time.Duration(heard)*time.Millisecond >= time.Since(since)
 }
 
-// HostMachines asks machines at the port of Antler's API.
+// TCPProber probes a host by connecting to the port of the Antler API.
 type HostMachines struct{}
 
-// answerTime is how long a machine gets: TCP sends its SYN again after a second.
+// hostProbeTimeout leaves time for one SYN retransmission, which TCP sends after a second.
 const answerTime = 1200 * time.Millisecond
 
-// Gone implements Machines. What this machine itself has to say against the call, such
-// as that it has no network, says nothing of the other; that nobody has the address on
-// the wire (EHOSTUNREACH) does.
+// Unreachable implements HostProber. A local error, such as having no network, is no evidence about the other host. A
+// timeout or a failed address resolution (EHOSTUNREACH) is.
 func (HostMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 	dialer := net.Dialer{Timeout: answerTime}
 
@@ -158,16 +156,16 @@ func (HostMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 	return ctx.Err() == nil && (errors.As(err, &failure) && failure.Timeout() || errors.Is(err, unix.EHOSTUNREACH))
 }
 
-// HostNeighbours watches the kernel's neighbour table.
+// HostNeighbors implements Neighbors with the kernel's neighbor table.
 type HostNeighbours struct{}
 
-// Watch implements Neighbours.
+// Watch implements Neighbors.
 func (HostNeighbours) Watch(ctx context.Context, ip netip.Addr) (<-chan string, error) {
 	updates := make(chan netlink.NeighUpdate, 16)
 
 	err := netlink.NeighSubscribeWithOptions(updates, ctx.Done(), netlink.NeighSubscribeOptions{ListExisting: true})
 	if err != nil {
-		return nil, fmt.Errorf("watch the neighbours: %w", err)
+		return nil, fmt.Errorf("watch the neighbor table: %w", err)
 	}
 
 	machines := make(chan string)
@@ -191,8 +189,8 @@ func (HostNeighbours) Watch(ctx context.Context, ip netip.Addr) (<-chan string, 
 	return machines, nil
 }
 
-// machineOf is the link-layer address that an update tells for ip; "" if it tells none.
-// Entries that come, go or fail tell nothing new about where it is.
+// macOf returns the MAC address that an update reports for ip, or "" if it reports none. Incomplete, deleted and
+// failed entries do not show where the address is.
 func machineOf(ip netip.Addr, update netlink.NeighUpdate) string {
 	of, valid := netip.AddrFromSlice(update.IP)
 	if !valid || of.Unmap() != ip || update.Type != unix.RTM_NEWNEIGH {
@@ -206,11 +204,11 @@ func machineOf(ip netip.Addr, update netlink.NeighUpdate) string {
 	return update.HardwareAddr.String()
 }
 
-// Forget implements Neighbours.
+// Flush implements Neighbors.
 func (HostNeighbours) Forget(ip netip.Addr) error {
 	all, err := netlink.NeighList(0, unix.AF_INET)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		return fmt.Errorf("list the neighbours: %w", err)
+		return fmt.Errorf("list the neighbor table: %w", err)
 	}
 
 	for _, found := range all {
@@ -221,7 +219,7 @@ func (HostNeighbours) Forget(ip netip.Addr) error {
 
 		err = netlink.NeighDel(&found)
 		if err != nil && !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("forget who had %s: %w", ip, err)
+			return fmt.Errorf("delete the neighbor entry of %s: %w", ip, err)
 		}
 	}
 

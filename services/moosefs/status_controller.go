@@ -18,23 +18,21 @@ import (
 	"antler/api/resources"
 )
 
-// statusInterval is how often the master is asked; five questions cost it less
-// than one client's second.
+// statusInterval is how often the master is polled. The five queries cost it less than one second of a client's
+// requests.
 const statusInterval = 5 * time.Second
 
-// afterTakeover is what clients and chunkservers get, who all come back at once, before
-// a new master is asked anything.
+// failoverPollDelay postpones the first poll of a new master, so that clients and chunkservers, which all reconnect at
+// once, are served first.
 const afterTakeover = 2 * time.Second
 
-// defaultsTimeout is for MooseFS's tools, which wait as long as the mount does.
+// defaultsTimeout bounds the MooseFS tools, which otherwise block for as long as the mount does.
 const defaultsTimeout = 20 * time.Second
 
-// StatusController reports, on the node that serves, what the master knows of
-// the storage; and sets the defaults for new data once the admin mount is
-// there.
+// StatusController polls the master on the active node and reports the storage status. It also sets the defaults for
+// new data once the admin mount is alive.
 type StatusController struct {
-	// Master returns the one at an address, for several questions; done is called after
-	// the last one.
+	// Master returns a client for several queries to the master at address. Call done after the last query.
 	Master func(address string) (m Master, done func())
 	Runner Runner
 	Events events.Emitter
@@ -101,19 +99,18 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, logger
 	}
 }
 
-// served is the epoch in which this node's master answers.
+// pollState is the state of polling for one epoch.
 type served struct {
-	// epoch is 0 where none does.
+	// epoch is the epoch in which this node's master answers, or 0 if it does not.
 	epoch uint64
-	// next is when it is asked again, asked that it has been.
+	// next is the time of the next poll. polled is true after the first one.
 	next  time.Time
 	asked bool
-	// defaults were seen to be right.
+	// defaultsSet is true once the storage defaults are known to be correct.
 	defaults bool
 }
 
-// look asks the master when that is due; and sets the defaults as soon as that can be
-// done.
+// poll queries the master if a poll is due, and sets the storage defaults as soon as possible.
 func (c *StatusController) look(ctx context.Context, r controller.ReaderWriter, cluster config.Cluster, now *served, logger *zap.Logger) error {
 	due := !time.Now().Before(now.next)
 
@@ -131,20 +128,20 @@ func (c *StatusController) look(ctx context.Context, r controller.ReaderWriter, 
 	return c.report(ctx, r, cluster, now.defaults)
 }
 
-// takeBack what another node's master knows now.
+// clearStatus removes the storage status, which is stale once this node's master stops answering.
 func takeBack(ctx context.Context, r controller.Runtime) error {
 	r.StartTrackingOutputs()
 
 	err := safe.CleanupOutputs[*resources.MooseFSStatus](ctx, r)
 	if err != nil {
-		return fmt.Errorf("take back what is no longer so: %w", err)
+		return fmt.Errorf("remove stale storage status: %w", err)
 	}
 
 	return nil
 }
 
-// serving returns the epoch in which this node's master answers, or 0. One that saves
-// before it stops does so, too.
+// activeEpoch returns the epoch in which this node's master answers, or 0. A master that is saving its metadata before
+// it stops still answers.
 func serving(ctx context.Context, r controller.Reader) (uint64, error) {
 	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil || master == nil || !master.Answering {
@@ -154,7 +151,7 @@ func serving(ctx context.Context, r controller.Reader) (uint64, error) {
 	return master.Epoch, nil
 }
 
-// setDefaults reports whether the defaults are right.
+// setDefaults applies the storage defaults and reports whether they are now correct.
 func (c *StatusController) setDefaults(ctx context.Context, r controller.Reader, storage config.Storage, epoch uint64, logger *zap.Logger) bool {
 	mount, err := safe.ReaderGetByID[*resources.MountStatus](ctx, r, AdminMountContainer)
 	if err != nil || !mount.TypedSpec().Alive {
@@ -166,7 +163,7 @@ func (c *StatusController) setDefaults(ctx context.Context, r controller.Reader,
 
 	err = SetDefaults(ctx, c.Runner, mount.TypedSpec().Path, storage)
 	if err != nil {
-		logger.Warn("the defaults for new data are not set", zap.Error(err))
+		logger.Warn("failed to set storage defaults", zap.Error(err))
 
 		return false
 	}
@@ -192,20 +189,20 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 		if askErr == nil {
 			*res.TypedSpec() = spec
 		} else {
-			// What was known is better than nothing.
+			// Keep the last known values.
 			res.TypedSpec().Error = askErr.Error()
 		}
 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report the storage: %w", err)
+		return fmt.Errorf("write storage status: %w", err)
 	}
 
 	return nil
 }
 
-// ask puts the answers of a master together.
+// queryStatus queries the master and combines the responses.
 func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.MooseFSStatusSpec, error) {
 	info, err := master.Info(ctx)
 	if err != nil {
@@ -249,14 +246,14 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.
 		})
 	}
 
-	// The master's order is that of its hash tables.
+	// The master returns them in hash table order.
 	slices.SortFunc(spec.Chunkservers, func(a, b resources.ChunkserverStatus) int { return strings.Compare(a.Address, b.Address) })
 	slices.SortFunc(spec.Metaloggers, func(a, b resources.ConnectedMetalogger) int { return strings.Compare(a.Address, b.Address) })
 
 	return spec, nil
 }
 
-// member names the node with an address; servers from outside Antler have none.
+// nodeName returns the name of the node with the address, or "" for a server outside the cluster.
 func member(cluster config.Cluster, address netip.Addr) string {
 	for _, m := range cluster.Nodes {
 		if m.Address == address {

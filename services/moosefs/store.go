@@ -22,40 +22,36 @@ import (
 // chunkLabel is the ext4 label of a chunk store that antlerd formatted.
 const chunkLabel = "antler-chunks"
 
-// ownerFile in the root of a chunk store holds the cluster's ID. Chunks of
-// another cluster would be unknown to this one's master, which deletes what it
-// doesn't know.
+// ownerFile, in the root of a chunk store, holds the cluster ID. It protects the chunks of another cluster, which this
+// cluster's master would delete as unknown.
 const ownerFile = "antler-cluster"
 
-// Store is a place for chunks that is ready for use.
+// Store is a chunk store that is ready for use.
 type Store struct {
 	Index int
-	// Device it is on; empty for a path of somebody else's file system.
+	// Device is the store's block device. It is empty for a directory on another file system.
 	Device string
-	// Path on the host of the directory that is the chunkserver's.
+	// Path is the host path of the chunkserver's directory.
 	Path string
 }
 
-// Stores makes a chunk store of what the configuration names.
+// Stores prepares the configured chunk stores.
 type Stores interface {
-	// Prepare returns a store that is ready, or an error that says what stands
-	// against it. It writes to a device only if that is blank. With durable, a
-	// write there returns when it is on disk.
+	// Prepare returns a store that is ready for use, or an error that explains why it is not. It formats a device only
+	// if the device is blank. If durable is true, writes to the store return only once they are on disk.
 	Prepare(ctx context.Context, index int, store config.ChunkStore, durable bool) (Store, error)
 }
 
-// Runner executes the system's programs. replication.Programs is one.
+// Runner runs external commands. command.Exec implements it.
 type Runner interface {
-	// Run returns what the program printed on its standard output. If it
-	// failed, the error is a *replication.CommandError.
+	// Run returns the command's standard output. If the command fails, the error is a *command.Error.
 	Run(ctx context.Context, command ...string) (string, error)
 }
 
-// Device is a look at a block device, by the rules that the replica's has:
-// replication.BlockDevice.
+// Device inspects a block device, by the same rules as for the replica's device. blockdev.Host implements it.
 type Device interface {
-	// Size fails with fs.ErrNotExist, with EBUSY if the device is in use, and with a
-	// *replication.TakenError if it belongs to something else.
+	// Size returns fs.ErrNotExist if the device is missing, EBUSY if it is in use, and a *blockdev.TakenError if it
+	// belongs to something else.
 	Size(path string) (int64, error)
 	// Blank reports whether the first and last mebibyte are all zero.
 	Blank(path string) (bool, error)
@@ -89,7 +85,7 @@ func (h HostStores) preparePath(index int, path string, durable bool) (Store, er
 	if durable {
 		err = setSync(path)
 		if err != nil {
-			return Store{}, fmt.Errorf("make writes in %s durable: %w (use a disk of its own, ext4 or xfs; or set storage.durability)", path, err)
+			return Store{}, fmt.Errorf("make writes in %s durable: %w (use a dedicated disk, ext4 or xfs; or set storage.durability)", path, err)
 		}
 	}
 
@@ -112,7 +108,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 		}
 	}
 
-	// Also for one that an earlier antlerd mounted, maybe with other settings.
+	// Remount in any case: an earlier antlerd may have mounted the store with other settings.
 	flags := uintptr(unix.MS_REMOUNT | unix.MS_NOATIME | unix.MS_NODEV | unix.MS_NOSUID | unix.MS_NOEXEC)
 	if durable {
 		flags |= unix.MS_SYNCHRONOUS
@@ -131,7 +127,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 	return store, ownedDirectory(store.Path)
 }
 
-// bring mounts the device at point, and formats it before if it is blank.
+// mountDevice checks the device and mounts it at point. A blank device is formatted first.
 func (h HostStores) bring(ctx context.Context, device, point string) error {
 	blank, err := h.inspect(ctx, device, formattingMark(point))
 	if err != nil {
@@ -148,15 +144,15 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 		return err
 	}
 
-	// 0 is clean, 1 is repaired.
+	// Exit code 0 means clean, and 1 means repaired.
 	_, err = h.Runner.Run(ctx, "e2fsck", "-p", device)
 	if exit := new(command.Error); err != nil && (!errors.As(err, &exit) || exit.Code != 1) {
-		return fmt.Errorf("check the file system on %s: %w (look at it with e2fsck; chunks have copies elsewhere)", device, err)
+		return fmt.Errorf("check the file system on %s: %w (run e2fsck manually; its chunks have copies on other nodes)", device, err)
 	}
 
 	err = os.MkdirAll(point, 0o755)
 	if err != nil {
-		return fmt.Errorf("make mount point: %w", err)
+		return fmt.Errorf("create mount point: %w", err)
 	}
 
 	err = unix.Mount(device, point, "ext4", unix.MS_NOATIME|unix.MS_NODEV|unix.MS_NOSUID|unix.MS_NOEXEC, "errors=remount-ro")
@@ -167,25 +163,25 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 	return nil
 }
 
-// formattingMark is there while a store is being formatted. mkfs writes the
-// superblock last: until then a device is neither blank nor ours.
+// formattingFlag returns the path of the flag that exists while a store is being formatted. mkfs writes the superblock
+// last, so until then the device is neither blank nor recognizable as a chunk store.
 func formattingMark(point string) string { return point + ".formatting" }
 
-// inspect says whether the device is to be formatted, or ours. Anything else is
-// an error that says what is there.
+// inspect returns true if the device needs formatting, and false if it is already a chunk store. For any other content
+// it returns an error that describes the content.
 func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, error) {
 	_, err := h.Device.Size(device)
 	taken := new(blockdev.TakenError)
 
 	switch {
 	case errors.As(err, &taken):
-		return false, fmt.Errorf("chunk store %s %s: name another device in node.chunks", device, taken.By)
+		return false, fmt.Errorf("chunk store %s %s: set another device in node.chunks", device, taken.By)
 	case errors.Is(err, fs.ErrNotExist):
-		return false, fmt.Errorf("chunk store %s is not there: connect the disk, or correct node.chunks in the configuration", device)
+		return false, fmt.Errorf("chunk store %s does not exist: connect the disk, or correct node.chunks in the configuration", device)
 	case errors.Is(err, unix.EBUSY):
-		return false, fmt.Errorf("chunk store %s is in use (mounted, or part of something else): unmount it, or name another device", device)
+		return false, fmt.Errorf("chunk store %s is in use (mounted, or held by another device): unmount it, or configure another device", device)
 	case err != nil:
-		return false, fmt.Errorf("look at chunk store %s: %w", device, err)
+		return false, fmt.Errorf("inspect chunk store %s: %w", device, err)
 	}
 
 	found, err := h.signatures(ctx, device)
@@ -198,7 +194,7 @@ func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, err
 	}
 
 	if len(found) > 0 {
-		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if nobody needs that, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
+		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if that data is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
 			device, found[0].Type, found[0].Label, found[0].Offset, device, device)
 	}
 
@@ -213,45 +209,45 @@ func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, err
 	}
 
 	if !blank {
-		return false, fmt.Errorf("chunk store %s is refused: it holds data without a known signature; if nobody needs that, run \"blkdiscard -z %s\"", device, device)
+		return false, fmt.Errorf("chunk store %s is refused: it holds data without a known signature; if that data is not needed, run \"blkdiscard -z %s\"", device, device)
 	}
 
 	return true, nil
 }
 
-// signature is what wipefs found on a device.
+// signature is a signature that wipefs found on a device.
 type signature struct {
 	Type   string `json:"type"`
 	Offset string `json:"offset"`
 	Label  string `json:"label"`
 }
 
-// signatures asks wipefs, which knows what libblkid knows. It only reads.
+// signatures lists the signatures that libblkid recognizes, using wipefs in read-only mode.
 func (h HostStores) signatures(ctx context.Context, device string) ([]signature, error) {
 	out, err := h.Runner.Run(ctx, "wipefs", "--json", "--no-act", device)
 	if err != nil {
-		return nil, fmt.Errorf("look for signatures on chunk store %s: %w", device, err)
+		return nil, fmt.Errorf("list signatures on chunk store %s: %w", device, err)
 	}
 
 	var found struct {
 		Signatures []signature `json:"signatures"`
 	}
 
-	// Without a signature some versions print nothing at all.
+	// Some versions print nothing if there is no signature.
 	if strings.TrimSpace(out) == "" {
 		return nil, nil
 	}
 
 	err = json.Unmarshal([]byte(out), &found)
 	if err != nil {
-		return nil, fmt.Errorf("read what wipefs says of %s: %w", device, err)
+		return nil, fmt.Errorf("parse wipefs output for %s: %w", device, err)
 	}
 
 	return found.Signatures, nil
 }
 
-// format makes an ext4 for chunks: files of 64 KiB to 64 MiB, and nothing kept
-// for root. The name of the cluster is in it from its first moment.
+// format creates an ext4 file system tuned for chunks: files of 64 KiB to 64 MiB, and no blocks reserved for root.
+// mkfs populates it with the cluster ID, so it never exists without one.
 func (h HostStores) format(ctx context.Context, device, point string) error {
 	mark := formattingMark(point)
 	content := filepath.Join(mark, "content")
@@ -261,7 +257,7 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 		err = os.WriteFile(filepath.Join(content, ownerFile), []byte(h.Cluster+"\n"), 0o644)
 	}
 
-	// The mark is for after a power cut.
+	// The flag must survive a power cut.
 	if err == nil {
 		err = syncFileSystem(mark)
 	}
@@ -280,8 +276,8 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 	return unmark(point)
 }
 
-// unmark a store that is whole, before any chunk is on it. A mark that a power cut has left would have it formatted on the
-// day on which it loses its superblock.
+// removeFormattingFlag removes the flag of a completely formatted store, before any chunk is written to it. A flag
+// left by a power cut would cause the store to be reformatted if it ever lost its superblock.
 func unmark(point string) error {
 	mark := formattingMark(point)
 
@@ -293,7 +289,7 @@ func unmark(point string) error {
 	return errors.Join(os.RemoveAll(mark), syncFileSystem(filepath.Dir(mark)))
 }
 
-// syncFileSystem has all on the disk that was written to the file system with that directory.
+// syncFileSystem flushes the whole file system that contains the directory.
 func syncFileSystem(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {
@@ -306,36 +302,36 @@ func syncFileSystem(path string) error {
 func (h HostStores) checkOwner(device, point string) error {
 	text, err := os.ReadFile(filepath.Join(point, ownerFile))
 	if err != nil {
-		return fmt.Errorf("chunk store %s is refused: its label is ours but it doesn't say whose chunks it holds: %w", device, err)
+		return fmt.Errorf("chunk store %s is refused: it has Antler's label, but its cluster ID cannot be read: %w", device, err)
 	}
 
 	if owner := strings.TrimSpace(string(text)); owner != h.Cluster {
-		return fmt.Errorf("chunk store %s is refused: its chunks belong to the cluster with ID %s; a cluster that is to go on from the metadata of that one needs its ID (docs/recovery.md); if nobody needs the chunks, clear it with \"wipefs -a %s\"", device, owner, device)
+		return fmt.Errorf("chunk store %s is refused: its chunks belong to the cluster with ID %s; a cluster restored from that cluster's metadata must use the same ID (docs/runbooks/restore.md); if the chunks are not needed, run \"wipefs -a %s\"", device, owner, device)
 	}
 
 	return nil
 }
 
-// ownedDirectory makes path a directory of MooseFS's user.
+// ensureMFSDirectory creates the directory if needed, and makes the MooseFS user its owner.
 func ownedDirectory(path string) error {
 	err := os.MkdirAll(path, 0o750)
 	if err != nil {
-		return fmt.Errorf("make chunk directory: %w", err)
+		return fmt.Errorf("create MooseFS directory: %w", err)
 	}
 
 	err = os.Chown(path, constants.MFSUser, constants.MFSUser)
 	if err != nil {
-		return fmt.Errorf("give %s to MooseFS: %w", path, err)
+		return fmt.Errorf("change the owner of %s to the MooseFS user: %w", path, err)
 	}
 
 	return nil
 }
 
-// isMountpoint says whether a file system is mounted at path.
+// isMountpoint reports whether a file system is mounted at path.
 func isMountpoint(path string) (bool, error) {
-	var here, parent unix.Stat_t
+	var dir, parent unix.Stat_t
 
-	err := unix.Lstat(path, &here)
+	err := unix.Lstat(path, &dir)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
@@ -345,8 +341,8 @@ func isMountpoint(path string) (bool, error) {
 	}
 
 	if err != nil {
-		return false, fmt.Errorf("look at mount point %s: %w", path, err)
+		return false, fmt.Errorf("stat mount point %s: %w", path, err)
 	}
 
-	return here.Dev != parent.Dev, nil
+	return dir.Dev != parent.Dev, nil
 }

@@ -37,10 +37,10 @@ func TestStoreInspection(t *testing.T) {
 		err    string
 	}{
 		{name: "blank", device: fakeDevice{blank: true}, format: true},
-		{name: "ours", wipefs: ours},
-		{name: "missing", device: fakeDevice{err: fs.ErrNotExist}, err: "is not there"},
+		{name: "existing chunk store", wipefs: ours},
+		{name: "missing", device: fakeDevice{err: fs.ErrNotExist}, err: "does not exist"},
 		{name: "in use", device: fakeDevice{err: unix.EBUSY}, err: "is in use"},
-		{name: "somebody else's", device: fakeDevice{err: &blockdev.TakenError{By: "is Talos's volume u-photos"}, blank: true}, err: "chunk store /dev/vdb is Talos's volume u-photos: name another"},
+		{name: "owned by Talos", device: fakeDevice{err: &blockdev.TakenError{By: "is Talos's volume u-photos"}, blank: true}, err: "chunk store /dev/vdb is Talos's volume u-photos: set another"},
 		{name: "another file system", wipefs: theirs, err: "holds xfs"},
 		{name: "another ext4", wipefs: unlabelled, err: "holds ext4"},
 		{name: "more than one signature", wipefs: both, err: "holds dos"},
@@ -70,7 +70,7 @@ func TestStoreInspection(t *testing.T) {
 	}
 }
 
-// formatRunner looks at what mkfs would put into the new file system.
+// formatRunner checks the content with which mkfs would populate the file system.
 type formatRunner struct {
 	t *testing.T
 	fakeRunner
@@ -88,7 +88,7 @@ func (f *formatRunner) Run(ctx context.Context, command ...string) (string, erro
 	return f.fakeRunner.Run(ctx, command...)
 }
 
-func TestFormatKeepsItsMarkUntilItIsDone(t *testing.T) {
+func TestFormatKeepsFlagUntilComplete(t *testing.T) {
 	point := filepath.Join(t.TempDir(), "0")
 	run := &formatRunner{t: t}
 	stores := HostStores{Runner: run, Cluster: "5d1c"}
@@ -103,7 +103,7 @@ func TestFormatKeepsItsMarkUntilItIsDone(t *testing.T) {
 	require.Len(t, run.ran, 2)
 }
 
-func TestAMarkThatAPowerCutHasLeftOfAWholeStoreGoes(t *testing.T) {
+func TestStaleFormattingFlagIsRemoved(t *testing.T) {
 	point := filepath.Join(t.TempDir(), "0")
 	require.NoError(t, os.Mkdir(formattingMark(point), 0o755))
 
@@ -118,7 +118,7 @@ func TestAMarkThatAPowerCutHasLeftOfAWholeStoreGoes(t *testing.T) {
 func TestForeignStoreIsRefused(t *testing.T) {
 	point := t.TempDir()
 	stores := HostStores{Cluster: "5d1c"}
-	assert.ErrorContains(t, stores.checkOwner("/dev/vdb", point), "whose chunks")
+	assert.ErrorContains(t, stores.checkOwner("/dev/vdb", point), "cluster ID cannot be read")
 
 	require.NoError(t, os.WriteFile(filepath.Join(point, ownerFile), []byte("other\n"), 0o644))
 	assert.ErrorContains(t, stores.checkOwner("/dev/vdb", point), "ID other")
@@ -127,7 +127,7 @@ func TestForeignStoreIsRefused(t *testing.T) {
 	assert.NoError(t, stores.checkOwner("/dev/vdb", point))
 }
 
-// Needs a file system with attributes, as Go's build machines have.
+// This test needs a file system that supports attributes, as Go's build machines have.
 func TestSyncAttributeIsInherited(t *testing.T) {
 	root := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "00"), 0o755))
@@ -135,7 +135,7 @@ func TestSyncAttributeIsInherited(t *testing.T) {
 
 	err := setSync(root)
 	if err != nil {
-		t.Skipf("no attributes here: %v", err)
+		t.Skipf("file attributes are unavailable: %v", err)
 	}
 
 	later := filepath.Join(root, "01", "later")

@@ -12,10 +12,9 @@ import (
 // fsSyncFlag is FS_SYNC_FL of linux/fs.h.
 const fsSyncFlag = 0x00000008
 
-// setSync gives a directory, and everything in it, the S attribute
-// (FS_SYNC_FL, ioctl_iflags(2)): every write returns when it is on disk, every
-// change of a directory too. New files and directories inherit it, so a store
-// that has it at its root needs no second look.
+// setSync recursively sets the S attribute (FS_SYNC_FL, ioctl_iflags(2)) on a directory, which makes all writes and
+// directory changes synchronous. New files and directories inherit the attribute, so a store whose root has it is not
+// walked again.
 func setSync(root string) error {
 	done, err := hasSync(root)
 	if err != nil || done {
@@ -33,7 +32,7 @@ func setSync(root string) error {
 		return err
 	}
 
-	// Last: it says that everything below has it.
+	// The root comes last, because its attribute implies that everything below it has one.
 	return addSync(root)
 }
 
@@ -46,7 +45,7 @@ func hasSync(path string) (bool, error) {
 
 	flags, err := unix.IoctlGetInt(int(file.Fd()), unix.FS_IOC_GETFLAGS)
 	if err != nil {
-		return false, fmt.Errorf("the file system at %s has no file attributes: %w", path, err)
+		return false, fmt.Errorf("the file system at %s does not support file attributes: %w", path, err)
 	}
 
 	return flags&fsSyncFlag != 0, nil

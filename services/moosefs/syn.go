@@ -15,22 +15,22 @@ import (
 	"antler/api/constants"
 )
 
-// synEvery is how long the kernel waits for an answer to a SYN for the master before it
-// sends the next one. By itself it waits for a second, and who looks for a master that is
-// just being started finds it up to a second late.
-const synEvery = 100 * time.Millisecond
+// synInterval is the retransmission timeout for a SYN to the master. With the kernel's default of one second, a client
+// would find a starting master up to a second late.
+const synInterval = 100 * time.Millisecond
 
-// attemptTime ends a chunkserver's attempt to connect. It begins one with each second in which it has none, and by itself gives
-// up after a little more than a second (masterconn_serve in masterconn.c): then it doesn't look for the master in every
-// other second, and clients are let in only when chunkservers have found it.
+// chunkserverConnectTimeout bounds a chunkserver's connection attempt. A chunkserver starts an attempt at the
+// beginning of each second in which it has none, and its own timeout is slightly more than a second (masterconn_serve
+// in masterconn.c). It would therefore not look for the master in every other second, and clients are admitted only
+// after the chunkservers have connected.
 const attemptTime = 850 * time.Millisecond
 
-// cgroupRoot is the control group that all processes of the host are in.
+// cgroupRoot is the cgroup that contains all processes of the host.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// From struct bpf_sock_ops in linux/bpf.h: where its fields are, the operation that
-// asks for the time until the first SYN is sent again, in ticks of the kernel, and those that tell
-// of a connection that is begun and of one that is made. Addresses and ports are in network byte order, each in 32 bits.
+// Field offsets and operations of struct bpf_sock_ops in linux/bpf.h. opTimeoutInit requests the initial SYN
+// retransmission timeout in kernel ticks. opConnect and opEstablished report that an outgoing connection was started
+// and established. Addresses and ports are in network byte order, each in 32 bits.
 const (
 	sockOp         = 0
 	sockReply      = 4
@@ -41,23 +41,23 @@ const (
 	opEstablished  = 4
 )
 
-// Hasten implements Hastener, by a program of a few instructions that the kernel asks at
-// each connect (BPF_PROG_TYPE_SOCK_OPS, CONFIG_CGROUP_BPF). How long the pauses stay as
-// short as the first one is up to net.ipv4.tcp_syn_linear_timeouts.
+// EnableFastSYN implements FastSYN with a small eBPF program that the kernel runs on each connect
+// (BPF_PROG_TYPE_SOCK_OPS, CONFIG_CGROUP_BPF). net.ipv4.tcp_syn_linear_timeouts determines how many retransmissions
+// use the short timeout before the backoff starts.
 func (HostSockets) Hasten(remote netip.Addr) (io.Closer, error) {
 	return hastenIn(cgroupRoot, remote, masterPorts{
 		first: constants.MasterMetaloggerPort, last: constants.MasterClientPort, chunkservers: constants.MasterChunkserverPort,
 	})
 }
 
-// masterPorts go from first to last; one of them is for chunkservers.
+// masterPorts is the range of the master's ports, and the one in it that chunkservers connect to.
 type masterPorts struct{ first, last, chunkservers uint16 }
 
-// hastenIn does it for the processes in the control group at path.
+// attachFastSYN enables fast SYN retransmission for the processes in the cgroup at path.
 func hastenIn(path string, remote netip.Addr, ports masterPorts) (io.Closer, error) {
-	ticks, err := kernelTicks(synEvery)
+	ticks, err := kernelTicks(synInterval)
 	if err != nil {
-		return nil, fmt.Errorf("hasten connections to %s: %w", remote, err)
+		return nil, fmt.Errorf("enable fast SYN retransmission to %s: %w", remote, err)
 	}
 
 	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
@@ -65,47 +65,47 @@ func hastenIn(path string, remote netip.Addr, ports masterPorts) (io.Closer, err
 		Instructions: hastening(remote, ports, ticks),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("hasten connections to %s: load a program into the kernel: %w", remote, err)
+		return nil, fmt.Errorf("enable fast SYN retransmission to %s: load eBPF program: %w", remote, err)
 	}
-	// The kernel keeps it as long as it is attached.
+	// The kernel keeps the program for as long as it is attached.
 	defer func() { _ = program.Close() }()
 
 	attached, err := link.AttachCgroup(link.CgroupOptions{Path: path, Attach: ebpf.AttachCGroupSockOps, Program: program})
 	if err != nil {
-		return nil, fmt.Errorf("hasten connections to %s: attach the program to %s: %w", remote, path, err)
+		return nil, fmt.Errorf("enable fast SYN retransmission to %s: attach eBPF program to %s: %w", remote, path, err)
 	}
 
 	return attached, nil
 }
 
-// hastening answers what is asked for connections to the ports of remote, and leaves all else
-// as it is.
+// fastSYNProgram returns a program that sets the timeouts of connections to the ports of remote, and leaves all other
+// connections unchanged.
 func hastening(remote netip.Addr, ports masterPorts, ticks int32) asm.Instructions {
-	const asIs, attempt, limit = "as it is", "attempt", "limit"
+	const exit, attempt, limit = "exit", "attempt", "limit"
 
 	ip := remote.As4()
 
 	return asm.Instructions{
 		asm.LoadMem(asm.R2, asm.R1, sockRemoteIPv4, asm.Word),
-		asm.JNE.Imm32(asm.R2, int32(binary.NativeEndian.Uint32(ip[:])), asIs),
+		asm.JNE.Imm32(asm.R2, int32(binary.NativeEndian.Uint32(ip[:])), exit),
 		asm.LoadMem(asm.R2, asm.R1, sockRemotePort, asm.Word),
 		asm.HostTo(asm.BE, asm.R2, asm.Word),
-		asm.JLT.Imm(asm.R2, int32(ports.first), asIs),
-		asm.JGT.Imm(asm.R2, int32(ports.last), asIs),
+		asm.JLT.Imm(asm.R2, int32(ports.first), exit),
+		asm.JGT.Imm(asm.R2, int32(ports.last), exit),
 
 		asm.LoadMem(asm.R4, asm.R1, sockOp, asm.Word),
 		asm.JNE.Imm(asm.R4, opTimeoutInit, attempt),
 		asm.Mov.Imm(asm.R3, ticks),
 		asm.StoreMem(asm.R1, sockReply, asm.R3, asm.Word),
-		asm.Ja.Label(asIs),
+		asm.Ja.Label(exit),
 
-		// An attempt has its time, a connection has none. One that is made just after antlerd has ended keeps it, and is
-		// made anew after its first stall.
-		asm.JNE.Imm(asm.R2, int32(ports.chunkservers), asIs).WithSymbol(attempt),
+		// Set the timeout for the connection attempt, and clear it once the connection is established. A connection
+		// that is established just after antlerd exits keeps the timeout, and reconnects after its first stall.
+		asm.JNE.Imm(asm.R2, int32(ports.chunkservers), exit).WithSymbol(attempt),
 		asm.Mov.Imm(asm.R3, int32(attemptTime.Milliseconds())),
 		asm.JEq.Imm(asm.R4, opConnect, limit),
 		asm.Mov.Imm(asm.R3, 0),
-		asm.JNE.Imm(asm.R4, opEstablished, asIs),
+		asm.JNE.Imm(asm.R4, opEstablished, exit),
 
 		// setsockopt(R1, SOL_TCP, TCP_USER_TIMEOUT, &R3, 4)
 		asm.StoreMem(asm.RFP, -4, asm.R3, asm.Word).WithSymbol(limit),
@@ -116,19 +116,18 @@ func hastening(remote netip.Addr, ports masterPorts, ticks int32) asm.Instructio
 		asm.Mov.Imm(asm.R5, 4),
 		asm.FnSetsockopt.Call(),
 
-		asm.Mov.Imm(asm.R0, 1).WithSymbol(asIs),
+		asm.Mov.Imm(asm.R0, 1).WithSymbol(exit),
 		asm.Return(),
 	}
 }
 
-// kernelTicks is how many of its ticks (CONFIG_HZ) the kernel makes in d. The resolution
-// of its coarse clock is one of them.
+// kernelTicks converts d to kernel ticks (CONFIG_HZ). One tick is the resolution of the coarse clock.
 func kernelTicks(d time.Duration) (int32, error) {
 	var tick unix.Timespec
 
 	err := unix.ClockGetres(unix.CLOCK_MONOTONIC_COARSE, &tick)
 	if err != nil {
-		return 0, fmt.Errorf("ask for the kernel's tick: %w", err)
+		return 0, fmt.Errorf("read the kernel's tick length: %w", err)
 	}
 
 	return int32(max(1, d/time.Duration(max(1, tick.Nano())))), nil

@@ -13,19 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel says how long it waits before it sends the SYN again. It needs root.
-func TestHastenShortensThePauseOfTheMastersPorts(t *testing.T) {
+// This test reads the SYN retransmission timeout from the kernel. It needs root.
+func TestFastSYNShortensTimeoutOnMasterPorts(t *testing.T) {
 	full, other := silentPort(t), silentPort(t)
 	hastened := hasten(t, masterPorts{first: full, last: full})
 
-	assert.Equal(t, synEvery, pause(t, full))
+	assert.Equal(t, synInterval, pause(t, full))
 	assert.Equal(t, time.Second, pause(t, other), "another port")
 
 	require.NoError(t, hastened.Close())
-	assert.Equal(t, time.Second, pause(t, full), "and no longer than it is wanted")
+	assert.Equal(t, time.Second, pause(t, full), "Close must restore the default")
 }
 
-func TestHastenLimitsAChunkserversAttemptAndNotItsConnection(t *testing.T) {
+func TestFastSYNLimitsOnlyChunkserverConnectAttempts(t *testing.T) {
 	limit := func(fd int) time.Duration {
 		ms, err := unix.GetsockoptInt(fd, unix.SOL_TCP, unix.TCP_USER_TIMEOUT)
 		require.NoError(t, err)
@@ -43,16 +43,16 @@ func TestHastenLimitsAChunkserversAttemptAndNotItsConnection(t *testing.T) {
 	// The listener's queue is full now.
 	connect(t, port)
 	assert.Equal(t, attemptTime, limit(connect(t, port)))
-	assert.Zero(t, limit(connect(t, clients)), "a client that gives up sleeps for two seconds")
+	assert.Zero(t, limit(connect(t, clients)), "a client must have no timeout: it would sleep for two seconds after one")
 }
 
-// hasten ports of the loopback address, until the test ends at the latest.
+// enableLoopbackFastSYN enables fast SYN retransmission to loopback ports until the closer is closed or the test ends.
 func hasten(t *testing.T, ports masterPorts) io.Closer {
 	t.Helper()
 
 	hastened, err := hastenIn(allProcesses(t), netip.MustParseAddr("127.0.0.1"), ports)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, ebpf.ErrNotSupported) || errors.Is(err, unix.ENOSYS) {
-		t.Skipf("no programs for the kernel here: %v", err)
+		t.Skipf("eBPF is unavailable: %v", err)
 	}
 
 	require.NoError(t, err)
@@ -61,7 +61,7 @@ func hasten(t *testing.T, ports masterPorts) io.Closer {
 	return hastened
 }
 
-// allProcesses is where their control group is mounted for the test.
+// mountRootCgroup mounts the root cgroup for the test and returns the mount point.
 func allProcesses(t *testing.T) string {
 	t.Helper()
 
@@ -69,7 +69,7 @@ func allProcesses(t *testing.T) string {
 
 	err := unix.Mount("cgroup2", dir, "cgroup2", 0, "")
 	if err != nil {
-		t.Skipf("no control groups here: %v", err)
+		t.Skipf("cgroup2 is unavailable: %v", err)
 	}
 
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(dir, 0)) })
@@ -77,7 +77,7 @@ func allProcesses(t *testing.T) string {
 	return dir
 }
 
-// listeningPort is that of a listener that accepts nobody.
+// listeningPort returns the port of a listener that never calls accept.
 func listeningPort(t *testing.T) uint16 {
 	t.Helper()
 
@@ -91,13 +91,13 @@ func listeningPort(t *testing.T) uint16 {
 	return uint16(bound.(*unix.SockaddrInet4).Port)
 }
 
-// silentPort is one at which nobody answers a SYN: a listener's whose queue is full.
+// silentPort returns a port that ignores SYNs, because its listener's queue is full.
 func silentPort(t *testing.T) uint16 {
 	t.Helper()
 
 	port := listeningPort(t)
 
-	// One more than its length fits in.
+	// The queue holds one connection more than the backlog.
 	for range 2 {
 		connect(t, port)
 	}
@@ -128,7 +128,7 @@ func connect(t *testing.T, port uint16) int {
 	return fd
 }
 
-// pause until the SYN of a new connection is sent again.
+// synTimeout returns the SYN retransmission timeout of a new connection to the port.
 func pause(t *testing.T, port uint16) time.Duration {
 	t.Helper()
 

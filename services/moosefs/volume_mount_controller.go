@@ -13,10 +13,10 @@ import (
 	"antler/api/resources"
 )
 
-// VolumeMountController has a container for each VolumeMountSpec. Like the
-// node-wide mount, one that runs is never restarted for a changed setting.
+// VolumeMountController runs an mfsmount container for each VolumeMountSpec. Like the node-wide mount, a running one
+// is never restarted for a changed setting.
 type VolumeMountController struct {
-	// Dir holds the mount points; config.VolumeMountDir.
+	// Dir holds the mount points: constants.VolumeMountDir.
 	Dir string
 }
 
@@ -59,7 +59,7 @@ func (c *VolumeMountController) Run(ctx context.Context, r controller.Runtime, _
 
 		err = safe.CleanupOutputs[*resources.ContainerSpec](ctx, r)
 		if err != nil {
-			return fmt.Errorf("take back the mounts of volumes: %w", err)
+			return fmt.Errorf("remove unused volume mount containers: %w", err)
 		}
 
 		r.ResetRestartBackoff()
@@ -69,7 +69,7 @@ func (c *VolumeMountController) Run(ctx context.Context, r controller.Runtime, _
 func (c *VolumeMountController) write(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
 	mounts, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
-		return fmt.Errorf("list the mounts of volumes: %w", err)
+		return fmt.Errorf("list volume mounts: %w", err)
 	}
 
 	for mount := range mounts.All() {
@@ -89,9 +89,8 @@ func (c *VolumeMountController) write(ctx context.Context, r controller.Runtime,
 	return nil
 }
 
-// VolumeMountContainer is the name of the container that mounts the volume with
-// this id.
+// VolumeMountContainer returns the name of the container that mounts the volume with this ID.
 func VolumeMountContainer(id string) string { return "mfsvolume-" + id }
 
-// volumeMountPath is where that is, below dir.
+// volumeMountPath returns the volume's mount point below dir.
 func volumeMountPath(dir, id string) string { return filepath.Join(dir, id) }

@@ -11,7 +11,7 @@ import (
 	"antler/api/resources"
 )
 
-// record writes down that a mount is wanted. It is there whole or not at all.
+// writeRecord atomically records that a mount is requested.
 func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) error {
 	content, err := json.Marshal(want)
 	if err != nil {
@@ -25,7 +25,7 @@ func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) err
 
 	path := filepath.Join(m.Records, id)
 
-	// No volume's id begins with a dot.
+	// A volume ID never starts with a dot, so Restore can skip temporary files.
 	begun := filepath.Join(m.Records, "."+id)
 
 	err = os.WriteFile(begun, content, 0o600)
@@ -39,15 +39,15 @@ func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) err
 func (m *VolumeMounts) forget(id string) error {
 	err := os.Remove(filepath.Join(m.Records, id))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("forget the mount of volume %s: %w", id, err)
+		return fmt.Errorf("remove the mount record of volume %s: %w", id, err)
 	}
 
 	return nil
 }
 
-// Restore asks for the mounts that an earlier run of antlerd was asked for. It is
-// called before the controllers run: a container that nobody asks for is stopped.
-// A record that can't be read is an error, and keeps no other from being used.
+// Restore recreates the specs of the mounts that an earlier antlerd recorded. Call it before the controllers start,
+// because they stop every container without a spec. An unreadable record causes an error, but the other records are
+// still restored.
 func (m *VolumeMounts) Restore(ctx context.Context) error {
 	entries, err := os.ReadDir(m.Records)
 	if errors.Is(err, os.ErrNotExist) {
@@ -55,14 +55,14 @@ func (m *VolumeMounts) Restore(ctx context.Context) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("look for mounts of volumes: %w", err)
+		return fmt.Errorf("list volume mount records: %w", err)
 	}
 
 	var all error
 
 	for _, entry := range entries {
 		if entry.Name()[0] == '.' {
-			continue // one that was begun
+			continue // temporary file of an interrupted write
 		}
 
 		err := m.restore(ctx, entry.Name())

@@ -20,33 +20,30 @@ import (
 	"antler/services/volume"
 )
 
-// VolumeMounts are the mounts of single volumes on this node. What is wanted is a
-// VolumeMountSpec, and a record of it in a volatile directory: an antlerd that was
-// restarted goes on with the mounts that it finds, and after a reboot there are
-// none until kubelet stages their volumes again.
+// VolumeMounts manages the per-volume mounts on this node. Each requested mount has a VolumeMountSpec and a record in
+// a volatile directory. A restarted antlerd adopts the recorded mounts. After a reboot there are none until kubelet
+// stages the volumes again.
 type VolumeMounts struct {
 	State state.State
-	// Dir holds the mount points, each called as the volume's id; Records a file
-	// of the same name. They are config.VolumeMountDir and config.VolumeMountRecords.
+	// Dir holds the mount points and Records the record files, each named after the volume ID. They are
+	// constants.VolumeMountDir and constants.VolumeMountRecords.
 	Dir, Records string
-	// Logs is where the containers' logs are; /run is memory, and that of a mount
-	// that is gone goes as well.
+	// Logs holds the container logs. /run is in memory, so a mount's log is removed with the mount.
 	Logs string
-	// Self is the address that this node's sessions have.
+	// Self is the source address of this node's sessions.
 	Self netip.Addr
-	// Sessions asks the master for those it has, and what they show.
+	// Sessions queries the master for its sessions and their root directories.
 	Sessions func(ctx context.Context) ([]protocol.SessionRoot, error)
 	// Verify is volume.VerifyMooseFS.
 	Verify func(root *os.File) error
-	// Release takes back a mount point whose container is gone;
-	// containers.UnshareMountpoint.
+	// Release unmounts and removes a mount point whose container is gone. It is containers.UnshareMountpoint.
 	Release func(path string) error
 
 	calls *volume.Calls
 }
 
-// Deadlines. A container takes seconds to make, and up to a minute where the
-// processor has more to do; kubelet gives a call two, and asks again.
+// Creating a container takes seconds, and up to a minute on a busy CPU. kubelet allows a call two minutes, and then
+// retries.
 const (
 	volumeMountDeadline  = time.Minute
 	volumeMountsStuck    = 16
@@ -54,20 +51,19 @@ const (
 	sessionsCallDeadline = 5 * time.Second
 )
 
-// NewVolumeMounts returns m, ready to be used.
+// NewVolumeMounts returns an initialized copy of m.
 func NewVolumeMounts(m VolumeMounts) *VolumeMounts {
 	m.calls = volume.NewCalls(volumeMountsStuck, volumeCallDeadline)
 
 	return &m
 }
 
-// check refuses what can't be part of a path or of mfsmount's options.
+// checkNames rejects a name or ID that is unsafe in a path or in mfsmount's options.
 func check(name, id string) error {
 	return errors.Join(volume.CheckName(name), volume.CheckName(id))
 }
 
-// Ensure asks for a mount of the volume's data and waits until it is there and a
-// master answers through it.
+// Ensure requests a mount of the volume's data, and waits until it is mounted and the master answers through it.
 func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []string) error {
 	if err := check(name, id); err != nil {
 		return err
@@ -81,19 +77,19 @@ func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []st
 	case state.IsNotFoundError(err):
 		err = m.add(ctx, id, want)
 	case err == nil && (have.TypedSpec().Volume != name || !slices.Equal(have.TypedSpec().Options, options)):
-		return fmt.Errorf("volume %s is mounted here with the options %q, and not %q: stop the pods that use it first: %w",
+		return fmt.Errorf("volume %s is mounted on this node with options %q, not %q: stop the pods that use it first: %w",
 			have.TypedSpec().Volume, have.TypedSpec().Options, options, volume.ErrPrecondition)
 	}
 
 	if err != nil {
-		return fmt.Errorf("ask for a mount of volume %s: %w", name, err)
+		return fmt.Errorf("request a mount of volume %s: %w", name, err)
 	}
 
 	return m.await(ctx, name, id)
 }
 
-// add records what is wanted before it is asked for: a mount that nobody
-// remembers would be stopped under a pod when antlerd is restarted.
+// add writes the record before it creates the spec. A mount without a record would be stopped under its pod when
+// antlerd restarts.
 func (m *VolumeMounts) add(ctx context.Context, id string, want resources.VolumeMountSpecSpec) error {
 	err := m.record(id, want)
 	if err != nil {
@@ -106,12 +102,12 @@ func (m *VolumeMounts) add(ctx context.Context, id string, want resources.Volume
 	return m.State.Create(ctx, res)
 }
 
-// await waits for a mount that lives.
+// await waits until the mount is alive.
 func (m *VolumeMounts) await(ctx context.Context, name, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, volumeMountDeadline)
 	defer cancel()
 
-	last := resources.MountStatusSpec{Path: volumeMountPath(m.Dir, id), Error: "its container is being made"}
+	last := resources.MountStatusSpec{Path: volumeMountPath(m.Dir, id), Error: "its container is being created"}
 
 	_, err := m.State.WatchFor(ctx, resources.NewMountStatus(VolumeMountContainer(id)).Metadata(),
 		state.WithEventTypes(state.Created, state.Updated),
@@ -123,20 +119,18 @@ func (m *VolumeMounts) await(ctx context.Context, name, id string) error {
 			return last.Alive, nil
 		}))
 	if err != nil {
-		return fmt.Errorf("wait for the mount of volume %s at %s: it doesn't answer yet (%s): it is tried again: %w: %w",
+		return fmt.Errorf("wait for the mount of volume %s at %s: not responding yet (%s); retry later: %w: %w",
 			name, last.Path, last.Error, volume.ErrUnavailable, err)
 	}
 
 	return nil
 }
 
-// Open opens the root of the volume's mount, after checking that it is one of
-// MooseFS, that it lives, and that the master shows the volume's data through it.
-// That the data is the volume's own its mark says, which lies above it: the
-// caller has looked at that through the node-wide mount.
+// Open opens the root of the volume's mount. It checks that the mount is a live MooseFS mount, and that the master has
+// its session rooted at the volume's data directory. The marker that ties this directory to the volume is outside the
+// mount; the caller has checked it through the node-wide mount.
 //
-// The number of the root's inode would not tell: mfsmount calls the root of every
-// mount 1, whatever directory it is.
+// The root's inode number cannot serve as a check, because mfsmount reports 1 for the root of every mount.
 func (m *VolumeMounts) Open(ctx context.Context, name, id string) (*os.File, error) {
 	if err := check(name, id); err != nil {
 		return nil, err
@@ -144,10 +138,10 @@ func (m *VolumeMounts) Open(ctx context.Context, name, id string) (*os.File, err
 
 	if _, err := safe.StateGetByID[*resources.VolumeMountSpec](ctx, m.State, id); err != nil {
 		if state.IsNotFoundError(err) {
-			return nil, fmt.Errorf("volume %s has no mount of its own here: stage it first: %w", name, volume.ErrUnavailable)
+			return nil, fmt.Errorf("volume %s has no dedicated mount on this node: stage it first: %w", name, volume.ErrUnavailable)
 		}
 
-		return nil, fmt.Errorf("look for the mount of volume %s: %w", name, err)
+		return nil, fmt.Errorf("look up the mount of volume %s: %w", name, err)
 	}
 
 	path := volumeMountPath(m.Dir, id)
@@ -179,7 +173,7 @@ func (m *VolumeMounts) open(ctx context.Context, path string) (*os.File, error) 
 
 	root := os.NewFile(uintptr(fd), path)
 
-	// Nobody takes what comes too late.
+	// After a timeout the caller no longer takes the file, so close it here.
 	if err := errors.Join(m.Verify(root), ctx.Err()); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -187,14 +181,14 @@ func (m *VolumeMounts) open(ctx context.Context, path string) (*os.File, error) 
 	return root, nil
 }
 
-// shows asks the master whether what is mounted at path is the directory root.
+// checkSessionRoot asks the master whether the mount at path is rooted at the directory root.
 func (m *VolumeMounts) shows(ctx context.Context, path, root string) error {
 	ctx, cancel := context.WithTimeout(ctx, sessionsCallDeadline)
 	defer cancel()
 
 	sessions, err := m.Sessions(ctx)
 	if err != nil {
-		return fmt.Errorf("ask the master what is mounted at %s: %w: %w", path, volume.ErrUnavailable, err)
+		return fmt.Errorf("query the master for the session of the mount at %s: %w: %w", path, volume.ErrUnavailable, err)
 	}
 
 	found := false
@@ -205,21 +199,21 @@ func (m *VolumeMounts) shows(ctx context.Context, path, root string) error {
 		}
 
 		if s.Root != root {
-			return fmt.Errorf("the mount at %s shows %s and not %s: stop the pods that use it: %w", path, s.Root, root, volume.ErrPrecondition)
+			return fmt.Errorf("the mount at %s is rooted at %s, not %s: stop the pods that use it: %w", path, s.Root, root, volume.ErrPrecondition)
 		}
 
 		found = true
 	}
 
 	if !found {
-		return fmt.Errorf("the master knows no session of the mount at %s: try again: %w", path, volume.ErrUnavailable)
+		return fmt.Errorf("the master has no session for the mount at %s: retry later: %w", path, volume.ErrUnavailable)
 	}
 
 	return nil
 }
 
-// Remove ends a volume's mount, if there is one, and returns when nothing is left
-// of it: no container, nothing mounted, no mount point. Nobody may be using it.
+// Remove removes a volume's mount, if there is one. It returns once the container, the mount and the mount point are
+// gone. The mount must not be in use.
 func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 	if err := volume.CheckName(id); err != nil {
 		return err
@@ -230,7 +224,7 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 
 	err := m.State.Destroy(ctx, resources.NewVolumeMountSpec(id).Metadata())
 	if err != nil && !state.IsNotFoundError(err) {
-		return fmt.Errorf("end the mount of volume %s: %w", id, err)
+		return fmt.Errorf("remove the mount of volume %s: %w", id, err)
 	}
 
 	container := VolumeMountContainer(id)
@@ -241,7 +235,7 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 	} {
 		_, err = m.State.WatchFor(ctx, left, state.WithEventTypes(state.Destroyed))
 		if err != nil {
-			return fmt.Errorf("wait for the end of %s: it is tried again: %w: %w", container, volume.ErrUnavailable, err)
+			return fmt.Errorf("wait for %s to stop: retry later: %w: %w", container, volume.ErrUnavailable, err)
 		}
 	}
 
@@ -261,6 +255,6 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 		}
 	}
 
-	// Last: until here the next antlerd has to know of it.
+	// Remove the record last: up to this point, a restarted antlerd must know about the mount.
 	return m.forget(id)
 }

@@ -25,8 +25,8 @@ import (
 
 const someID = "6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11"
 
-// runningContainers are containers that run as soon as they are asked for, and
-// end as soon as they aren't. What they mount is a directory.
+// fakeContainers reports a container as running for as long as its spec exists. It creates a plain directory in place
+// of the mount.
 type runningContainers struct{}
 
 func (runningContainers) Name() string { return "containers.Controller" }
@@ -77,7 +77,7 @@ func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 	}
 }
 
-// mountBench has the mounts of a node whose master shows the sessions.
+// mountFixture is a VolumeMounts with a fake master that returns sessions.
 type mountBench struct {
 	*VolumeMounts
 
@@ -104,14 +104,14 @@ func newMountBench(t *testing.T) (context.Context, *mountBench) {
 	return ctx, b
 }
 
-// session is one of someID's mount.
+// session returns a session for the mount of testVolumeID.
 func (b *mountBench) session(address, root string) protocol.SessionRoot {
 	return protocol.SessionRoot{
 		Session: protocol.Session{Address: netip.MustParseAddr(address), Connected: true, Path: filepath.Join(b.Dir, someID)}, Root: root,
 	}
 }
 
-func TestVolumeMountComesAndGoes(t *testing.T) {
+func TestVolumeMountLifecycle(t *testing.T) {
 	ctx, b := newMountBench(t)
 	options := []string{"mfscachemode=DIRECT", "mfsnoxattrs"}
 
@@ -135,7 +135,7 @@ func TestVolumeMountComesAndGoes(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, root.Close())
 
-	require.ErrorIs(t, b.Ensure(ctx, "db", someID, nil), volume.ErrPrecondition, "its pods have the options that they were started with")
+	require.ErrorIs(t, b.Ensure(ctx, "db", someID, nil), volume.ErrPrecondition, "the options of a running mount must not change")
 	require.ErrorIs(t, b.Ensure(ctx, "other", someID, options), volume.ErrPrecondition)
 
 	require.NoError(t, os.WriteFile(filepath.Join(b.Logs, "mfsvolume-"+someID+".log"), nil, 0o600))
@@ -154,12 +154,11 @@ func TestVolumeMountComesAndGoes(t *testing.T) {
 	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, b.State, "mfsvolume-"+someID)
 }
 
-// A container that was there before antlerd was restarted is asked for again, with
-// the same options; after a reboot there are no records.
+// After a restart of antlerd, a mount is requested again with the same options. After a reboot there are no records.
 func TestVolumeMountsAreRestored(t *testing.T) {
 	ctx, before := newMountBench(t)
 	require.NoError(t, before.Ensure(ctx, "db", someID, []string{"mfscachemode=NO"}))
-	require.NoError(t, os.WriteFile(filepath.Join(before.Records, "."+someID), []byte("{"), 0o600), "one that was begun")
+	require.NoError(t, os.WriteFile(filepath.Join(before.Records, "."+someID), []byte("{"), 0o600), "temporary file of an interrupted write")
 
 	ctx, after := newMountBench(t)
 	after.Records = before.Records
@@ -176,7 +175,7 @@ func TestVolumeMountsAreRestored(t *testing.T) {
 	require.ErrorContains(t, err, "stage it first")
 }
 
-func TestDamagedRecordKeepsNoOther(t *testing.T) {
+func TestRestoreContinuesPastDamagedRecords(t *testing.T) {
 	ctx, b := newMountBench(t)
 	require.NoError(t, os.Mkdir(b.Records, 0o700))
 
@@ -193,8 +192,8 @@ func TestDamagedRecordKeepsNoOther(t *testing.T) {
 	rtestutils.AssertResources(ctx, t, b.State, []resource.ID{someID}, func(*resources.VolumeMountSpec, *assert.Assertions) {})
 }
 
-// The mount has to be what the master shows to this very session.
-func TestVolumeMountIsChecked(t *testing.T) {
+// Open requires that this mount's own session is rooted at the volume's data directory.
+func TestOpenChecksSessionRoot(t *testing.T) {
 	ctx, b := newMountBench(t)
 	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
 
@@ -208,15 +207,15 @@ func TestVolumeMountIsChecked(t *testing.T) {
 		verify   error
 		want     error
 	}{
-		"no session":               {want: volume.ErrUnavailable},
-		"not connected":            {sessions: []protocol.SessionRoot{gone}, want: volume.ErrUnavailable},
-		"of another node":          {sessions: []protocol.SessionRoot{elsewhere}, want: volume.ErrUnavailable},
-		"of another mount":         {sessions: []protocol.SessionRoot{another}, want: volume.ErrUnavailable},
-		"another volume":           {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/volumes/dc/data")}, want: volume.ErrPrecondition},
-		"all of MooseFS":           {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/")}, want: volume.ErrPrecondition},
-		"deleted":                  {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/volumes/.archive/db/data")}, want: volume.ErrPrecondition},
-		"not mounted":              {sessions: b.sessions, verify: volume.ErrUnavailable, want: volume.ErrUnavailable},
-		"the session and an older": {sessions: append([]protocol.SessionRoot{gone, elsewhere}, b.sessions...)},
+		"no session":                 {want: volume.ErrUnavailable},
+		"not connected":              {sessions: []protocol.SessionRoot{gone}, want: volume.ErrUnavailable},
+		"session of another node":    {sessions: []protocol.SessionRoot{elsewhere}, want: volume.ErrUnavailable},
+		"session of another mount":   {sessions: []protocol.SessionRoot{another}, want: volume.ErrUnavailable},
+		"another volume":             {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/volumes/dc/data")}, want: volume.ErrPrecondition},
+		"MooseFS root":               {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/")}, want: volume.ErrPrecondition},
+		"deleted":                    {sessions: []protocol.SessionRoot{b.session("10.0.0.1", "/volumes/.archive/db/data")}, want: volume.ErrPrecondition},
+		"not mounted":                {sessions: b.sessions, verify: volume.ErrUnavailable, want: volume.ErrUnavailable},
+		"valid session among others": {sessions: append([]protocol.SessionRoot{gone, elsewhere}, b.sessions...)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checked := *b
@@ -239,12 +238,12 @@ func TestVolumeMountIsChecked(t *testing.T) {
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 }
 
-// A link where the mount point belongs leads nowhere.
-func TestLinkAtAVolumesMountPoint(t *testing.T) {
+// Open does not follow a symlink at the mount point.
+func TestOpenRejectsSymlinkAtMountPoint(t *testing.T) {
 	ctx, b := newMountBench(t)
 	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
 
-	// In one step: the controller makes a directory that is missing.
+	// Swap atomically, because the fake container controller recreates a missing directory.
 	link := filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink(t.TempDir(), link))
 	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, link, unix.AT_FDCWD, filepath.Join(b.Dir, someID), unix.RENAME_EXCHANGE))
@@ -253,9 +252,8 @@ func TestLinkAtAVolumesMountPoint(t *testing.T) {
 	require.ErrorIs(t, err, volume.ErrPrecondition)
 }
 
-// Neither a name nor an id becomes more than one component of a path, or another
-// line of mfsmount's configuration.
-func TestVolumeMountsDontEscape(t *testing.T) {
+// A name or ID must not expand to several path components, or to another line of mfsmount's configuration.
+func TestVolumeMountsRejectUnsafeNames(t *testing.T) {
 	ctx, b := newMountBench(t)
 
 	for _, evil := range []string{
@@ -276,8 +274,8 @@ func TestVolumeMountsDontEscape(t *testing.T) {
 	require.NoDirExists(t, b.Dir)
 }
 
-// What is still mounted keeps the record: the next antlerd must know of it.
-func TestFailedRemovalIsNotForgotten(t *testing.T) {
+// The record stays while the volume is still mounted, so that a restarted antlerd knows about it.
+func TestFailedRemovalKeepsRecord(t *testing.T) {
 	ctx, b := newMountBench(t)
 	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
 
@@ -290,8 +288,8 @@ func TestFailedRemovalIsNotForgotten(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(b.Records, someID))
 }
 
-// Every wait has an end, and says what it waits for.
-func TestVolumeMountThatDoesNotCome(t *testing.T) {
+// Waiting for a mount to appear or disappear times out with ErrUnavailable.
+func TestVolumeMountWaitsTimeOut(t *testing.T) {
 	ctx, st := startControllers(t)
 	m := NewVolumeMounts(VolumeMounts{State: st, Dir: t.TempDir(), Records: t.TempDir()})
 

@@ -1,10 +1,9 @@
-// Package sockdiag ends TCP connections of other processes through the kernel's sock_diag
-// interface (SOCK_DESTROY, CONFIG_INET_DIAG_DESTROY; module tcp_diag).
+// Package sockdiag aborts TCP connections of other processes through the kernel's sock_diag interface (SOCK_DESTROY,
+// CONFIG_INET_DIAG_DESTROY; module tcp_diag).
 //
-// netlink.SocketDestroy must not be used for that. It names a socket by addresses and ports alone,
-// and the kernel looks those up as it does for a packet: where the connection has ended since it
-// was listed, it finds the socket that listens on the port, and destroys that. A server that has
-// lost it runs on and accepts nobody ever again.
+// Do not use netlink.SocketDestroy for this. It identifies a socket only by addresses and ports, which the kernel
+// looks up as it would for a packet. If the connection has closed since it was listed, the lookup finds the listening
+// socket on that port and destroys it. The server then keeps running, but never accepts another connection.
 package sockdiag
 
 import (
@@ -17,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Destroy ends a connection over IPv4 that netlink.SocketDiagTCP or SocketDiagTCPInfo has listed, and
-// no other: its owner gets ECONNABORTED, its peer RST. It reports whether it did. One that has ended
-// meanwhile is no error; nor is a socket that listens, which is left alone.
+// Destroy aborts exactly the given IPv4 connection, as listed by netlink.SocketDiagTCP or SocketDiagTCPInfo. Its owner
+// gets ECONNABORTED and its peer receives RST. Destroy reports whether it aborted the connection. For a connection
+// that has already closed, and for a listening socket, it does nothing and returns no error.
 func Destroy(listed *netlink.Socket) (bool, error) {
 	if listed.State == netlink.TCP_LISTEN {
 		return false, nil
@@ -37,12 +36,11 @@ func Destroy(listed *netlink.Socket) (bool, error) {
 	case errors.Is(err, unix.ENOENT):
 		return false, nil
 	default:
-		return false, fmt.Errorf("end connection %s:%d to %s:%d: %w", id.Source, id.SourcePort, id.Destination, id.DestinationPort, err)
+		return false, fmt.Errorf("abort connection %s:%d to %s:%d: %w", id.Source, id.SourcePort, id.Destination, id.DestinationPort, err)
 	}
 }
 
-// request is struct inet_diag_req_v2 of linux/inet_diag.h. Its cookie is the kernel's number for the
-// socket, which no other one gets.
+// request encodes struct inet_diag_req_v2 of linux/inet_diag.h. The cookie is the kernel's unique ID for the socket.
 func request(id netlink.SocketID) []byte {
 	var source, destination [16]byte
 
@@ -50,7 +48,7 @@ func request(id netlink.SocketID) []byte {
 	copy(destination[:], id.Destination.To4())
 
 	out := []byte{unix.AF_INET, unix.IPPROTO_TCP, 0, 0}
-	out = binary.NativeEndian.AppendUint32(out, 0) // states, which count in a list only
+	out = binary.NativeEndian.AppendUint32(out, 0) // idiag_states, used only for dumps
 	out = binary.BigEndian.AppendUint16(out, id.SourcePort)
 	out = binary.BigEndian.AppendUint16(out, id.DestinationPort)
 	out = append(out, source[:]...)

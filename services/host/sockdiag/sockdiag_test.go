@@ -13,7 +13,7 @@ import (
 	"antler/services/host/sockdiag"
 )
 
-func TestAConnectionIsEnded(t *testing.T) {
+func TestDestroyAbortsConnection(t *testing.T) {
 	server := listen(t)
 	accepted := connect(t, server)
 
@@ -24,22 +24,22 @@ func TestAConnectionIsEnded(t *testing.T) {
 	connect(t, server)
 }
 
-func TestAConnectionThatHasEndedDoesNotTakeItsServerAlong(t *testing.T) {
+func TestDestroyOfClosedConnectionKeepsListener(t *testing.T) {
 	server := listen(t)
 	accepted := connect(t, server)
 	connection := listed(t, server, netlink.TCP_ESTABLISHED)
 
-	// With RST nothing is left of it.
+	// Closing with RST leaves no socket behind.
 	require.NoError(t, accepted.SetLinger(0))
 	require.NoError(t, accepted.Close())
 
-	ended := destroy(t, connection)
+	aborted := destroy(t, connection)
 
 	connect(t, server)
-	require.False(t, ended)
+	require.False(t, aborted)
 }
 
-func TestWhatListensIsLeftAlone(t *testing.T) {
+func TestDestroySkipsListener(t *testing.T) {
 	server := listen(t)
 
 	require.False(t, destroy(t, listed(t, server, netlink.TCP_LISTEN)))
@@ -49,7 +49,7 @@ func TestWhatListensIsLeftAlone(t *testing.T) {
 func listen(t *testing.T) *net.TCPListener {
 	t.Helper()
 
-	// As MooseFS does. Go's default is MPTCP, whose listeners the kernel never destroys.
+	// Use plain TCP, as MooseFS does. Go defaults to MPTCP, whose listeners the kernel never destroys.
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false)
 
@@ -60,12 +60,12 @@ func listen(t *testing.T) *net.TCPListener {
 	return server.(*net.TCPListener)
 }
 
-// connect returns the server's end.
+// connect opens a connection and returns the server's end.
 func connect(t *testing.T, server *net.TCPListener) *net.TCPConn {
 	t.Helper()
 
 	client, err := net.DialTCP("tcp4", nil, server.Addr().(*net.TCPAddr))
-	require.NoError(t, err, "the server listens")
+	require.NoError(t, err, "the server must still be listening")
 	t.Cleanup(func() { _ = client.Close() })
 
 	accepted, err := server.AcceptTCP()
@@ -75,20 +75,20 @@ func connect(t *testing.T, server *net.TCPListener) *net.TCPConn {
 	return accepted
 }
 
-// listed is the server's socket that is in the state.
+// listed returns the server's socket that is in the given state.
 func listed(t *testing.T, server *net.TCPListener, state uint8) *netlink.Socket {
 	t.Helper()
 
 	all, err := netlink.SocketDiagTCP(unix.AF_INET)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		t.Skipf("no sock_diag here: %v", err)
+		t.Skipf("sock_diag is unavailable: %v", err)
 	}
 
 	at := server.Addr().(*net.TCPAddr)
 	i := slices.IndexFunc(all, func(s *netlink.Socket) bool {
 		return s.State == state && s.ID.Source.Equal(at.IP) && int(s.ID.SourcePort) == at.Port
 	})
-	require.GreaterOrEqual(t, i, 0, "the kernel lists it")
+	require.GreaterOrEqual(t, i, 0, "socket not listed by the kernel")
 
 	return all[i]
 }
@@ -96,12 +96,12 @@ func listed(t *testing.T, server *net.TCPListener, state uint8) *netlink.Socket 
 func destroy(t *testing.T, socket *netlink.Socket) bool {
 	t.Helper()
 
-	ended, err := sockdiag.Destroy(socket)
+	aborted, err := sockdiag.Destroy(socket)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
-		t.Skipf("no SOCK_DESTROY here: %v", err)
+		t.Skipf("SOCK_DESTROY is unavailable: %v", err)
 	}
 
 	require.NoError(t, err)
 
-	return ended
+	return aborted
 }
