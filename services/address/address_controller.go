@@ -20,25 +20,25 @@ import (
 // Network is the part of the node's network stack that the floating address needs.
 type Network interface {
 	// FindLink returns the interface that has addr, or whose network contains it.
-	Home(addr netip.Addr) (link string, err error)
+	FindLink(addr netip.Addr) (link string, err error)
 	// Add adds addr to the interface whose network contains it and returns the interface's name. It is idempotent. It
 	// returns an error if the lease has expired.
 	Add(addr netip.Addr) (link string, err error)
 	// Remove aborts the connections on addr and removes it from any interface that has it. It is idempotent.
 	Remove(addr netip.Addr) error
 	// Managed returns the addresses that were added by this antlerd or an earlier one.
-	Leftovers() ([]netip.Addr, error)
+	Managed() ([]netip.Addr, error)
 	// NewAnnouncer prepares to announce addr on a link. Until the announcer is closed, claimed is called from another
 	// goroutine with the MAC address of any other host that claims addr.
-	Join(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Segment, error)
+	NewAnnouncer(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Announcer, error)
 	// NodeByMAC returns the IP address of the cluster node that has the MAC address.
-	Node(hardware net.HardwareAddr) (netip.Addr, bool)
+	NodeByMAC(mac net.HardwareAddr) (netip.Addr, bool)
 	// Watch returns a channel that is notified of changes to addresses and interfaces until ctx is done.
 	Watch(ctx context.Context) <-chan struct{}
 }
 
 // Announcer announces one address on one network segment.
-type Segment interface {
+type Announcer interface {
 	// Announce updates the caches of all neighbors, and probes for another host with the same address.
 	Announce() error
 	// Close stops listening for conflicting claims.
@@ -46,34 +46,34 @@ type Segment interface {
 }
 
 // Timing holds the intervals of the address controller. None of them is part of the safety argument.
-type Times struct {
+type Timing struct {
 	// Announce lists the times of the first announcements, counted from when the address was added. After the last
 	// one, the address is announced every Repeat. Each announcement, like each change notification from the kernel,
 	// also checks that the address is still present.
 	Announce []time.Duration
 	Repeat   time.Duration
 	// Retry is the delay before a failed operation is retried.
-	Again time.Duration
+	Retry time.Duration
 	// StartupGrace is how long an address left by an earlier antlerd may stay while this one determines whether the
 	// node is still active.
-	Leftover time.Duration
+	StartupGrace time.Duration
 	// ConflictExpiry is how long a conflict is reported after the last conflicting claim. During that time,
 	// announcements (which also probe for the other host) are sent every ConflictProbe. Defend is the minimum interval
 	// between two answers to a claim.
-	Claim, Contest, Defend time.Duration
+	ConflictExpiry, ConflictProbe, Defend time.Duration
 }
 
 // DefaultTiming returns the production intervals. They give four announcements in the first two seconds, which is a
 // client's retry interval.
-func DefaultTimes() Times {
-	return Times{
-		Announce: []time.Duration{0, 100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second},
-		Repeat:   30 * time.Second,
-		Again:    2 * time.Second,
-		Leftover: 5 * time.Second,
-		Claim:    15 * time.Second,
-		Contest:  5 * time.Second,
-		Defend:   time.Second,
+func DefaultTiming() Timing {
+	return Timing{
+		Announce:       []time.Duration{0, 100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second},
+		Repeat:         30 * time.Second,
+		Retry:          2 * time.Second,
+		StartupGrace:   5 * time.Second,
+		ConflictExpiry: 15 * time.Second,
+		ConflictProbe:  5 * time.Second,
+		Defend:         time.Second,
 	}
 }
 
@@ -81,7 +81,7 @@ func DefaultTimes() Times {
 type Controller struct {
 	Network Network
 	Events  events.Emitter
-	Times   Times
+	Timing  Timing
 }
 
 // Name implements controller.Controller.
@@ -99,8 +99,8 @@ func (*Controller) Outputs() []controller.Output {
 
 // Run implements controller.Controller.
 func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	held := newHolding(c, logger)
-	defer held.leave()
+	held := newAssignments(c, logger)
+	defer held.untrackAll()
 
 	// ctx outlives this run of the controller: it is canceled only when the runtime stops.
 	watching, cancel := context.WithCancel(ctx)
@@ -110,7 +110,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 
 	started := time.Now()
 
-	timer := time.NewTimer(c.Times.Leftover)
+	timer := time.NewTimer(c.Timing.StartupGrace)
 	defer timer.Stop()
 
 	for {
@@ -119,7 +119,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 			return nil
 		case <-r.EventCh():
 		case claim := <-held.claims:
-			held.hear(claim)
+			held.handleClaim(claim)
 		case <-changed:
 		case <-timer.C:
 		}
@@ -129,7 +129,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 			return err
 		}
 
-		wait := c.Times.Leftover - time.Since(started)
+		wait := c.Timing.StartupGrace - time.Since(started)
 
 		switch {
 		case known && spec.Hold:
@@ -139,7 +139,7 @@ func (c *Controller) Run(ctx context.Context, r controller.Runtime, logger *zap.
 			held.release(spec)
 
 			if spec.Candidate {
-				held.standBy(spec)
+				held.checkStandby(spec)
 			}
 
 			wait = held.next()
@@ -165,7 +165,7 @@ func readSpec(ctx context.Context, r controller.Reader) (resources.AddressSpecSp
 }
 
 // report writes AddressStatus.
-func (c *Controller) report(ctx context.Context, r controller.Writer, held *holding) error {
+func (c *Controller) report(ctx context.Context, r controller.Writer, held *assignments) error {
 	err := safe.WriterModify(ctx, r, resources.NewAddressStatus(), func(status *resources.AddressStatus) error {
 		*status.TypedSpec() = held.status()
 

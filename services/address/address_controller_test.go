@@ -23,39 +23,39 @@ import (
 
 // fakeNetwork is a node with one interface.
 type fakeNetwork struct {
-	mu        sync.Mutex
-	addresses []netip.Addr
-	broken    error
-	homeless  error
-	claimed   func(net.HardwareAddr)
+	mu          sync.Mutex
+	addresses   []netip.Addr
+	err         error
+	findLinkErr error
+	claimed     func(net.HardwareAddr)
 	// announced holds the times of the announcements.
-	announced []time.Time
-	joined    int
-	changed   chan struct{}
+	announced  []time.Time
+	announcers int
+	changed    chan struct{}
 }
 
 func (n *fakeNetwork) Watch(context.Context) <-chan struct{} { return n.changed }
 
-func (n *fakeNetwork) Node(hardware net.HardwareAddr) (netip.Addr, bool) {
-	return netip.MustParseAddr("10.77.0.12"), hardware[5] == 12
+func (n *fakeNetwork) NodeByMAC(mac net.HardwareAddr) (netip.Addr, bool) {
+	return netip.MustParseAddr("10.77.0.12"), mac[5] == 12
 }
 
 func (n *fakeNetwork) Add(addr netip.Addr) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if n.broken == nil && !slices.Contains(n.addresses, addr) {
+	if n.err == nil && !slices.Contains(n.addresses, addr) {
 		n.addresses = append(n.addresses, addr)
 	}
 
-	return "eth0", n.broken
+	return "eth0", n.err
 }
 
-func (n *fakeNetwork) Home(netip.Addr) (string, error) {
+func (n *fakeNetwork) FindLink(netip.Addr) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	return "eth0", n.homeless
+	return "eth0", n.findLinkErr
 }
 
 func (n *fakeNetwork) Remove(addr netip.Addr) error {
@@ -64,17 +64,17 @@ func (n *fakeNetwork) Remove(addr netip.Addr) error {
 
 	n.addresses = slices.DeleteFunc(n.addresses, func(a netip.Addr) bool { return a == addr })
 
-	return n.broken
+	return n.err
 }
 
-func (n *fakeNetwork) Leftovers() ([]netip.Addr, error) { return n.have(), nil }
+func (n *fakeNetwork) Managed() ([]netip.Addr, error) { return n.assigned(), nil }
 
-func (n *fakeNetwork) Join(_ string, _ netip.Addr, claimed func(net.HardwareAddr)) (Segment, error) {
+func (n *fakeNetwork) NewAnnouncer(_ string, _ netip.Addr, claimed func(net.HardwareAddr)) (Announcer, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
 	n.claimed = claimed
-	n.joined++
+	n.announcers++
 
 	return n, nil
 }
@@ -92,12 +92,12 @@ func (n *fakeNetwork) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	n.joined--
+	n.announcers--
 
 	return nil
 }
 
-func (n *fakeNetwork) have() []netip.Addr {
+func (n *fakeNetwork) assigned() []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -105,7 +105,7 @@ func (n *fakeNetwork) have() []netip.Addr {
 }
 
 // announcedSince returns the times of the announcements, relative to start.
-func (n *fakeNetwork) since(start time.Time) []time.Duration {
+func (n *fakeNetwork) announcedSince(start time.Time) []time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -125,19 +125,19 @@ func (n *fakeNetwork) set(change func()) {
 }
 
 // eventRecorder records emitted events.
-type journal struct {
+type eventRecorder struct {
 	mu    sync.Mutex
 	kinds []string
 }
 
-func (j *journal) Emit(kind events.Kind, epoch uint64, _ string) {
+func (j *eventRecorder) Emit(kind events.Kind, epoch uint64, _ string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
 	j.kinds = append(j.kinds, fmt.Sprintf("%s@%d", kind, epoch))
 }
 
-func (j *journal) have() []string {
+func (j *eventRecorder) recorded() []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
@@ -145,23 +145,23 @@ func (j *journal) have() []string {
 }
 
 // fixture runs a Controller on a fake network. Use it inside a synctest bubble.
-type bench struct {
+type fixture struct {
 	network *fakeNetwork
-	journal *journal
+	events  *eventRecorder
 	ctx     context.Context
 	state   state.State
 }
 
-func newBench(t *testing.T, leftovers ...netip.Addr) *bench {
+func newFixture(t *testing.T, leftovers ...netip.Addr) *fixture {
 	t.Helper()
 
-	b := &bench{network: &fakeNetwork{addresses: leftovers, changed: make(chan struct{}, 1)}, journal: &journal{}}
-	b.ctx, b.state = engine(t, &Controller{Network: b.network, Events: b.journal, Times: DefaultTimes()})
+	b := &fixture{network: &fakeNetwork{addresses: leftovers, changed: make(chan struct{}, 1)}, events: &eventRecorder{}}
+	b.ctx, b.state = startControllers(t, &Controller{Network: b.network, Events: b.events, Timing: DefaultTiming()})
 
 	return b
 }
 
-func (b *bench) decide(t *testing.T, hold bool, epoch uint64) {
+func (b *fixture) setSpec(t *testing.T, hold bool, epoch uint64) {
 	t.Helper()
 
 	spec := resources.NewAddressSpec()
@@ -177,7 +177,7 @@ func (b *bench) decide(t *testing.T, hold bool, epoch uint64) {
 	require.NoError(t, err)
 }
 
-func (b *bench) expect(t *testing.T, assertion func(*resources.AddressStatusSpec, *assert.Assertions)) {
+func (b *fixture) expect(t *testing.T, assertion func(*resources.AddressStatusSpec, *assert.Assertions)) {
 	t.Helper()
 
 	rtestutils.AssertResource(b.ctx, t, b.state, resources.AddressStatusID, func(r *resources.AddressStatus, a *assert.Assertions) {
@@ -188,15 +188,15 @@ func (b *bench) expect(t *testing.T, assertion func(*resources.AddressStatusSpec
 // A standby reports a missing network before a failover needs it, and clears the error when the network appears.
 func TestStandbyReportsMissingNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
-		b.network.set(func() { b.network.homeless = errors.New("outside every local network") })
+		b := newFixture(t)
+		b.network.set(func() { b.network.findLinkErr = errors.New("outside every local network") })
 
-		b.decide(t, false, 4)
+		b.setSpec(t, false, 4)
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Equal("outside every local network", s.Error)
 		})
 
-		b.network.set(func() { b.network.homeless = nil })
+		b.network.set(func() { b.network.findLinkErr = nil })
 		b.network.changed <- struct{}{}
 		synctest.Wait()
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
@@ -205,12 +205,12 @@ func TestStandbyReportsMissingNetwork(t *testing.T) {
 
 func TestAddressIsAddedAnnouncedAndRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
+		b := newFixture(t)
 		start := time.Now()
 
-		b.decide(t, true, 4)
+		b.setSpec(t, true, 4)
 		synctest.Wait()
-		require.Equal(t, []netip.Addr{floating4}, b.network.have())
+		require.Equal(t, []netip.Addr{floating4}, b.network.assigned())
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Equal(resources.AddressStatusSpec{Held: []string{"10.77.0.100"}, Interface: "eth0", Epoch: 4, Announced: true}, *s)
 		})
@@ -219,40 +219,40 @@ func TestAddressIsAddedAnnouncedAndRemoved(t *testing.T) {
 		synctest.Wait()
 
 		const ms = time.Millisecond
-		require.Equal(t, []time.Duration{0, 100 * ms, 500 * ms, 2000 * ms, 32000 * ms, 62000 * ms}, b.network.since(start))
+		require.Equal(t, []time.Duration{0, 100 * ms, 500 * ms, 2000 * ms, 32000 * ms, 62000 * ms}, b.network.announcedSince(start))
 
-		b.decide(t, false, 4)
+		b.setSpec(t, false, 4)
 		synctest.Wait()
-		require.Empty(t, b.network.have(), "the address must be removed immediately")
-		require.Zero(t, b.network.joined)
+		require.Empty(t, b.network.assigned(), "the address must be removed immediately")
+		require.Zero(t, b.network.announcers)
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
-		require.Equal(t, []string{"address.added@4", "address.announced@4", "address.removed@4"}, b.journal.have())
+		require.Equal(t, []string{"address.added@4", "address.announced@4", "address.removed@4"}, b.events.recorded())
 	})
 }
 
 func TestLostAddressIsRestoredOnNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
-		b.decide(t, true, 1)
+		b := newFixture(t)
+		b.setSpec(t, true, 1)
 		synctest.Wait()
 
 		b.network.set(func() { b.network.addresses = nil })
 		b.network.changed <- struct{}{}
 		synctest.Wait()
-		require.Equal(t, []netip.Addr{floating4}, b.network.have())
+		require.Equal(t, []netip.Addr{floating4}, b.network.assigned())
 	})
 }
 
 func TestLostAddressIsRestoredWithoutNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
-		b.decide(t, true, 1)
+		b := newFixture(t)
+		b.setSpec(t, true, 1)
 		synctest.Wait()
 
 		b.network.set(func() { b.network.addresses = nil })
-		time.Sleep(DefaultTimes().Repeat)
+		time.Sleep(DefaultTiming().Repeat)
 		synctest.Wait()
-		require.Equal(t, []netip.Addr{floating4}, b.network.have())
+		require.Equal(t, []netip.Addr{floating4}, b.network.assigned())
 	})
 }
 
@@ -260,22 +260,22 @@ func TestLeftoverAddressStaysUntilDecided(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		// decide runs after antlerd has started and found the address in place.
-		decide func(*testing.T, *bench)
+		decide func(*testing.T, *fixture)
 		after  time.Duration
 		stays  bool
 	}{
-		{"undecided within the grace period", func(*testing.T, *bench) {}, time.Second, true},
-		{"undecided after the grace period", func(*testing.T, *bench) {}, 2 * DefaultTimes().Leftover, false},
-		{"this node is still the holder", func(t *testing.T, b *bench) { b.decide(t, true, 2) }, 2 * DefaultTimes().Leftover, true},
-		{"another node is the holder", func(t *testing.T, b *bench) { b.decide(t, false, 3) }, 0, false},
+		{"undecided within the grace period", func(*testing.T, *fixture) {}, time.Second, true},
+		{"undecided after the grace period", func(*testing.T, *fixture) {}, 2 * DefaultTiming().StartupGrace, false},
+		{"this node is still the holder", func(t *testing.T, b *fixture) { b.setSpec(t, true, 2) }, 2 * DefaultTiming().StartupGrace, true},
+		{"another node is the holder", func(t *testing.T, b *fixture) { b.setSpec(t, false, 3) }, 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, floating4)
+				b := newFixture(t, floating4)
 				c.decide(t, b)
 				time.Sleep(c.after)
 				synctest.Wait()
-				require.Equal(t, c.stays, slices.Contains(b.network.have(), floating4))
+				require.Equal(t, c.stays, slices.Contains(b.network.assigned(), floating4))
 			})
 		})
 	}
@@ -283,18 +283,18 @@ func TestLeftoverAddressStaysUntilDecided(t *testing.T) {
 
 func TestLeftoverAddressFromOldConfigIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, netip.MustParseAddr("10.77.0.200"))
-		b.decide(t, false, 1)
+		b := newFixture(t, netip.MustParseAddr("10.77.0.200"))
+		b.setSpec(t, false, 1)
 		synctest.Wait()
-		require.Empty(t, b.network.have())
+		require.Empty(t, b.network.assigned())
 	})
 }
 
 func TestConflictIsReportedDefendedAndExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
+		b := newFixture(t)
 		start := time.Now()
-		b.decide(t, true, 1)
+		b.setSpec(t, true, 1)
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
 
@@ -304,16 +304,16 @@ func TestConflictIsReportedDefendedAndExpires(t *testing.T) {
 			a.Contains(s.Error, "02:00:00:00:00:09 also claims floating address 10.77.0.100")
 			a.Equal([]string{"10.77.0.100"}, s.Held, "the lease holder keeps the address")
 		})
-		require.Equal(t, 3*time.Second, b.network.since(start)[4], "the first claim must be answered immediately")
+		require.Equal(t, 3*time.Second, b.network.announcedSince(start)[4], "the first claim must be answered immediately")
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		synctest.Wait()
-		require.Len(t, b.network.since(start), 5, "answers must be rate-limited")
-		require.Contains(t, b.journal.have(), "address.conflict@1")
+		require.Len(t, b.network.announcedSince(start), 5, "answers must be rate-limited")
+		require.Contains(t, b.events.recorded(), "address.conflict@1")
 
-		time.Sleep(DefaultTimes().Claim + DefaultTimes().Contest)
+		time.Sleep(DefaultTiming().ConflictExpiry + DefaultTiming().ConflictProbe)
 		synctest.Wait()
-		require.Greater(t, len(b.network.since(start)), 5, "the controller must probe for the other host during the conflict")
+		require.Greater(t, len(b.network.announcedSince(start)), 5, "the controller must probe for the other host during the conflict")
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Error) })
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 12})
@@ -323,41 +323,41 @@ func TestConflictIsReportedDefendedAndExpires(t *testing.T) {
 		})
 
 		// After antlerd has stalled, the other node may be the rightful holder, so the claim is not answered.
-		time.Sleep(DefaultTimes().Defend)
-		b.network.set(func() { b.network.broken = errors.New("lease expired") })
+		time.Sleep(DefaultTiming().Defend)
+		b.network.set(func() { b.network.err = errors.New("lease expired") })
 
-		answered := len(b.network.since(start))
+		answered := len(b.network.announcedSince(start))
 
 		b.network.claimed(net.HardwareAddr{2, 0, 0, 0, 0, 12})
 		synctest.Wait()
-		require.Len(t, b.network.since(start), answered)
+		require.Len(t, b.network.announcedSince(start), answered)
 	})
 }
 
 func TestFailureIsReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
-		b.network.set(func() { b.network.broken = errors.New("no such network") })
-		b.decide(t, true, 1)
+		b := newFixture(t)
+		b.network.set(func() { b.network.err = errors.New("no such network") })
+		b.setSpec(t, true, 1)
 		synctest.Wait()
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) {
 			a.Empty(s.Held)
 			a.Equal("no such network", s.Error)
 		})
 
-		b.network.set(func() { b.network.broken = nil })
-		time.Sleep(DefaultTimes().Again)
+		b.network.set(func() { b.network.err = nil })
+		time.Sleep(DefaultTiming().Retry)
 		synctest.Wait()
-		require.Equal(t, []netip.Addr{floating4}, b.network.have(), "the address must be added after one retry interval")
+		require.Equal(t, []netip.Addr{floating4}, b.network.assigned(), "the address must be added after one retry interval")
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.True(s.Announced); a.Empty(s.Error) })
 
-		b.network.set(func() { b.network.broken = errors.New("busy") })
-		b.decide(t, false, 1)
+		b.network.set(func() { b.network.err = errors.New("busy") })
+		b.setSpec(t, false, 1)
 		synctest.Wait()
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Contains(s.Error, "busy") })
 
-		b.network.set(func() { b.network.broken = nil })
-		time.Sleep(DefaultTimes().Again)
+		b.network.set(func() { b.network.err = nil })
+		time.Sleep(DefaultTiming().Retry)
 		synctest.Wait()
 		b.expect(t, func(s *resources.AddressStatusSpec, a *assert.Assertions) { a.Empty(s.Held); a.Empty(s.Error) })
 	})
@@ -368,13 +368,13 @@ func TestShutdownKeepsAddress(t *testing.T) {
 
 	t.Run("run", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			network = b.network
-			b.decide(t, true, 1)
+			b.setSpec(t, true, 1)
 			synctest.Wait()
 		})
 	})
 
-	require.Equal(t, []netip.Addr{floating4}, network.have())
-	require.Zero(t, network.joined, "all announcers must be closed")
+	require.Equal(t, []netip.Addr{floating4}, network.assigned())
+	require.Zero(t, network.announcers, "all announcers must be closed")
 }

@@ -20,13 +20,13 @@ const (
 )
 
 // arpAnnouncer announces an IPv4 address.
-type arpSegment struct {
-	*hearing
+type arpAnnouncer struct {
+	*claimListener
 	ifi  *net.Interface
 	addr netip.Addr
 }
 
-func joinARP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*arpSegment, error) {
+func newARPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*arpAnnouncer, error) {
 	ip := addr.As4()
 	// Match every request or reply whose sender is addr. The sender of a probe is 0.0.0.0.
 	filter := []bpf.Instruction{
@@ -36,12 +36,12 @@ func joinARP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)
 		bpf.RetConstant{Val: 0},
 	}
 
-	l, err := hear(ifi, unix.ETH_P_ARP, filter, arpClaim, claimed)
+	l, err := listenForClaims(ifi, unix.ETH_P_ARP, filter, arpClaim, claimed)
 	if err != nil {
 		return nil, err
 	}
 
-	return &arpSegment{hearing: l, ifi: ifi, addr: addr}, nil
+	return &arpAnnouncer{claimListener: l, ifi: ifi, addr: addr}, nil
 }
 
 // arpClaim returns the sender of an ARP frame.
@@ -55,7 +55,7 @@ func arpClaim(frame []byte) (net.HardwareAddr, bool) {
 
 // Announce implements Announcer. It sends a gratuitous request and a gratuitous reply (RFC 5227, section 3), then a
 // probe that only another holder of the address answers.
-func (s *arpSegment) Announce() error {
+func (s *arpAnnouncer) Announce() error {
 	broadcast := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	unknown := make(net.HardwareAddr, 6)
 
@@ -66,7 +66,7 @@ func (s *arpSegment) Announce() error {
 	)
 }
 
-func (s *arpSegment) sendARP(op arp.Operation, sender netip.Addr, target net.HardwareAddr) error {
+func (s *arpAnnouncer) sendARP(op arp.Operation, sender netip.Addr, target net.HardwareAddr) error {
 	p, err := arp.NewPacket(op, s.ifi.HardwareAddr, sender, target, s.addr)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ const (
 type ClientGate struct {
 	Floating []netip.Addr
 	// FirstPort to LastPort is the range of the master's ports. RequestPort is the one that receives client requests.
-	First, Last, Requests uint16
+	FirstPort, LastPort, RequestPort uint16
 }
 
 // Allow lets requests reach the master.
@@ -44,11 +44,11 @@ func (g ClientGate) Allow() error { return g.set(nil) }
 
 // DropRequests accepts connections but drops the requests sent on them. TCP retransmits the requests with exponential
 // backoff. Nodes with tcp_thin_linear_timeouts first retransmit every 0.2 s, seven times (TCP_THIN_LINEAR_RETRIES).
-func (g ClientGate) DropRequests() error { return g.set(pushed) }
+func (g ClientGate) DropRequests() error { return g.set(matchRequest) }
 
 // DropAll drops every packet to the request port, while responses can still leave. TCP retransmits the dropped
 // requests to the next holder of the address. No request is therefore executed without being answered.
-func (g ClientGate) DropAll() error { return g.set(incoming) }
+func (g ClientGate) DropAll() error { return g.set(matchIncoming) }
 
 // set replaces the table. If match is not nil, it selects the packets to RequestPort that are dropped.
 func (g ClientGate) set(match func(to netip.Addr, port uint16) []expr.Any) error {
@@ -65,18 +65,18 @@ func (g ClientGate) set(match func(to netip.Addr, port uint16) []expr.Any) error
 	conn.DelTable(table)
 	conn.AddTable(table)
 
-	output := chain(conn, table, "output", nftables.ChainHookOutput)
-	input := chain(conn, table, "input", nftables.ChainHookInput)
+	output := addChain(conn, table, "output", nftables.ChainHookOutput)
+	input := addChain(conn, table, "input", nftables.ChainHookInput)
 
 	for _, addr := range g.Floating {
 		if !addr.Is4() {
 			continue
 		}
 
-		conn.AddRule(&nftables.Rule{Table: table, Chain: output, Exprs: refusal(addr, g.First, g.Last)})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: output, Exprs: dropRefusal(addr, g.FirstPort, g.LastPort)})
 
 		if match != nil {
-			conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(match(addr, g.Requests), &expr.Verdict{Kind: expr.VerdictDrop})})
+			conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(match(addr, g.RequestPort), &expr.Verdict{Kind: expr.VerdictDrop})})
 		}
 	}
 
@@ -88,7 +88,7 @@ func (g ClientGate) set(match func(to netip.Addr, port uint16) []expr.Any) error
 	return nil
 }
 
-func chain(conn *nftables.Conn, table *nftables.Table, name string, hook *nftables.ChainHook) *nftables.Chain {
+func addChain(conn *nftables.Conn, table *nftables.Table, name string, hook *nftables.ChainHook) *nftables.Chain {
 	accept := nftables.ChainPolicyAccept
 
 	return conn.AddChain(&nftables.Chain{
@@ -99,7 +99,7 @@ func chain(conn *nftables.Conn, table *nftables.Table, name string, hook *nftabl
 
 const register = 1
 
-func field(base expr.PayloadBase, offset, length uint32) expr.Any {
+func load(base expr.PayloadBase, offset, length uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: length}
 }
 
@@ -110,44 +110,44 @@ func compare(op expr.CmpOp, value []byte) expr.Any {
 func portBytes(number uint16) []byte { return binary.BigEndian.AppendUint16(nil, number) }
 
 // matchTCP matches TCP packets that have addr at the given offset of the IP header.
-func tcpOf(addr netip.Addr, offset uint32) []expr.Any {
+func matchTCP(addr netip.Addr, offset uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register},
 		compare(expr.CmpOpEq, []byte{unix.IPPROTO_TCP}),
-		field(expr.PayloadBaseNetworkHeader, offset, 4),
+		load(expr.PayloadBaseNetworkHeader, offset, 4),
 		compare(expr.CmpOpEq, addr.AsSlice()),
 	}
 }
 
 // dropRefusal drops a RST that answers a SYN.
-func refusal(from netip.Addr, first, last uint16) []expr.Any {
-	out := append(tcpOf(from, ipSource),
-		field(expr.PayloadBaseTransportHeader, tcpSource, 2),
+func dropRefusal(from netip.Addr, first, last uint16) []expr.Any {
+	out := append(matchTCP(from, ipSource),
+		load(expr.PayloadBaseTransportHeader, tcpSource, 2),
 		compare(expr.CmpOpGte, portBytes(first)),
 		compare(expr.CmpOpLte, portBytes(last)),
-		field(expr.PayloadBaseTransportHeader, tcpSequence, 4),
+		load(expr.PayloadBaseTransportHeader, tcpSequence, 4),
 		compare(expr.CmpOpEq, binaryutil.BigEndian.PutUint32(0)))
 
-	return append(append(out, flagged(tcpReset)...), &expr.Verdict{Kind: expr.VerdictDrop})
+	return append(append(out, matchFlag(tcpReset)...), &expr.Verdict{Kind: expr.VerdictDrop})
 }
 
 // matchFlag matches TCP packets that have the flag set.
-func flagged(flag byte) []expr.Any {
+func matchFlag(flag byte) []expr.Any {
 	return []expr.Any{
-		field(expr.PayloadBaseTransportHeader, tcpFlags, 1),
+		load(expr.PayloadBaseTransportHeader, tcpFlags, 1),
 		&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{flag}, Xor: []byte{0}},
 		compare(expr.CmpOpNeq, []byte{0}),
 	}
 }
 
 // matchIncoming matches every packet to the port.
-func incoming(to netip.Addr, port uint16) []expr.Any {
-	return append(tcpOf(to, ipDest),
-		field(expr.PayloadBaseTransportHeader, tcpDest, 2),
+func matchIncoming(to netip.Addr, port uint16) []expr.Any {
+	return append(matchTCP(to, ipDest),
+		load(expr.PayloadBaseTransportHeader, tcpDest, 2),
 		compare(expr.CmpOpEq, portBytes(port)))
 }
 
 // matchRequest matches packets to the port that have PSH set, which marks the end of a request.
-func pushed(to netip.Addr, port uint16) []expr.Any {
-	return append(incoming(to, port), flagged(tcpPush)...)
+func matchRequest(to netip.Addr, port uint16) []expr.Any {
+	return append(matchIncoming(to, port), matchFlag(tcpPush)...)
 }

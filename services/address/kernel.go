@@ -19,11 +19,11 @@ type Kernel struct {
 	// Nodes are the addresses of the cluster's nodes. They detect on their own that the address has moved; see Remove.
 	Nodes []netip.Addr
 	// Lifetime determines how long an address is valid. If it is nil, addresses never expire.
-	Lasting *Lasting
+	Lifetime *LifetimeRefresher
 }
 
 // IsLocal reports whether this host has any of the addresses.
-func Here(floating []netip.Prefix) bool {
+func IsLocal(floating []netip.Prefix) bool {
 	local, err := net.InterfaceAddrs()
 	if err != nil {
 		return false
@@ -45,33 +45,33 @@ const (
 )
 
 // linkAddress is an address on an interface.
-type assigned struct {
+type linkAddress struct {
 	link   int
 	prefix netip.Prefix
 	origin byte
 }
 
 // FindLink implements Network.
-func (Kernel) Home(addr netip.Addr) (string, error) {
-	_, name, err := home(addr)
+func (Kernel) FindLink(addr netip.Addr) (string, error) {
+	_, name, err := findLink(addr)
 
 	return name, err
 }
 
 // Add implements Network.
 func (k Kernel) Add(addr netip.Addr) (string, error) {
-	if k.Lasting.over() {
+	if k.Lifetime.leaseExpired() {
 		return "", fmt.Errorf("cannot hold floating address %s: this node's lease has expired", addr)
 	}
 
-	at, name, err := home(addr)
+	at, name, err := findLink(addr)
 	if err != nil || at.prefix.Addr() == addr {
 		return name, err
 	}
 
 	prefix := netip.PrefixFrom(addr, at.prefix.Bits())
 
-	err = put(at.link, prefix, k.Lasting.valid())
+	err = replaceAddress(at.link, prefix, k.Lifetime.validSeconds())
 	if err != nil {
 		return "", fmt.Errorf("add floating address %s to %s: %w", prefix, name, err)
 	}
@@ -81,15 +81,15 @@ func (k Kernel) Add(addr netip.Addr) (string, error) {
 
 // findLink returns the interface address that equals addr, or else one whose network contains addr, and the name of
 // its interface.
-func home(addr netip.Addr) (assigned, string, error) {
-	all, err := assignedAddresses()
+func findLink(addr netip.Addr) (linkAddress, string, error) {
+	all, err := listAddresses()
 	if err != nil {
-		return assigned{}, "", err
+		return linkAddress{}, "", err
 	}
 
 	links, err := usableLinks()
 	if err != nil {
-		return assigned{}, "", err
+		return linkAddress{}, "", err
 	}
 
 	for _, a := range all {
@@ -104,16 +104,16 @@ func home(addr netip.Addr) (assigned, string, error) {
 		}
 	}
 
-	return assigned{}, "", fmt.Errorf("floating address %s is outside every local network of this node (%s): correct cluster.floating, or give the node an address in that network",
-		addr, describe(all, links))
+	return linkAddress{}, "", fmt.Errorf("floating address %s is outside every local network of this node (%s): correct cluster.floating, or give the node an address in that network",
+		addr, describeNetworks(all, links))
 }
 
 // Remove implements Network.
 func (k Kernel) Remove(addr netip.Addr) error {
-	changing.Lock()
-	defer changing.Unlock()
+	addressMu.Lock()
+	defer addressMu.Unlock()
 
-	all, err := assignedAddresses()
+	all, err := listAddresses()
 	if err != nil {
 		return err
 	}
@@ -136,8 +136,8 @@ func (k Kernel) Remove(addr netip.Addr) error {
 }
 
 // Managed implements Network.
-func (Kernel) Leftovers() ([]netip.Addr, error) {
-	all, err := assignedAddresses()
+func (Kernel) Managed() ([]netip.Addr, error) {
+	all, err := listAddresses()
 	if err != nil {
 		return nil, err
 	}
@@ -154,15 +154,15 @@ func (Kernel) Leftovers() ([]netip.Addr, error) {
 }
 
 // NodeByMAC implements Network. It searches the kernel's neighbor table, which holds the hosts contacted recently.
-func (k Kernel) Node(hardware net.HardwareAddr) (netip.Addr, bool) {
-	neighbours, err := netlink.NeighList(0, netlink.FAMILY_ALL)
+func (k Kernel) NodeByMAC(mac net.HardwareAddr) (netip.Addr, bool) {
+	neighbors, err := netlink.NeighList(0, netlink.FAMILY_ALL)
 	if err != nil {
 		return netip.Addr{}, false
 	}
 
-	for _, n := range neighbours {
+	for _, n := range neighbors {
 		addr, ok := netip.AddrFromSlice(n.IP)
-		if ok && slices.Equal(n.HardwareAddr, hardware) && slices.Contains(k.Nodes, addr.Unmap()) {
+		if ok && slices.Equal(n.HardwareAddr, mac) && slices.Contains(k.Nodes, addr.Unmap()) {
 			return addr.Unmap(), true
 		}
 	}
@@ -217,7 +217,7 @@ func usableLinks() (map[int]string, error) {
 
 // listAddresses lists the addresses of all interfaces. It parses the netlink response itself, because the library
 // omits IFA_PROTO.
-func assignedAddresses() ([]assigned, error) {
+func listAddresses() ([]linkAddress, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
 	req.AddData(nl.NewIfAddrmsg(unix.AF_UNSPEC))
 
@@ -226,7 +226,7 @@ func assignedAddresses() ([]assigned, error) {
 		return nil, fmt.Errorf("list network addresses: %w", err)
 	}
 
-	var out []assigned
+	var out []linkAddress
 
 	for _, m := range messages {
 		a, ok, err := parseAddress(m)
@@ -244,29 +244,29 @@ func assignedAddresses() ([]assigned, error) {
 
 // parseAddress parses one RTM_NEWADDR message. It returns false if the address does not belong to a network, as with
 // the endpoints of a tunnel.
-func parseAddress(message []byte) (assigned, bool, error) {
+func parseAddress(message []byte) (linkAddress, bool, error) {
 	if len(message) < unix.SizeofIfAddrmsg {
-		return assigned{}, false, fmt.Errorf("netlink message of %d bytes is too short", len(message))
+		return linkAddress{}, false, fmt.Errorf("netlink message of %d bytes is too short", len(message))
 	}
 
 	header := nl.DeserializeIfAddrmsg(message)
 
 	attrs, err := nl.ParseRouteAttrAsMap(message[unix.SizeofIfAddrmsg:])
 	if err != nil {
-		return assigned{}, false, err
+		return linkAddress{}, false, err
 	}
 
 	address, ok := netip.AddrFromSlice(attrs[unix.IFA_ADDRESS].Value)
 	if !ok {
-		return assigned{}, false, nil
+		return linkAddress{}, false, nil
 	}
 
 	// IPv4 has both, IPv6 has IFA_LOCAL only where there is a peer.
 	if local, ok := netip.AddrFromSlice(attrs[unix.IFA_LOCAL].Value); ok && local != address {
-		return assigned{}, false, nil
+		return linkAddress{}, false, nil
 	}
 
-	a := assigned{link: int(header.Index), prefix: netip.PrefixFrom(address, int(header.Prefixlen))}
+	a := linkAddress{link: int(header.Index), prefix: netip.PrefixFrom(address, int(header.Prefixlen))}
 	if proto := attrs[ifaProto].Value; len(proto) == 1 {
 		a.origin = proto[0]
 	}
@@ -300,7 +300,7 @@ func request(kind, flags, link int, prefix netip.Prefix, attrs ...*nl.RtAttr) er
 }
 
 // describeNetworks lists the node's networks for an error message.
-func describe(all []assigned, links map[int]string) string {
+func describeNetworks(all []linkAddress, links map[int]string) string {
 	var out []string
 
 	for _, a := range all {

@@ -29,7 +29,7 @@ var (
 func ignore(net.HardwareAddr) {}
 
 func TestKernelAddsAndRemovesAddress(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
 	k := Kernel{}
 	for _, addr := range []netip.Addr{floating4, floating6} {
@@ -45,7 +45,7 @@ func TestKernelAddsAndRemovesAddress(t *testing.T) {
 	require.Contains(t, addresses(t), "10.77.0.100/24", "a secondary address needs the network's prefix length")
 	require.Contains(t, addresses(t), "fd77::100/64")
 
-	left, err := k.Leftovers()
+	left, err := k.Managed()
 	require.NoError(t, err)
 	require.ElementsMatch(t, []netip.Addr{floating4, floating6}, left, "only floating addresses are managed")
 
@@ -60,25 +60,25 @@ func TestKernelAddsAndRemovesAddress(t *testing.T) {
 
 // The kernel removes the address if antlerd does not.
 func TestAddressLifetimeFollowsLease(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
-	lasting := NewLasting([]netip.Addr{floating4, floating6})
-	lasting.Until(time.Now().Add(10 * time.Second))
-	require.NoError(t, lasting.Keep())
+	refresher := NewLifetimeRefresher([]netip.Addr{floating4, floating6})
+	refresher.SetLeaseExpiry(time.Now().Add(10 * time.Second))
+	require.NoError(t, refresher.Refresh())
 	require.NotContains(t, addresses(t), "100/", "Refresh must not add an address")
 
-	for _, addr := range lasting.floating {
-		_, err := Kernel{Lasting: lasting}.Add(addr)
+	for _, addr := range refresher.floating {
+		_, err := Kernel{Lifetime: refresher}.Add(addr)
 		require.NoError(t, err)
 	}
 
-	require.Equal(t, []int{11, 11}, validity(t, lasting.floating), "the lifetime must be set by Add, in case antlerd hangs right after it")
+	require.Equal(t, []int{11, 11}, lifetimes(t, refresher.floating), "the lifetime must be set by Add, in case antlerd hangs right after it")
 
 	for _, lease := range []time.Duration{10 * time.Second, time.Minute, time.Hour} {
-		lasting.Until(time.Now().Add(lease))
-		require.NoError(t, lasting.Keep())
+		refresher.SetLeaseExpiry(time.Now().Add(lease))
+		require.NoError(t, refresher.Refresh())
 
-		for _, seconds := range validity(t, lasting.floating) {
+		for _, seconds := range lifetimes(t, refresher.floating) {
 			require.InDelta(t, lease.Seconds()+1, seconds, 1)
 		}
 	}
@@ -89,16 +89,16 @@ func TestAddressLifetimeFollowsLease(t *testing.T) {
 	require.NotContains(t, string(routes), "expires", "the prefix route belongs to the node's own address and must not expire")
 
 	// Another node may hold the address by now, and a stalled antlerd would not know.
-	lasting.Until(time.Now())
+	refresher.SetLeaseExpiry(time.Now())
 
-	for _, addr := range lasting.floating {
-		_, err := Kernel{Lasting: lasting}.Add(addr)
+	for _, addr := range refresher.floating {
+		_, err := Kernel{Lifetime: refresher}.Add(addr)
 		require.ErrorContains(t, err, "lease has expired")
 	}
 }
 
 // lifetimes returns the valid lifetimes, in seconds, of addrs on node0. It checks that no other address expires.
-func validity(t *testing.T, addrs []netip.Addr) []int {
+func lifetimes(t *testing.T, addrs []netip.Addr) []int {
 	t.Helper()
 
 	link, err := netlink.LinkByName("node0")
@@ -123,7 +123,7 @@ func validity(t *testing.T, addrs []netip.Addr) []int {
 }
 
 func TestFloatingAddressIsNeverTheSource(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
 		_, err := Kernel{}.Add(addr)
@@ -158,7 +158,7 @@ func TestWatchReportsChanges(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			newWire(t)
+			newVethPair(t)
 
 			// Use an empty namespace, in which nothing else causes notifications.
 			quiet, err := netns.New()
@@ -206,7 +206,7 @@ func TestWatchReportsChanges(t *testing.T) {
 }
 
 func TestKernelRejectsAddressOutsideLocalNetworks(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
 	_, err := Kernel{}.Add(netip.MustParseAddr("192.0.2.7"))
 	require.ErrorContains(t, err, "192.0.2.7")
@@ -215,7 +215,7 @@ func TestKernelRejectsAddressOutsideLocalNetworks(t *testing.T) {
 }
 
 func TestAnnouncementUpdatesNeighborCache(t *testing.T) {
-	w := newWire(t)
+	w := newVethPair(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
 		w.stale(t, addr)
@@ -223,19 +223,19 @@ func TestAnnouncementUpdatesNeighborCache(t *testing.T) {
 		link, err := Kernel{}.Add(addr)
 		require.NoError(t, err)
 
-		segment, err := Kernel{}.Join(link, addr, ignore)
+		announcer, err := Kernel{}.NewAnnouncer(link, addr, ignore)
 		require.NoError(t, err)
-		require.NoError(t, segment.Announce())
+		require.NoError(t, announcer.Announce())
 
 		// A veth delivers on the sender's CPU, but not necessarily before the send returns.
 		mine := w.mac(t, w.node, "node0").String()
 		await(t, "the neighbor cache entry for "+addr.String(), func() bool { return w.neighbour(t, addr) == mine })
-		require.NoError(t, segment.Close())
+		require.NoError(t, announcer.Close())
 	}
 }
 
 func TestAnnouncementSendsRequestReplyAndProbe(t *testing.T) {
-	w := newWire(t)
+	w := newVethPair(t)
 
 	var peer *packet.Conn
 
@@ -251,12 +251,12 @@ func TestAnnouncementSendsRequestReplyAndProbe(t *testing.T) {
 	link, err := Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	segment, err := Kernel{}.Join(link, floating4, ignore)
+	announcer, err := Kernel{}.NewAnnouncer(link, floating4, ignore)
 	require.NoError(t, err)
 
-	defer segment.Close()
+	defer announcer.Close()
 
-	require.NoError(t, segment.Announce())
+	require.NoError(t, announcer.Announce())
 	require.NoError(t, peer.SetReadDeadline(time.Now().Add(2*time.Second)))
 
 	seen := map[string]bool{}
@@ -282,7 +282,7 @@ func describeARP(frame []byte) string {
 }
 
 func TestConflictingHostIsDetected(t *testing.T) {
-	w := newWire(t)
+	w := newVethPair(t)
 
 	// The peer has both addresses too.
 	w.configure(t, w.peer, "peer0", "10.77.0.100/24", "fd77::100/64")
@@ -292,18 +292,18 @@ func TestConflictingHostIsDetected(t *testing.T) {
 		require.NoError(t, err)
 
 		claims := make(chan net.HardwareAddr, 16)
-		segment, err := Kernel{}.Join(link, addr, func(mac net.HardwareAddr) { claims <- mac })
+		announcer, err := Kernel{}.NewAnnouncer(link, addr, func(mac net.HardwareAddr) { claims <- mac })
 		require.NoError(t, err)
 
-		require.Equal(t, w.mac(t, w.peer, "peer0"), heard(t, segment, claims), "conflicting host for %s", addr)
+		require.Equal(t, w.mac(t, w.peer, "peer0"), awaitClaim(t, announcer, claims), "conflicting host for %s", addr)
 
-		require.NoError(t, segment.Close())
+		require.NoError(t, announcer.Close())
 	}
 }
 
 // awaitClaim repeats the announcement, as the controller does, until another host claims the address. A peer whose
 // link has just come up misses the first one.
-func heard(t *testing.T, segment Segment, claims <-chan net.HardwareAddr) net.HardwareAddr {
+func awaitClaim(t *testing.T, announcer Announcer, claims <-chan net.HardwareAddr) net.HardwareAddr {
 	t.Helper()
 
 	retry := time.NewTicker(100 * time.Millisecond)
@@ -312,7 +312,7 @@ func heard(t *testing.T, segment Segment, claims <-chan net.HardwareAddr) net.Ha
 	timeout := time.After(5 * time.Second)
 
 	for {
-		require.NoError(t, segment.Announce())
+		require.NoError(t, announcer.Announce())
 
 		select {
 		case mac := <-claims:
@@ -325,23 +325,23 @@ func heard(t *testing.T, segment Segment, claims <-chan net.HardwareAddr) net.Ha
 }
 
 func TestOwnAnnouncementIsNotAConflict(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
 	for _, addr := range []netip.Addr{floating4, floating6} {
 		link, err := Kernel{}.Add(addr)
 		require.NoError(t, err)
 
 		claims := make(chan net.HardwareAddr, 16)
-		segment, err := Kernel{}.Join(link, addr, func(mac net.HardwareAddr) { claims <- mac })
+		announcer, err := Kernel{}.NewAnnouncer(link, addr, func(mac net.HardwareAddr) { claims <- mac })
 		require.NoError(t, err)
-		require.NoError(t, segment.Announce())
-		require.NoError(t, segment.Close())
+		require.NoError(t, announcer.Announce())
+		require.NoError(t, announcer.Close())
 		require.Empty(t, claims, "this node's own announcement of %s was reported as a conflict", addr)
 	}
 }
 
 func TestRemoveAbortsConnections(t *testing.T) {
-	w := newWire(t)
+	w := newVethPair(t)
 
 	_, err := Kernel{}.Add(floating4)
 	require.NoError(t, err)
@@ -372,7 +372,7 @@ func TestRemoveAbortsConnections(t *testing.T) {
 
 // Without a listener, a SYN to a MooseFS port is ignored, while a SYN to any other port is refused.
 func TestClientGate(t *testing.T) {
-	newWire(t)
+	newVethPair(t)
 
 	lo, err := netlink.LinkByName("lo")
 	require.NoError(t, err)
@@ -381,7 +381,7 @@ func TestClientGate(t *testing.T) {
 	_, err = Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	gate := ClientGate{Floating: []netip.Addr{floating4, floating6}, First: 9419, Last: 9421, Requests: 9421}
+	gate := ClientGate{Floating: []netip.Addr{floating4, floating6}, FirstPort: 9419, LastPort: 9421, RequestPort: 9421}
 
 	err = gate.Allow()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {

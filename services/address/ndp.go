@@ -23,15 +23,15 @@ const (
 )
 
 // ndpAnnouncer announces an IPv6 address.
-type ndpSegment struct {
-	*hearing
+type ndpAnnouncer struct {
+	*claimListener
 	conn *ndp.Conn
 	ifi  *net.Interface
 	addr netip.Addr
 }
 
-func joinNDP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*ndpSegment, error) {
-	l, err := hear(ifi, unix.ETH_P_IPV6, advertisementsOf(addr), ndpClaim, claimed)
+func newNDPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*ndpAnnouncer, error) {
+	l, err := listenForClaims(ifi, unix.ETH_P_IPV6, advertisementFilter(addr), ndpClaim, claimed)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func joinNDP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)
 		return nil, errors.Join(err, l.Close())
 	}
 
-	s := &ndpSegment{hearing: l, conn: conn, ifi: ifi, addr: addr}
+	s := &ndpAnnouncer{claimListener: l, conn: conn, ifi: ifi, addr: addr}
 	// The kernel answers solicitations; this socket only sends.
 	var none ipv6.ICMPFilter
 	none.SetAll(true)
@@ -55,7 +55,7 @@ func joinNDP(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)
 }
 
 // advertisementFilter returns a socket filter that accepts only neighbor advertisements for addr.
-func advertisementsOf(addr netip.Addr) []bpf.Instruction {
+func advertisementFilter(addr netip.Addr) []bpf.Instruction {
 	target := addr.As16()
 
 	program := []bpf.Instruction{
@@ -86,7 +86,7 @@ func ndpClaim(frame []byte) (net.HardwareAddr, bool) {
 
 // Announce implements Announcer. It sends an unsolicited advertisement with the override flag to all nodes (RFC 4861,
 // section 7.2.6), then a solicitation that only another holder of the address answers.
-func (s *ndpSegment) Announce() error {
+func (s *ndpAnnouncer) Announce() error {
 	advert := &ndp.NeighborAdvertisement{
 		Override:      true,
 		TargetAddress: s.addr,
@@ -109,4 +109,4 @@ func (s *ndpSegment) Announce() error {
 }
 
 // Close implements Announcer.
-func (s *ndpSegment) Close() error { return errors.Join(s.conn.Close(), s.hearing.Close()) }
+func (s *ndpAnnouncer) Close() error { return errors.Join(s.conn.Close(), s.claimListener.Close()) }

@@ -19,7 +19,7 @@ const pauseTable = "antler-pause"
 type Pause struct {
 	Floating []netip.Addr
 	// RequestPort is the master's port that receives client requests.
-	Requests uint16
+	RequestPort uint16
 }
 
 // During runs do while the requests of all clients are dropped, except those from source port except, which belongs to
@@ -75,12 +75,12 @@ func (p Pause) set(except *uint16) error {
 	if except != nil {
 		conn.AddTable(table)
 
-		input := chain(conn, table, "input", nftables.ChainHookInput)
+		input := addChain(conn, table, "input", nftables.ChainHookInput)
 
 		for _, addr := range p.Floating {
 			if addr.Is4() {
-				conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(pushed(addr, p.Requests),
-					field(expr.PayloadBaseTransportHeader, tcpSource, 2),
+				conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(matchRequest(addr, p.RequestPort),
+					load(expr.PayloadBaseTransportHeader, tcpSource, 2),
 					compare(expr.CmpOpNeq, portBytes(*except)),
 					&expr.Verdict{Kind: expr.VerdictDrop})})
 			}

@@ -16,9 +16,9 @@ import (
 )
 
 // client holds both ends of a connection to the test's master.
-type client struct{ near, far net.Conn }
+type client struct{ local, master net.Conn }
 
-func connect(t *testing.T, listener net.Listener) client {
+func dialMaster(t *testing.T, listener net.Listener) client {
 	t.Helper()
 
 	near, err := net.DialTimeout("tcp", listener.Addr().String(), time.Second)
@@ -32,28 +32,28 @@ func connect(t *testing.T, listener net.Listener) client {
 	return client{near, far}
 }
 
-func (c client) port() uint16 { return netip.MustParseAddrPort(c.near.LocalAddr().String()).Port() }
+func (c client) port() uint16 { return netip.MustParseAddrPort(c.local.LocalAddr().String()).Port() }
 
-func (c client) ask() error {
-	_, err := c.near.Write([]byte{1})
+func (c client) send() error {
+	_, err := c.local.Write([]byte{1})
 
 	return err
 }
 
 // receive returns os.ErrDeadlineExceeded unless a request reaches the master within the timeout.
-func (c client) heard(timeout time.Duration) error {
-	err := c.far.SetReadDeadline(time.Now().Add(timeout))
+func (c client) receive(timeout time.Duration) error {
+	err := c.master.SetReadDeadline(time.Now().Add(timeout))
 	if err == nil {
-		_, err = c.far.Read(make([]byte, 1))
+		_, err = c.master.Read(make([]byte, 1))
 	}
 
 	return err
 }
 
 // newPauseFixture starts a fake master with two clients.
-func pausable(t *testing.T) (pause Pause, ours, others client) {
+func newPauseFixture(t *testing.T) (pause Pause, exempt, others client) {
 	t.Helper()
-	newWire(t)
+	newVethPair(t)
 
 	lo, err := netlink.LinkByName("lo")
 	require.NoError(t, err)
@@ -62,7 +62,7 @@ func pausable(t *testing.T) (pause Pause, ours, others client) {
 	_, err = Kernel{}.Add(floating4)
 	require.NoError(t, err)
 
-	pause = Pause{Floating: []netip.Addr{floating4, floating6}, Requests: 9421}
+	pause = Pause{Floating: []netip.Addr{floating4, floating6}, RequestPort: 9421}
 
 	err = pause.End()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
@@ -75,34 +75,34 @@ func pausable(t *testing.T) (pause Pause, ours, others client) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 
-	return pause, connect(t, listener), connect(t, listener)
+	return pause, dialMaster(t, listener), dialMaster(t, listener)
 }
 
 // The requests of all clients but one are delayed, and none is lost.
 func TestPauseDelaysOtherClients(t *testing.T) {
-	pause, ours, others := pausable(t)
+	pause, exempt, others := newPauseFixture(t)
 
-	require.NoError(t, pause.During(t.Context(), ours.port(), func() error {
-		assert.NoError(t, errors.Join(ours.ask(), others.ask()))
-		assert.NoError(t, ours.heard(5*time.Second))
-		assert.ErrorIs(t, others.heard(100*time.Millisecond), os.ErrDeadlineExceeded)
+	require.NoError(t, pause.During(t.Context(), exempt.port(), func() error {
+		assert.NoError(t, errors.Join(exempt.send(), others.send()))
+		assert.NoError(t, exempt.receive(5*time.Second))
+		assert.ErrorIs(t, others.receive(100*time.Millisecond), os.ErrDeadlineExceeded)
 
 		return nil
 	}))
-	require.NoError(t, others.heard(5*time.Second), "TCP must retransmit the request")
+	require.NoError(t, others.receive(5*time.Second), "TCP must retransmit the request")
 }
 
 // The exempt client has reconnected from another port, so the callback blocks until the pause ends.
 func TestPauseEndsOnCancelWhileCallbackIsBlocked(t *testing.T) {
-	pause, before, anew := pausable(t)
+	pause, before, reconnected := newPauseFixture(t)
 
-	ctx, giveUp := context.WithCancel(t.Context())
-	defer giveUp()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 
 	err := pause.During(ctx, before.port(), func() error {
-		assert.NoError(t, anew.ask())
-		giveUp()
-		assert.NoError(t, anew.heard(5*time.Second))
+		assert.NoError(t, reconnected.send())
+		cancel()
+		assert.NoError(t, reconnected.receive(5*time.Second))
 
 		return nil
 	})

@@ -65,18 +65,18 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 		return err
 	}
 
-	before, err := resources.Spec[*resources.AddressSpec](ctx, r, resources.AddressSpecID)
+	previous, err := resources.Spec[*resources.AddressSpec](ctx, r, resources.AddressSpecID)
 	if err != nil {
 		return err
 	}
 
-	verdict := decide(*record, master, before)
-	if verdict == undecided {
+	action := decide(*record, master, previous)
+	if action == undecided {
 		return nil
 	}
 
 	err = safe.WriterModify(ctx, r, resources.NewAddressSpec(), func(spec *resources.AddressSpec) error {
-		spec.TypedSpec().Hold = verdict == hold
+		spec.TypedSpec().Hold = action == hold
 		spec.TypedSpec().Epoch = record.Epoch
 		spec.TypedSpec().Candidate = cfg.TypedSpec().Self().Has(config.RoleMetadata)
 		spec.TypedSpec().Addresses = nil
@@ -95,18 +95,18 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 }
 
 // decision is the action to take on the floating address.
-type verdict int
+type action int
 
 const (
 	// undecided keeps the previous decision, and leaves an address from an earlier antlerd in place.
-	undecided verdict = iota
+	undecided action = iota
 	hold
 	release
 )
 
 // decide determines whether this node holds the address. previous is the last decision. It is nil after antlerd has
 // started, when an address from an earlier run may still be present.
-func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatusSpec, before *resources.AddressSpecSpec) verdict {
+func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatusSpec, previous *resources.AddressSpecSpec) action {
 	if record.Starting {
 		return undecided
 	}
@@ -116,10 +116,10 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 	}
 
 	if master == nil {
-		return orRelease(before)
+		return releaseUnlessStarting(previous)
 	}
 
-	held := before != nil && before.Hold && before.Epoch == record.Epoch
+	held := previous != nil && previous.Hold && previous.Epoch == record.Epoch
 	current := master.Epoch == record.Epoch
 
 	switch master.Phase {
@@ -134,7 +134,7 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 	case resources.MasterPhaseStopped:
 		// The status is from an earlier epoch, or antlerd has not yet discovered the running master.
 		if !current {
-			return orRelease(before)
+			return releaseUnlessStarting(previous)
 		}
 
 		return release
@@ -143,13 +143,13 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 	case resources.MasterPhaseMounting, resources.MasterPhaseRecovering, resources.MasterPhaseStarting:
 	}
 
-	return orRelease(before)
+	return releaseUnlessStarting(previous)
 }
 
 // releaseUnlessStarting is the decision for a holder whose master does not answer yet. The address is not added, but
 // right after antlerd has started it is not removed either.
-func orRelease(before *resources.AddressSpecSpec) verdict {
-	if before == nil {
+func releaseUnlessStarting(previous *resources.AddressSpecSpec) action {
+	if previous == nil {
 		return undecided
 	}
 

@@ -41,7 +41,7 @@ func TestDecide(t *testing.T) {
 		record resources.AuthorityStatusSpec
 		master *resources.MasterStatusSpec
 		before *resources.AddressSpecSpec
-		want   verdict
+		want   action
 	}{
 		{"lease valid and master answering", holder, serving, free, hold},
 		{"already held", holder, serving, held, hold},
@@ -76,7 +76,7 @@ func TestDecide(t *testing.T) {
 }
 
 // startControllers runs controllers on an in-memory state until the test ends.
-func engine(t *testing.T, controllers ...controller.Controller) (context.Context, state.State) {
+func startControllers(t *testing.T, controllers ...controller.Controller) (context.Context, state.State) {
 	t.Helper()
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
@@ -113,7 +113,7 @@ func update[R resource.Resource](ctx context.Context, t *testing.T, st state.Sta
 }
 
 func TestSpecControllerFollowsLeaseAndMaster(t *testing.T) {
-	ctx, st := engine(t, &SpecController{})
+	ctx, st := startControllers(t, &SpecController{})
 
 	cfg := &config.Config{}
 	cfg.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.77.0.100/24")}

@@ -45,7 +45,7 @@ func watchOnce(ctx context.Context, changed chan<- struct{}) {
 	context.AfterFunc(ctx, socket.Close)
 
 	// Changes made before the subscription were not reported.
-	tell(changed)
+	notify(changed)
 
 	for {
 		messages, _, err := socket.Receive()
@@ -53,15 +53,15 @@ func watchOnce(ctx context.Context, changed chan<- struct{}) {
 			return
 		}
 
-		if slices.ContainsFunc(messages, isNews) {
-			tell(changed)
+		if slices.ContainsFunc(messages, isRelevant) {
+			notify(changed)
 		}
 	}
 }
 
 // isRelevant accepts every message except RTM_NEWADDR for a floating address, which the kernel sends each time
 // LifetimeRefresher extends the lifetime.
-func isNews(message syscall.NetlinkMessage) bool {
+func isRelevant(message syscall.NetlinkMessage) bool {
 	if message.Header.Type != unix.RTM_NEWADDR {
 		return true
 	}
@@ -71,7 +71,7 @@ func isNews(message syscall.NetlinkMessage) bool {
 	return err != nil || !known || a.origin != origin
 }
 
-func tell(changed chan<- struct{}) {
+func notify(changed chan<- struct{}) {
 	select {
 	case changed <- struct{}{}:
 	default:

@@ -28,7 +28,7 @@ import (
 	"antler/services/timing"
 )
 
-func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, wall *clock.Clock, lasting *address.Lasting, logger *zap.Logger) (*authority.Authority, error) {
+func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, wall *clock.Clock, lasting *address.LifetimeRefresher, logger *zap.Logger) (*authority.Authority, error) {
 	serverTLS, clientTLS, err := nodesOnly(cfg.PKI)
 	if err != nil {
 		return nil, err
@@ -62,12 +62,12 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 type leaseMemory struct {
 	authority.LeaseFile
 
-	lasting *address.Lasting
+	lasting *address.LifetimeRefresher
 }
 
 // Remember implements authority.LeaseMemory.
 func (m leaseMemory) Remember(left time.Duration) error {
-	m.lasting.Until(time.Now().Add(left))
+	m.lasting.SetLeaseExpiry(time.Now().Add(left))
 
 	return m.LeaseFile.Remember(left)
 }

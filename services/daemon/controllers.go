@@ -123,8 +123,8 @@ func (d *antlerd) arm() error {
 // serving are those that may make this node serve.
 func (d *antlerd) serving() []controller.Controller {
 	door := address.ClientGate{
-		Floating: floatingAddresses(d.config.Cluster),
-		First:    constants.MasterMetaloggerPort, Last: constants.MasterClientPort, Requests: constants.MasterClientPort,
+		Floating:  floatingAddresses(d.config.Cluster),
+		FirstPort: constants.MasterMetaloggerPort, LastPort: constants.MasterClientPort, RequestPort: constants.MasterClientPort,
 	}
 
 	err := door.Allow()
@@ -156,12 +156,12 @@ func (d *antlerd) serving() []controller.Controller {
 		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
-			Gate: door, Reachable: func() bool { return address.Here(d.config.Cluster.Floating) },
+			Gate: door, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
 			Activity: process.ActivityOf, ObserveTime: d.clock.Heard, SelfFence: d.relieve,
 			FastShutdown: d.hurry, FastShutdownSaveTimeout: d.platform.patience.save,
 		},
 		&address.SpecController{},
-		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lasting: d.lasting}, Events: d.events, Times: address.DefaultTimes()},
+		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lifetime: d.lasting}, Events: d.events, Timing: address.DefaultTiming()},
 		&moosefs.StatusController{
 			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Persistent() },
 			Runner: command.Exec{}, Events: d.events,
@@ -210,8 +210,8 @@ func (d *antlerd) storage() []controller.Controller {
 			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Persistent() },
 			VolumeDir: constants.VolumeMountDir, Events: d.events,
 		},
-		&moosefs.Reconnector{Sockets: moosefs.HostSockets{}, Hastener: moosefs.HostSockets{}, Neighbours: moosefs.HostNeighbours{}, Ask: moosefs.AskMaster, Events: d.events},
-		&moosefs.Disconnector{Sockets: moosefs.HostSockets{}, Machines: moosefs.HostMachines{}, Events: d.events},
+		&moosefs.Reconnector{Sockets: moosefs.HostSockets{}, FastSYN: moosefs.HostSockets{}, Neighbors: moosefs.HostNeighbors{}, Probe: moosefs.ProbeMaster, Events: d.events},
+		&moosefs.Disconnector{Sockets: moosefs.HostSockets{}, Prober: moosefs.TCPProber{}, Events: d.events},
 	}
 }
 

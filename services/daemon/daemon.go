@@ -61,7 +61,7 @@ type antlerd struct {
 	volumes   *volume.Store
 	clock     *clock.Clock
 	// lasting has the floating address end with the lease.
-	lasting *address.Lasting
+	lasting *address.LifetimeRefresher
 	// aside saves what a replica holds that is given up.
 	aside *metadata.ReplicaExporter
 	// drbd is the kernel's.
@@ -185,7 +185,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 
 	d := &antlerd{
 		platform: on, config: cfg, timing: times, drbd: replication.NewModule(replication.ProcDRBD),
-		hurry: make(chan struct{}), lasting: address.NewLasting(floatingAddresses(cfg.Cluster)),
+		hurry: make(chan struct{}), lasting: address.NewLifetimeRefresher(floatingAddresses(cfg.Cluster)),
 	}
 	d.aside = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)
 
@@ -277,7 +277,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},
 		Systems: appliance.System{Host: appliance.HostUpgrade(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
-		Interrupt: func() (int, error) { return moosefs.HostSockets{}.Drop(constants.ChunkserverPort) },
+		Interrupt: func() (int, error) { return moosefs.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
 		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
 			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))
 		}, d.registerCSI},

@@ -18,7 +18,7 @@ import (
 const drainTime = 150 * time.Millisecond
 
 func (d *antlerd) pause() address.Pause {
-	return address.Pause{Floating: floatingAddresses(d.config.Cluster), Requests: constants.MasterClientPort}
+	return address.Pause{Floating: floatingAddresses(d.config.Cluster), RequestPort: constants.MasterClientPort}
 }
 
 // still runs do, which makes snapshots, while all clients wait. MooseFS lets a client write to
@@ -67,7 +67,7 @@ func (d *antlerd) adminPort(ctx context.Context) (uint16, error) {
 	var failed error
 
 	for _, floating := range floatingAddresses(d.config.Cluster) {
-		port, err := moosefs.HostSockets{}.PortOf(mount.PID, netip.AddrPortFrom(floating, constants.MasterClientPort))
+		port, err := moosefs.HostSockets{}.LocalPort(mount.PID, netip.AddrPortFrom(floating, constants.MasterClientPort))
 		if err == nil {
 			return port, nil
 		}

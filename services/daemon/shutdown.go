@@ -43,7 +43,7 @@ func (d *antlerd) leave(ctx context.Context) {
 	err := d.authority.Hold(ctx, d.timing.RestartHold)
 	if err == nil {
 		// Nobody lengthens it until then.
-		err = d.lasting.Keep()
+		err = d.lasting.Refresh()
 	}
 
 	if err != nil {

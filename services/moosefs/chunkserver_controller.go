@@ -20,7 +20,7 @@ import (
 
 // storeRetryInterval is how often a store that is not ready is retried. A disk may appear late, or the operator may
 // wipe it.
-const storeRetry = 10 * time.Second
+const storeRetryInterval = 10 * time.Second
 
 // ChunkserverController runs mfschunkserver on nodes with the chunkserver role, using the chunk stores that are ready.
 type ChunkserverController struct {
@@ -78,7 +78,7 @@ func (c *ChunkserverController) Run(ctx context.Context, r controller.Runtime, l
 
 		retry = nil
 		if !complete {
-			retry = time.After(storeRetry)
+			retry = time.After(storeRetryInterval)
 		}
 
 		r.ResetRestartBackoff()
@@ -115,7 +115,7 @@ func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runt
 		return false, err
 	}
 
-	err = errors.Join(os.MkdirAll(filepath.Dir(c.DataPath), 0o755), ownedDirectory(c.DataPath))
+	err = errors.Join(os.MkdirAll(filepath.Dir(c.DataPath), 0o755), ensureMFSDirectory(c.DataPath))
 	if err != nil {
 		return false, err
 	}
@@ -126,25 +126,25 @@ func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runt
 func (c *ChunkserverController) report(
 	ctx context.Context, r controller.Runtime, index int, configured config.ChunkStore, store Store, durable bool, storeErr error,
 ) error {
-	wasReady := false
-	place := configured.Device + configured.Path
+	reportedBefore := false
+	location := configured.Device + configured.Path
 
 	err := safe.WriterModify(ctx, r, resources.NewChunkStoreStatus(strconv.Itoa(index)), func(status *resources.ChunkStoreStatus) error {
 		spec := status.TypedSpec()
-		wasReady = spec.Ready || spec.Error != ""
-		*spec = resources.ChunkStoreStatusSpec{Configured: place, Ready: storeErr == nil, Path: store.Path, Durable: durable}
+		reportedBefore = spec.Ready || spec.Error != ""
+		*spec = resources.ChunkStoreStatusSpec{Configured: location, Ready: storeErr == nil, Path: store.Path, Durable: durable}
 
 		if storeErr != nil {
-			*spec = resources.ChunkStoreStatusSpec{Configured: place, Error: storeErr.Error()}
+			*spec = resources.ChunkStoreStatusSpec{Configured: location, Error: storeErr.Error()}
 		}
 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("write status of chunk store %s: %w", place, err)
+		return fmt.Errorf("write status of chunk store %s: %w", location, err)
 	}
 
-	if storeErr != nil && !wasReady {
+	if storeErr != nil && !reportedBefore {
 		c.Events.Emit(events.ChunkstoreRefused, 0, storeErr.Error())
 	}
 

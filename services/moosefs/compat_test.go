@@ -96,7 +96,7 @@ func TestReleasedMountRecordRestores(t *testing.T) {
 	want := resources.VolumeMountSpecSpec{Volume: "photos", Options: []string{"mfscachemode=DIRECT"}}
 
 	writer := &VolumeMounts{Records: t.TempDir()}
-	require.NoError(t, writer.record(releasedVolumeID, want))
+	require.NoError(t, writer.writeRecord(releasedVolumeID, want))
 	compat.EqualFile(t, "mounts/"+releasedVolumeID, filepath.Join(writer.Records, releasedVolumeID))
 
 	reader := &VolumeMounts{State: state.WrapCore(namespaced.NewState(inmem.Build)), Records: compat.Path("mounts")}
@@ -111,5 +111,5 @@ func TestReleasedChunkStoreIsRecognized(t *testing.T) {
 	require.NoError(t, HostStores{Cluster: "cluster-1"}.checkOwner("/dev/vdc", compat.Path("chunkstore")))
 	require.Error(t, HostStores{Cluster: "cluster-2"}.checkOwner("/dev/vdc", compat.Path("chunkstore")))
 	require.Equal(t, "antler-chunks", chunkLabel)
-	require.Equal(t, "/var/lib/antler/chunks/0.formatting", formattingMark("/var/lib/antler/chunks/0"))
+	require.Equal(t, "/var/lib/antler/chunks/0.formatting", formattingFlag("/var/lib/antler/chunks/0"))
 }

@@ -98,9 +98,9 @@ func (e *recordedEvents) text() string {
 type fakeStores map[string]error
 
 func (f fakeStores) Prepare(_ context.Context, index int, store config.ChunkStore, _ bool) (Store, error) {
-	place := store.Device + store.Path
+	location := store.Device + store.Path
 
-	return Store{Index: index, Device: store.Device, Path: place + "/chunks"}, f[place]
+	return Store{Index: index, Device: store.Device, Path: location + "/chunks"}, f[location]
 }
 
 func TestChunkserverUsesReadyStores(t *testing.T) {
@@ -261,7 +261,7 @@ func testStatusOnActiveNode(t *testing.T) {
 	master.TypedSpec().Answering, master.TypedSpec().Epoch = true, 4
 	require.NoError(t, st.Create(ctx, master))
 
-	time.Sleep(afterTakeover / 2)
+	time.Sleep(failoverPollDelay / 2)
 	synctest.Wait()
 	rtestutils.AssertNoResource[*resources.MooseFSStatus](ctx, t, st, resources.MooseFSStatusID)
 	assert.Empty(t, events.text(), "the master must not be polled right after a failover")

@@ -37,7 +37,7 @@ func SetDefaults(ctx context.Context, run Runner, mount string, storage config.S
 		}
 	}
 
-	have, err := attribute(ctx, run, mount, "mfsgetsclass")
+	have, err := rootAttribute(ctx, run, mount, "mfsgetsclass")
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func SetDefaults(ctx context.Context, run Runner, mount string, storage config.S
 func setTrashTime(ctx context.Context, run Runner, mount string, trash time.Duration) error {
 	hours := strconv.Itoa(int((trash + time.Hour - 1) / time.Hour))
 
-	have, err := attribute(ctx, run, mount, "mfsgettrashretention")
+	have, err := rootAttribute(ctx, run, mount, "mfsgettrashretention")
 	if err != nil {
 		return err
 	}
@@ -96,10 +96,10 @@ func ensureClass(ctx context.Context, run Runner, mount, class string, copies in
 }
 
 // errUnexpectedOutput is returned if a MooseFS tool prints an unknown format.
-var errOutput = errors.New("unexpected output")
+var errUnexpectedOutput = errors.New("unexpected output")
 
 // rootAttribute runs a MooseFS tool on the mount's root and returns the value from its output, "MOUNT: VALUE".
-func attribute(ctx context.Context, run Runner, mount, tool string) (string, error) {
+func rootAttribute(ctx context.Context, run Runner, mount, tool string) (string, error) {
 	out, err := run.Run(ctx, tool, mount)
 	if err != nil {
 		return "", fmt.Errorf("read storage defaults: %w", err)
@@ -107,7 +107,7 @@ func attribute(ctx context.Context, run Runner, mount, tool string) (string, err
 
 	value, found := strings.CutPrefix(strings.TrimSpace(out), mount+": ")
 	if !found {
-		return "", fmt.Errorf("read storage defaults: %s: %w: %q", tool, errOutput, out)
+		return "", fmt.Errorf("read storage defaults: %s: %w: %q", tool, errUnexpectedOutput, out)
 	}
 
 	return value, nil

@@ -28,7 +28,7 @@ func (f *fakeRunner) Run(_ context.Context, args ...string) (string, error) {
 
 	line := strings.Join(args, " ")
 
-	if answer, asked := f.answers[line]; asked {
+	if answer, ok := f.answers[line]; ok {
 		return answer, nil
 	}
 
@@ -70,11 +70,11 @@ func TestSetDefaultsChangesOnlyWhatDiffers(t *testing.T) {
 
 func TestSetDefaultsRejectsUnexpectedOutput(t *testing.T) {
 	run := &fakeRunner{answers: map[string]string{"mfsgetsclass /m": "/m is no MooseFS object\n"}}
-	assert.ErrorIs(t, SetDefaults(t.Context(), run, "/m", config.Storage{Copies: 2}), errOutput)
+	assert.ErrorIs(t, SetDefaults(t.Context(), run, "/m", config.Storage{Copies: 2}), errUnexpectedOutput)
 }
 
 // According to the MooseFS manual, 30 retries take about 132 s.
 func TestIORetries(t *testing.T) {
 	assert.Equal(t, 30, ioRetries(130*time.Second))
-	assert.Equal(t, 8656, ioRetries(clientPatience))
+	assert.Equal(t, 8656, ioRetries(clientIOTimeout))
 }

@@ -17,10 +17,10 @@ import (
 )
 
 // HostProber checks whether a host is reachable.
-type Machines interface {
+type HostProber interface {
 	// Unreachable reports whether the host's kernel gives no response at all, not even a RST. Finding that out takes
 	// slightly more than a second.
-	Gone(ctx context.Context, ip netip.Addr) bool
+	Unreachable(ctx context.Context, ip netip.Addr) bool
 }
 
 // chunkserverPorts are the ports of chunkserver traffic: the master's port for chunkservers, and the chunkservers'
@@ -37,9 +37,9 @@ var chunkserverPorts = []uint16{constants.MasterChunkserverPort, constants.Chunk
 // therefore probes the host itself, since only the path from here matters. A connection that received anything during
 // the probe is kept, and one that is aborted by mistake is reestablished within a second.
 type Disconnector struct {
-	Sockets  Sockets
-	Machines Machines
-	Events   events.Emitter
+	Sockets Sockets
+	Prober  HostProber
+	Events  events.Emitter
 
 	suspects map[string]*suspect
 }
@@ -49,7 +49,7 @@ type suspect struct {
 	suspicion
 
 	// since is when the node became suspect for the current reasons, and lastProbe when it was last probed.
-	since, asked time.Time
+	since, lastProbe time.Time
 }
 
 // suspicion holds the reasons to suspect a node.
@@ -57,28 +57,28 @@ type suspicion struct {
 	address netip.Addr
 	// noContact means that the quorum has lost contact with the node. replicaDisconnected means that its replica is
 	// disconnected from this node's.
-	unheard, unlinked bool
+	noContact, replicaDisconnected bool
 }
 
 // hasNewReason reports whether s has a reason, or an address, that before did not.
-func (s suspicion) more(before suspicion) bool {
-	return s.unheard && !before.unheard || s.unlinked && !before.unlinked || s.address != before.address
+func (s suspicion) hasNewReason(before suspicion) bool {
+	return s.noContact && !before.noContact || s.replicaDisconnected && !before.replicaDisconnected || s.address != before.address
 }
 
 // A suspect is probed every second at first. The interval then backs off to half the time for which it has been
 // suspect, because a replica may stay disconnected, or a host powered off, for days.
 const (
-	askAgain    = time.Second
-	askAgainMax = 30 * time.Second
+	minSuspectProbeInterval = time.Second
+	maxSuspectProbeInterval = 30 * time.Second
 )
 
 // due returns the time of the next probe.
 func (s *suspect) due() time.Time {
-	if s.asked.IsZero() {
+	if s.lastProbe.IsZero() {
 		return s.since
 	}
 
-	return s.asked.Add(min(max(askAgain, s.asked.Sub(s.since)/2), askAgainMax))
+	return s.lastProbe.Add(min(max(minSuspectProbeInterval, s.lastProbe.Sub(s.since)/2), maxSuspectProbeInterval))
 }
 
 // Name implements controller.Controller.
@@ -110,13 +110,13 @@ func (c *Disconnector) Run(ctx context.Context, r controller.Runtime, logger *za
 		case <-timer.C:
 		}
 
-		found, err := c.suspected(ctx, r)
+		found, err := c.findSuspects(ctx, r)
 		if err != nil {
 			return err
 		}
 
-		c.note(found, time.Now())
-		c.ask(ctx, logger)
+		c.updateSuspects(found, time.Now())
+		c.probeSuspects(ctx, logger)
 
 		if next, ok := c.next(); ok {
 			timer.Reset(time.Until(next))
@@ -127,7 +127,7 @@ func (c *Disconnector) Run(ctx context.Context, r controller.Runtime, logger *za
 }
 
 // findSuspects returns the reasons to suspect other nodes, by node name.
-func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[string]suspicion, error) {
+func (c *Disconnector) findSuspects(ctx context.Context, r controller.Reader) (map[string]suspicion, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -138,7 +138,7 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 		return nil, fmt.Errorf("list node reports: %w", err)
 	}
 
-	peer, err := c.lostPeer(ctx, r)
+	peer, err := c.disconnectedPeer(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -148,11 +148,11 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 	for report := range reports.All() {
 		name := report.Metadata().ID()
 		member, known := cfg.TypedSpec().Cluster.Member(name)
-		against := suspicion{address: member.Address, unheard: !report.TypedSpec().Alive, unlinked: name == peer}
+		reasons := suspicion{address: member.Address, noContact: !report.TypedSpec().Alive, replicaDisconnected: name == peer}
 
 		// MooseFS supports only IPv4.
-		if known && name != cfg.TypedSpec().Node.Name && member.Address.Is4() && (against.unheard || against.unlinked) {
-			found[name] = against
+		if known && name != cfg.TypedSpec().Node.Name && member.Address.Is4() && (reasons.noContact || reasons.replicaDisconnected) {
+			found[name] = reasons
 		}
 	}
 
@@ -160,7 +160,7 @@ func (c *Disconnector) suspected(ctx context.Context, r controller.Reader) (map[
 }
 
 // disconnectedPeer returns the node with the other replica if this node's replica is up but disconnected from it.
-func (*Disconnector) lostPeer(ctx context.Context, r controller.Reader) (string, error) {
+func (*Disconnector) disconnectedPeer(ctx context.Context, r controller.Reader) (string, error) {
 	spec, err := resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 	if err != nil || spec == nil {
 		return "", err
@@ -175,23 +175,23 @@ func (*Disconnector) lostPeer(ctx context.Context, r controller.Reader) (string,
 }
 
 // updateSuspects replaces the set of suspects. A new reason restarts a suspect's probe schedule.
-func (c *Disconnector) note(found map[string]suspicion, now time.Time) {
+func (c *Disconnector) updateSuspects(found map[string]suspicion, now time.Time) {
 	before := c.suspects
 	c.suspects = map[string]*suspect{}
 
-	for name, against := range found {
+	for name, reasons := range found {
 		s := before[name]
-		if s == nil || against.more(s.suspicion) {
+		if s == nil || reasons.hasNewReason(s.suspicion) {
 			s = &suspect{since: now}
 		}
 
-		s.suspicion = against
+		s.suspicion = reasons
 		c.suspects[name] = s
 	}
 }
 
 // probeSuspects concurrently probes the suspects that are due, and aborts the connections to the unreachable ones.
-func (c *Disconnector) ask(ctx context.Context, logger *zap.Logger) {
+func (c *Disconnector) probeSuspects(ctx context.Context, logger *zap.Logger) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 
@@ -201,10 +201,10 @@ func (c *Disconnector) ask(ctx context.Context, logger *zap.Logger) {
 			continue
 		}
 
-		s.asked = now
+		s.lastProbe = now
 
 		wg.Go(func() {
-			if c.Machines.Gone(ctx, s.address) {
+			if c.Prober.Unreachable(ctx, s.address) {
 				c.disconnect(name, s, logger)
 			}
 		})
@@ -212,7 +212,7 @@ func (c *Disconnector) ask(ctx context.Context, logger *zap.Logger) {
 }
 
 func (c *Disconnector) disconnect(name string, s *suspect, logger *zap.Logger) {
-	count, err := c.Sockets.Part(s.address, chunkserverPorts, s.asked)
+	count, err := c.Sockets.AbortWithPeer(s.address, chunkserverPorts, s.lastProbe)
 	if err != nil {
 		// The connections will time out on their own, only later.
 		logger.Warn("failed to abort connections to an unreachable chunkserver", zap.String("node", name), zap.Error(err))

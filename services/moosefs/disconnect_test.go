@@ -21,15 +21,15 @@ import (
 )
 
 // fakeHostProber counts probes. A probe of a host that is not up takes the full timeout.
-type fakeMachines struct {
-	mu    sync.Mutex
-	up    map[netip.Addr]bool
-	asked int
+type fakeHostProber struct {
+	mu     sync.Mutex
+	up     map[netip.Addr]bool
+	probes int
 }
 
-func (f *fakeMachines) Gone(ctx context.Context, ip netip.Addr) bool {
+func (f *fakeHostProber) Unreachable(ctx context.Context, ip netip.Addr) bool {
 	f.mu.Lock()
-	f.asked++
+	f.probes++
 	up := f.up[ip]
 	f.mu.Unlock()
 
@@ -40,24 +40,24 @@ func (f *fakeMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-time.After(answerTime):
+	case <-time.After(hostProbeTimeout):
 		return true
 	}
 }
 
 // peerSockets records the calls of AbortWithPeer.
-type partedSockets chan destroyed
+type peerSockets chan abort
 
-func (partedSockets) Destroy(netip.Addr, []uint16, time.Time) (int, error) {
+func (peerSockets) AbortOutbound(netip.Addr, []uint16, time.Time) (int, error) {
 	return 0, errors.New("unexpected call of AbortOutbound")
 }
 
-func (p partedSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
+func (p peerSockets) AbortWithPeer(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
 	if len(ports) != 2 {
 		return 0, errors.New("expected the two chunkserver ports")
 	}
 
-	p <- destroyed{remote, since}
+	p <- abort{remote, since}
 
 	return 3, nil
 }
@@ -66,8 +66,8 @@ var peerAddress = netip.MustParseAddr("10.77.0.1") // n2 in testConfig
 
 func TestDisconnectorAbortsConnectionsToUnreachableHost(t *testing.T) {
 	// The buffer allows for repeated probes on a slow machine.
-	sockets, events := make(partedSockets, 100), &recordedEvents{}
-	ctx, st := startControllers(t, &Disconnector{Sockets: sockets, Machines: &fakeMachines{}, Events: events})
+	sockets, events := make(peerSockets, 100), &recordedEvents{}
+	ctx, st := startControllers(t, &Disconnector{Sockets: sockets, Prober: &fakeHostProber{}, Events: events})
 
 	for _, name := range []string{"n1", "n2", "stranger"} { // n1 is this node
 		require.NoError(t, st.Create(ctx, resources.NewNodeReport(name)))
@@ -87,7 +87,7 @@ func TestDisconnectorFindsSuspects(t *testing.T) {
 	suspects := func() map[string]suspicion {
 		t.Helper()
 
-		found, err := c.suspected(ctx, reader{st})
+		found, err := c.findSuspects(ctx, reader{st})
 		require.NoError(t, err)
 
 		return found
@@ -113,7 +113,7 @@ func TestDisconnectorFindsSuspects(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unlinked: true}}, suspects(), "a disconnected replica is suspect even if the quorum has contact")
+	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, replicaDisconnected: true}}, suspects(), "a disconnected replica is suspect even if the quorum has contact")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, status.Metadata(), func(r *resources.ReplicaStatus) error {
 		r.TypedSpec().Phase = resources.ReplicaPhaseDown
@@ -129,68 +129,68 @@ func TestDisconnectorFindsSuspects(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, unheard: true}}, suspects(), "the quorum has lost contact")
+	require.Equal(t, map[string]suspicion{"n2": {address: peerAddress, noContact: true}}, suspects(), "the quorum has lost contact")
 }
 
 func TestDisconnectorBacksOffProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sockets, events := make(partedSockets, 1), &recordedEvents{}
-		machines := &fakeMachines{up: map[netip.Addr]bool{peerAddress: true}}
-		c := &Disconnector{Sockets: sockets, Machines: machines, Events: events}
+		sockets, events := make(peerSockets, 1), &recordedEvents{}
+		prober := &fakeHostProber{up: map[netip.Addr]bool{peerAddress: true}}
+		c := &Disconnector{Sockets: sockets, Prober: prober, Events: events}
 		logger := zaptest.NewLogger(t)
-		alone := map[string]suspicion{"n2": {address: peerAddress, unlinked: true}}
-		begun := time.Now()
+		disconnected := map[string]suspicion{"n2": {address: peerAddress, replicaDisconnected: true}}
+		start := time.Now()
 
-		var asked []time.Duration
+		var probeTimes []time.Duration
 
 		for range 8 {
-			c.note(alone, time.Now())
-			c.ask(t.Context(), logger)
-			c.ask(t.Context(), logger) // not due
+			c.updateSuspects(disconnected, time.Now())
+			c.probeSuspects(t.Context(), logger)
+			c.probeSuspects(t.Context(), logger) // not due
 
-			asked = append(asked, time.Since(begun))
-			next, some := c.next()
-			require.True(t, some)
+			probeTimes = append(probeTimes, time.Since(start))
+			next, ok := c.next()
+			require.True(t, ok)
 			time.Sleep(time.Until(next))
 		}
 
-		assert.Equal(t, 8, machines.asked)
-		assert.Equal(t, []time.Duration{0, 1e9, 2e9, 3e9, 4.5e9, 6.75e9, 10.125e9, 15.1875e9}, asked)
+		assert.Equal(t, 8, prober.probes)
+		assert.Equal(t, []time.Duration{0, 1e9, 2e9, 3e9, 4.5e9, 6.75e9, 10.125e9, 15.1875e9}, probeTimes)
 		assert.Empty(t, sockets, "the host answered every probe")
 
 		// The suspect loses power and the quorum loses contact. The new reason triggers an immediate probe.
-		c.ask(t.Context(), logger)
+		c.probeSuspects(t.Context(), logger)
 
-		machines.up = nil
+		prober.up = nil
 		at := time.Now()
-		c.note(map[string]suspicion{"n2": {address: peerAddress, unlinked: true, unheard: true}}, at)
-		c.ask(t.Context(), logger)
-		assert.Equal(t, destroyed{peerAddress, at}, <-sockets, "connections that were active during the probe must be kept")
+		c.updateSuspects(map[string]suspicion{"n2": {address: peerAddress, replicaDisconnected: true, noContact: true}}, at)
+		c.probeSuspects(t.Context(), logger)
+		assert.Equal(t, abort{peerAddress, at}, <-sockets, "connections that were active during the probe must be kept")
 
 		// The host may come back briefly without any report, so probing continues.
-		next, some := c.next()
-		require.True(t, some)
+		next, ok := c.next()
+		require.True(t, ok)
 		time.Sleep(time.Until(next))
-		c.ask(t.Context(), logger)
+		c.probeSuspects(t.Context(), logger)
 		assert.Equal(t, peerAddress, (<-sockets).remote)
 
-		c.note(nil, time.Now())
+		c.updateSuspects(nil, time.Now())
 
-		_, some = c.next()
-		assert.False(t, some)
+		_, ok = c.next()
+		assert.False(t, ok)
 	})
 }
 
 func TestTCPProberIgnoresRefusalsAndLocalErrors(t *testing.T) {
-	nobodyListens := netip.MustParseAddr("127.0.0.1")
-	require.False(t, HostMachines{}.Gone(t.Context(), nobodyListens))
+	loopback := netip.MustParseAddr("127.0.0.1")
+	require.False(t, TCPProber{}.Unreachable(t.Context(), loopback))
 
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.False(t, HostMachines{}.Gone(cancelled, nobodyListens))
+	require.False(t, TCPProber{}.Unreachable(cancelled, loopback))
 
 	// A local error (EACCES or ENETUNREACH), because this is not a host address.
-	require.False(t, HostMachines{}.Gone(t.Context(), netip.MustParseAddr("255.255.255.255")))
+	require.False(t, TCPProber{}.Unreachable(t.Context(), netip.MustParseAddr("255.255.255.255")))
 }
 
 // On a connection that a chunkserver opened to the master, the listed port is at the local end.
@@ -215,14 +215,14 @@ func TestAbortWithPeerAbortsInboundConnection(t *testing.T) {
 	port := uint16(listener.Addr().(*net.TCPAddr).Port)
 	remote := netip.MustParseAddr("127.0.0.2")
 
-	count, err := HostSockets{}.Destroy(remote, []uint16{port}, time.Now().Add(time.Hour))
+	count, err := HostSockets{}.AbortOutbound(remote, []uint16{port}, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Skipf("sock_diag is unavailable: %v", err)
 	}
 
 	require.Zero(t, count, "the remote port does not match")
 
-	count, err = HostSockets{}.Part(remote, []uint16{port}, time.Now().Add(time.Hour))
+	count, err = HostSockets{}.AbortWithPeer(remote, []uint16{port}, time.Now().Add(time.Hour))
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skipf("SOCK_DESTROY is unavailable: %v", err)
 	}

@@ -66,7 +66,7 @@ func (c *MetaloggerController) Run(ctx context.Context, r controller.Runtime, _ 
 			return err
 		}
 
-		err = ownedDirectory(path)
+		err = ensureMFSDirectory(path)
 		if err != nil {
 			return err
 		}

@@ -47,12 +47,12 @@ func (c *MountController) Run(ctx context.Context, r controller.Runtime, _ *zap.
 			return fmt.Errorf("read configuration: %w", err)
 		}
 
-		err = c.client(ctx, r, cfg.TypedSpec().Config)
+		err = c.reconcileClient(ctx, r, cfg.TypedSpec().Config)
 		if err != nil {
 			return err
 		}
 
-		err = c.admin(ctx, r, cfg.TypedSpec().Config)
+		err = c.reconcileAdmin(ctx, r, cfg.TypedSpec().Config)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (c *MountController) Run(ctx context.Context, r controller.Runtime, _ *zap.
 
 // reconcileClient maintains the node-wide mount. The mount is never restarted for a changed setting, because
 // applications have files open on it.
-func (c *MountController) client(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
+func (c *MountController) reconcileClient(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
 	if !cfg.Self().Has(config.RoleClient) {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (c *MountController) client(ctx context.Context, r controller.Runtime, cfg 
 	return writeContainer(ctx, r, ClientMountContainer, spec)
 }
 
-func (c *MountController) admin(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
+func (c *MountController) reconcileAdmin(ctx context.Context, r controller.Runtime, cfg *config.Config) error {
 	if !cfg.Self().Has(config.RoleMetadata) {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (c *MountController) admin(ctx context.Context, r controller.Runtime, cfg *
 	// Volume markers are extended attributes. mfsmount would cache them for 30 s, and could return a stale value after
 	// another node was active and changed it.
 	file := spec.Files[mountConfig]
-	file.Content += "mfsxattrcacheto=0\n" + writeCacheOf(adminWriteCache) + "\n"
+	file.Content += "mfsxattrcacheto=0\n" + writeCacheOption(adminWriteCache) + "\n"
 	spec.Files[mountConfig] = file
 
 	spec.RestartOnChange = true

@@ -21,7 +21,7 @@ const (
 	mountInterval      = 5 * time.Second
 	mountStartInterval = 250 * time.Millisecond
 	// mountProbeTimeout bounds one probe. A mount without a master blocks until clientIOTimeout.
-	mountDeadline = 2 * time.Second
+	mountProbeTimeout = 2 * time.Second
 )
 
 // MountProber checks whether a MooseFS mount exists and responds.
@@ -63,15 +63,15 @@ func (*MountStatusController) Outputs() []controller.Output {
 
 // Run implements controller.Controller.
 func (c *MountStatusController) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
-	pause := time.NewTimer(mountInterval)
-	defer pause.Stop()
+	timer := time.NewTimer(mountInterval)
+	defer timer.Stop()
 
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
-		case <-pause.C:
+		case <-timer.C:
 		}
 
 		next, err := c.reconcile(ctx, r)
@@ -79,7 +79,7 @@ func (c *MountStatusController) Run(ctx context.Context, r controller.Runtime, _
 			return err
 		}
 
-		pause.Reset(next)
+		timer.Reset(next)
 		r.ResetRestartBackoff()
 	}
 }
@@ -145,7 +145,7 @@ func (c *MountStatusController) mounts(ctx context.Context, r controller.Reader)
 	for status := range statuses.All() {
 		name := status.Metadata().ID()
 
-		if m, ours := known[name]; ours {
+		if m, ok := known[name]; ok {
 			m.container = *status.TypedSpec()
 			out[name] = m
 		}
@@ -184,7 +184,7 @@ func (c *MountStatusController) probe(ctx context.Context, m mount) resources.Mo
 		return out
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, mountDeadline)
+	ctx, cancel := context.WithTimeout(ctx, mountProbeTimeout)
 	defer cancel()
 
 	mounted, err := c.Prober.Probe(ctx, m.path)
@@ -217,8 +217,8 @@ func (h *HostMounts) Probe(ctx context.Context, path string) (bool, error) {
 		h.busy = map[string]chan error{}
 	}
 
-	done, asking := h.busy[path]
-	if !asking {
+	done, inFlight := h.busy[path]
+	if !inFlight {
 		done = make(chan error, 1)
 		h.busy[path] = done
 

@@ -8,7 +8,7 @@ import (
 )
 
 // ProbeMaster returns nil if the master at addr answers a request.
-func AskMaster(ctx context.Context, addr netip.AddrPort) error {
+func ProbeMaster(ctx context.Context, addr netip.AddrPort) error {
 	_, err := protocol.Probe(ctx, addr.String())
 
 	return err

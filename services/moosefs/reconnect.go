@@ -23,25 +23,25 @@ import (
 type Sockets interface {
 	// AbortOutbound aborts the connections to any of the ports of remote that have received nothing after since. Their
 	// owners get an error immediately. It returns the number of aborted connections.
-	Destroy(remote netip.Addr, ports []uint16, since time.Time) (int, error)
+	AbortOutbound(remote netip.Addr, ports []uint16, since time.Time) (int, error)
 	// AbortWithPeer is like AbortOutbound, but matches connections with remote that have one of the ports at either
 	// end.
-	Part(remote netip.Addr, ports []uint16, since time.Time) (int, error)
+	AbortWithPeer(remote netip.Addr, ports []uint16, since time.Time) (int, error)
 }
 
 // FastSYN provides fast SYN retransmission.
-type Hastener interface {
+type FastSYN interface {
 	// EnableFastSYN makes this host retransmit SYNs to the master's ports at remote without TCP's initial timeout of
 	// one second, until the returned closer is closed.
-	Hasten(remote netip.Addr) (io.Closer, error)
+	EnableFastSYN(remote netip.Addr) (io.Closer, error)
 }
 
 // Neighbors reports which host on the local network has an IP address.
-type Neighbours interface {
+type Neighbors interface {
 	// Watch sends the MAC address of ip each time the kernel reports it, until ctx is done.
 	Watch(ctx context.Context, ip netip.Addr) (<-chan string, error)
 	// Flush deletes the neighbor entry of ip, so that the kernel resolves it again.
-	Forget(ip netip.Addr) error
+	Flush(ip netip.Addr) error
 }
 
 // storagePorts are the master's ports for chunkservers and metaloggers. clientPorts are its ports for mounts.
@@ -51,25 +51,25 @@ var (
 )
 
 // localMAC stands for this host in place of a MAC address.
-const here = "here"
+const localMAC = "here"
 
 // minSilence is how long a connection must have been silent to count as stale when this node learns that the address
 // has moved. A connection that was active more recently may already lead to the new master. The old master has been
 // silent for longer, because its successor had to be granted the epoch, mount the replica and start.
-const freshly = 150 * time.Millisecond
+const minSilence = 150 * time.Millisecond
 
 // admissionTimeout is how long a new master may block client requests while it waits for chunkservers: timing's
 // ChunkserverWait plus a margin.
-const admission = 12 * time.Second
+const admissionTimeout = 12 * time.Second
 
 // probeInterval is how long a probe of a gated master may stay unanswered before another probe starts. It is about one
 // retransmission of a request that the gate dropped, and tens of round trips.
-const askEvery = 300 * time.Millisecond
+const probeInterval = 300 * time.Millisecond
 
 // settleTime has two uses. Epochs that antlerd sees within this time after its first one are treated as history: the
 // replicated state is catching up, all clients are already connected, and aborting their connections would turn every
 // restart of antlerd into a short outage. It is also the time within which all signals of one failover arrive.
-const settling = 5 * time.Second
+const settleTime = 5 * time.Second
 
 // Reconnector aborts this node's connections to the old master as soon as a new master accepts requests at the
 // floating address. Their owners then reconnect immediately. Otherwise they would notice the failover only when a TCP
@@ -99,33 +99,33 @@ const settling = 5 * time.Second
 // such a connection could lose the response to a request that was executed, and the client's retry would then fail
 // with "file exists". Connections that have received anything since the first signal are therefore kept.
 type Reconnector struct {
-	Sockets    Sockets
-	Hastener   Hastener
-	Neighbours Neighbours
+	Sockets   Sockets
+	FastSYN   FastSYN
+	Neighbors Neighbors
 	// Probe returns nil once the master answers a request.
-	Ask    func(ctx context.Context, master netip.AddrPort) error
+	Probe  func(ctx context.Context, master netip.AddrPort) error
 	Events events.Emitter
 
 	// firstEpochSeen is when the controller first saw any epoch.
-	heard time.Time
+	firstEpochSeen time.Time
 	// epochSeen is when this node first saw the current epoch. epochIsNew stays true until the connections of the
 	// chunkserver and the metalogger have been aborted, for the epoch or for a signal. storageAborted is true after
 	// that.
-	epoch       uint64
-	began       time.Time
-	fresh, told bool
+	epoch                      uint64
+	epochSeen                  time.Time
+	epochIsNew, storageAborted bool
 	// signaled is true if the current epoch has had its signal. signaledEarly is true if there has been another signal
 	// since, for an epoch that this node has not seen yet.
-	answered, signed bool
+	signaled, signaledEarly bool
 	// ownerMAC is the last known holder of the floating address.
-	machine string
+	ownerMAC string
 	// admitted receives a failover once the new master accepts client requests. cancelProbe cancels the wait for that.
-	admitted chan move
-	stop     context.CancelFunc
+	admitted    chan failover
+	cancelProbe context.CancelFunc
 	// lastSignal is when the last signal was acted on.
-	looked time.Time
+	lastSignal time.Time
 	// localEpoch is the last epoch for which the second signal (the address was added to this node) was acted on.
-	held uint64
+	localEpoch uint64
 }
 
 // Name implements controller.Controller.
@@ -150,23 +150,23 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	var machines <-chan string
+	var macs <-chan string
 
-	c.admitted = make(chan move)
+	c.admitted = make(chan failover)
 
 	for {
-		machine := ""
+		mac := ""
 
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
-		case machine = <-machines:
-			if machine == "" {
+		case mac = <-macs:
+			if mac == "" {
 				return fmt.Errorf("watch the neighbor table: netlink subscription closed")
 			}
 		case to := <-c.admitted:
-			c.reconnect(to.floating, clientPorts, to.since, to.sign, logger)
+			c.abortStale(to.floating, clientPorts, to.since, to.signal, logger)
 
 			continue
 		}
@@ -181,16 +181,16 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 			return err
 		}
 
-		if machines == nil {
-			machines, err = c.Neighbours.Watch(ctx, floating)
+		if macs == nil {
+			macs, err = c.Neighbors.Watch(ctx, floating)
 			if err != nil {
 				return err
 			}
 
-			defer c.hasten(floating, logger)()
+			defer c.enableFastSYN(floating, logger)()
 		}
 
-		err = c.pass(ctx, r, floating, machine, logger)
+		err = c.reconcile(ctx, r, floating, mac, logger)
 		if err != nil {
 			return err
 		}
@@ -200,45 +200,45 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 }
 
 // enableFastSYN enables fast SYN retransmission and returns a function that disables it.
-func (c *Reconnector) hasten(floating netip.Addr, logger *zap.Logger) func() {
-	hastened, err := c.Hastener.Hasten(floating)
+func (c *Reconnector) enableFastSYN(floating netip.Addr, logger *zap.Logger) func() {
+	fastSYN, err := c.FastSYN.EnableFastSYN(floating)
 	if err != nil {
 		logger.Warn("fast SYN retransmission is unavailable; reconnecting to a new master may take up to a second longer", zap.Error(err))
 
 		return func() {}
 	}
 
-	return func() { _ = hastened.Close() }
+	return func() { _ = fastSYN.Close() }
 }
 
 // reconcile acts on the current state. mac is the MAC address that the kernel has just reported for the floating
 // address, or empty.
-func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating netip.Addr, machine string, logger *zap.Logger) error {
+func (c *Reconnector) reconcile(ctx context.Context, r controller.Reader, floating netip.Addr, mac string, logger *zap.Logger) error {
 	local, err := resources.Spec[*resources.AddressStatus](ctx, r, resources.AddressStatusID)
 	if err != nil {
 		return err
 	}
 
-	moved := c.moved(floating, machine, local != nil && slices.Contains(local.Held, floating.String()), logger)
+	moved := c.addressMoved(floating, mac, local != nil && slices.Contains(local.Held, floating.String()), logger)
 
-	since, sign, err := c.sign(ctx, r, local, moved)
+	since, signal, err := c.detectFailover(ctx, r, local, moved)
 	if err != nil {
 		return err
 	}
 
 	switch {
-	case sign == "" && c.fresh:
-		c.reconnect(floating, storagePorts, time.Now().Add(-freshly), "new epoch granted", logger)
-	case sign != "" && !c.told:
-		c.reconnect(floating, storagePorts, since, sign, logger)
+	case signal == "" && c.epochIsNew:
+		c.abortStale(floating, storagePorts, time.Now().Add(-minSilence), "new epoch granted", logger)
+	case signal != "" && !c.storageAborted:
+		c.abortStale(floating, storagePorts, since, signal, logger)
 	}
 
 	// From now on, chunkservers and metaloggers may have idle connections to the new master, which must not be
 	// aborted.
-	c.told, c.fresh = c.told || c.fresh || sign != "", false
+	c.storageAborted, c.epochIsNew = c.storageAborted || c.epochIsNew || signal != "", false
 
-	if sign != "" {
-		c.awaitAdmission(ctx, move{floating, since, sign})
+	if signal != "" {
+		c.awaitAdmission(ctx, failover{floating, since, signal})
 	}
 
 	return nil
@@ -246,24 +246,24 @@ func (c *Reconnector) pass(ctx context.Context, r controller.Reader, floating ne
 
 // failover is a move of the floating address to a new master, detected by signal. Connections that have been silent
 // after since lead to the old master.
-type move struct {
+type failover struct {
 	floating netip.Addr
 	since    time.Time
-	sign     string
+	signal     string
 }
 
 // awaitAdmission sends the failover to c.admitted when the new master accepts client requests, or after
 // admissionTimeout.
-func (c *Reconnector) awaitAdmission(ctx context.Context, to move) {
-	if c.stop != nil {
-		c.stop()
+func (c *Reconnector) awaitAdmission(ctx context.Context, to failover) {
+	if c.cancelProbe != nil {
+		c.cancelProbe()
 	}
 
 	waiting, stop := context.WithCancel(ctx)
-	c.stop = stop
+	c.cancelProbe = stop
 
 	go func() {
-		c.ask(waiting, to.floating)
+		c.probeUntilAdmitted(waiting, to.floating)
 
 		select {
 		case c.admitted <- to:
@@ -274,28 +274,28 @@ func (c *Reconnector) awaitAdmission(ctx context.Context, to move) {
 
 // probeUntilAdmitted returns when the master answers, or after admissionTimeout. A probe that ClientGate drops is
 // retransmitted with growing backoff, so further probes start on new connections, and the first answer counts.
-func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
-	ctx, cancel := context.WithTimeout(ctx, admission)
+func (c *Reconnector) probeUntilAdmitted(ctx context.Context, floating netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
 	defer cancel()
 
-	ended := make(chan error)
+	results := make(chan error)
 
 	for {
 		go func() {
-			err := c.Ask(ctx, netip.AddrPortFrom(floating, constants.MasterClientPort))
+			err := c.Probe(ctx, netip.AddrPortFrom(floating, constants.MasterClientPort))
 
 			select {
-			case ended <- err:
+			case results <- err:
 			case <-ctx.Done():
 			}
 		}()
 
 		select {
-		case err := <-ended:
+		case err := <-results:
 			if err == nil {
 				return
 			}
-		case <-time.After(askEvery):
+		case <-time.After(probeInterval):
 			continue
 		case <-ctx.Done():
 			return
@@ -307,17 +307,17 @@ func (c *Reconnector) ask(ctx context.Context, floating netip.Addr) {
 	}
 }
 
-func (c *Reconnector) reconnect(floating netip.Addr, ports []uint16, since time.Time, sign string, logger *zap.Logger) {
-	count, err := c.Sockets.Destroy(floating, ports, since)
+func (c *Reconnector) abortStale(floating netip.Addr, ports []uint16, since time.Time, signal string, logger *zap.Logger) {
+	count, err := c.Sockets.AbortOutbound(floating, ports, since)
 	if err != nil {
 		// The clients will reconnect on their own, only later.
 		logger.Warn("failed to abort connections to the old master", zap.Error(err))
 	}
 
 	logger.Debug("checked for connections to the old master",
-		zap.String("signal", sign), zap.Duration("silence", time.Since(since)), zap.Int("aborted", count))
+		zap.String("signal", signal), zap.Duration("silence", time.Since(since)), zap.Int("aborted", count))
 
 	if count > 0 {
-		c.Events.Emit(events.ClientsReconnect, c.epoch, fmt.Sprintf("%s: aborted %d connections to the old master", sign, count))
+		c.Events.Emit(events.ClientsReconnect, c.epoch, fmt.Sprintf("%s: aborted %d connections to the old master", signal, count))
 	}
 }

@@ -23,69 +23,69 @@ import (
 	"antler/api/resources"
 )
 
-type destroyed struct {
+type abort struct {
 	remote netip.Addr
 	since  time.Time
 }
 
 // outboundAbort is a call of AbortOutbound.
-type ended struct {
-	destroyed
+type outboundAbort struct {
+	abort
 
 	ports []uint16
 }
 
 // fakeSockets records the calls of AbortOutbound, and counts how often fast SYN retransmission is enabled.
 type fakeSockets struct {
-	ended    chan ended
-	hastened atomic.Int32
+	aborted chan outboundAbort
+	fastSYN atomic.Int32
 }
 
-func (f *fakeSockets) Destroy(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
-	f.ended <- ended{destroyed{remote, since}, ports}
+func (f *fakeSockets) AbortOutbound(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
+	f.aborted <- outboundAbort{abort{remote, since}, ports}
 
 	return 2, nil
 }
 
-func (f *fakeSockets) Hasten(netip.Addr) (io.Closer, error) {
-	f.hastened.Add(1)
+func (f *fakeSockets) EnableFastSYN(netip.Addr) (io.Closer, error) {
+	f.fastSYN.Add(1)
 
 	return f, nil
 }
 
 func (f *fakeSockets) Close() error {
-	f.hastened.Add(-1)
+	f.fastSYN.Add(-1)
 
 	return nil
 }
 
-func (*fakeSockets) Part(netip.Addr, []uint16, time.Time) (int, error) {
+func (*fakeSockets) AbortWithPeer(netip.Addr, []uint16, time.Time) (int, error) {
 	return 0, errors.New("unexpected call of AbortWithPeer")
 }
 
 // fakeNeighbors delivers the MAC addresses sent to macs, and counts the calls of Flush.
-type fakeNeighbours struct {
-	machines  chan string
-	forgotten atomic.Int32
+type fakeNeighbors struct {
+	macs    chan string
+	flushed atomic.Int32
 }
 
-func (f *fakeNeighbours) Watch(context.Context, netip.Addr) (<-chan string, error) {
-	return f.machines, nil
+func (f *fakeNeighbors) Watch(context.Context, netip.Addr) (<-chan string, error) {
+	return f.macs, nil
 }
 
-func (f *fakeNeighbours) Forget(netip.Addr) error {
-	f.forgotten.Add(1)
+func (f *fakeNeighbors) Flush(netip.Addr) error {
+	f.flushed.Add(1)
 
 	return nil
 }
 
 func TestReconnectorAbortsStaleConnectionsAfterFailover(t *testing.T) {
-	sockets, neighbours := &fakeSockets{ended: make(chan ended, 1)}, &fakeNeighbours{machines: make(chan string)}
-	asked := make(chan error)
-	c := &Reconnector{Sockets: sockets, Hastener: sockets, Neighbours: neighbours, Events: &recordedEvents{}, Ask: func(ctx context.Context, master netip.AddrPort) error {
+	sockets, neighbors := &fakeSockets{aborted: make(chan outboundAbort, 1)}, &fakeNeighbors{macs: make(chan string)}
+	probeResults := make(chan error)
+	c := &Reconnector{Sockets: sockets, FastSYN: sockets, Neighbors: neighbors, Events: &recordedEvents{}, Probe: func(ctx context.Context, master netip.AddrPort) error {
 		assert.Equal(t, "10.0.0.100:9421", master.String())
 
-		return <-asked
+		return <-probeResults
 	}}
 	ctx, st := startControllers(t, c)
 
@@ -98,27 +98,27 @@ func TestReconnectorAbortsStaleConnectionsAfterFailover(t *testing.T) {
 	report.TypedSpec().Report.Master = resources.MasterReport{Answering: true, Epoch: 4}
 	require.NoError(t, st.Create(ctx, report))
 
-	neighbours.machines <- "02:00:00:00:00:01"
+	neighbors.macs <- "02:00:00:00:00:01"
 
 	// The MAC address changes, so connections to the floating address are stale.
 	before := time.Now()
-	neighbours.machines <- "02:00:00:00:00:02"
-	got := <-sockets.ended
+	neighbors.macs <- "02:00:00:00:00:02"
+	got := <-sockets.aborted
 	assert.Equal(t, netip.MustParseAddr("10.0.0.100"), got.remote)
 	assert.Equal(t, storagePorts, got.ports)
-	assert.WithinRange(t, got.since, before.Add(-freshly), time.Now().Add(-freshly))
+	assert.WithinRange(t, got.since, before.Add(-minSilence), time.Now().Add(-minSilence))
 
 	// Nothing else was aborted: client connections are kept until the master accepts requests.
-	assert.Empty(t, sockets.ended)
+	assert.Empty(t, sockets.aborted)
 
-	asked <- errors.New("i/o timeout")
-	asked <- nil
+	probeResults <- errors.New("i/o timeout")
+	probeResults <- nil
 
-	clients := <-sockets.ended
+	clients := <-sockets.aborted
 	assert.Equal(t, clientPorts, clients.ports)
 	assert.Equal(t, got.since, clients.since, "connections that were active since the signal lead to the new master")
-	assert.Empty(t, sockets.ended)
-	assert.Equal(t, int32(1), sockets.hastened.Load())
+	assert.Empty(t, sockets.aborted)
+	assert.Equal(t, int32(1), sockets.fastSYN.Load())
 }
 
 // Clients do not wait for a probe that the gate dropped, however late it is retransmitted.
@@ -126,12 +126,12 @@ func TestDroppedProbeDoesNotDelayAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tries atomic.Int32
 
-		began := time.Now()
-		c := &Reconnector{Ask: func(ctx context.Context, _ netip.AddrPort) error {
+		start := time.Now()
+		c := &Reconnector{Probe: func(ctx context.Context, _ netip.AddrPort) error {
 			try := tries.Add(1)
 
 			switch {
-			case time.Since(began) >= time.Second:
+			case time.Since(start) >= time.Second:
 				return nil
 			case try == 2:
 				return errors.New("no route to host")
@@ -142,26 +142,26 @@ func TestDroppedProbeDoesNotDelayAdmission(t *testing.T) {
 			return ctx.Err()
 		}}
 
-		c.ask(t.Context(), netip.MustParseAddr("10.0.0.100"))
-		assert.GreaterOrEqual(t, time.Since(began), time.Second, "neither an error nor silence is an answer")
-		assert.LessOrEqual(t, time.Since(began), time.Second+askEvery)
+		c.probeUntilAdmitted(t.Context(), netip.MustParseAddr("10.0.0.100"))
+		assert.GreaterOrEqual(t, time.Since(start), time.Second, "neither an error nor silence is an answer")
+		assert.LessOrEqual(t, time.Since(start), time.Second+probeInterval)
 		assert.LessOrEqual(t, tries.Load(), int32(6))
 
 		// The wait has a timeout.
-		c.Ask = func(ctx context.Context, _ netip.AddrPort) error { <-ctx.Done(); return ctx.Err() }
-		again := time.Now()
+		c.Probe = func(ctx context.Context, _ netip.AddrPort) error { <-ctx.Done(); return ctx.Err() }
+		restart := time.Now()
 
-		c.ask(t.Context(), netip.MustParseAddr("10.0.0.100"))
-		assert.Equal(t, admission, time.Since(again))
+		c.probeUntilAdmitted(t.Context(), netip.MustParseAddr("10.0.0.100"))
+		assert.Equal(t, admissionTimeout, time.Since(restart))
 	})
 }
 
 // Chunkserver connections are aborted when an epoch begins, unless its master has already been detected.
 func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	ctx, st := startControllers(t)
-	sockets := &fakeSockets{ended: make(chan ended, 1)}
-	c := &Reconnector{Sockets: sockets, Neighbours: &fakeNeighbours{}, Events: &recordedEvents{}, heard: time.Now().Add(-time.Hour), epoch: 4}
-	c.admitted, c.Ask = make(chan move), func(context.Context, netip.AddrPort) error { return nil }
+	sockets := &fakeSockets{aborted: make(chan outboundAbort, 1)}
+	c := &Reconnector{Sockets: sockets, Neighbors: &fakeNeighbors{}, Events: &recordedEvents{}, firstEpochSeen: time.Now().Add(-time.Hour), epoch: 4}
+	c.admitted, c.Probe = make(chan failover), func(context.Context, netip.AddrPort) error { return nil }
 	floating := netip.MustParseAddr("10.0.0.100")
 
 	record := resources.NewAuthorityStatus()
@@ -169,19 +169,19 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	require.NoError(t, st.Create(ctx, record))
 
 	for range 2 {
-		require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
+		require.NoError(t, c.reconcile(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 	}
 
-	got := <-sockets.ended
+	got := <-sockets.aborted
 	assert.Equal(t, []uint16{9419, 9420}, got.ports)
-	assert.Empty(t, sockets.ended, "connections must be aborted only once")
+	assert.Empty(t, sockets.aborted, "connections must be aborted only once")
 
 	// Chunkservers may be connected to the new master by now, so signals affect only clients.
-	require.NoError(t, st.Create(ctx, answering(5)))
-	require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
+	require.NoError(t, st.Create(ctx, answeringReport(5)))
+	require.NoError(t, c.reconcile(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 
-	assert.Empty(t, sockets.ended)
-	assert.Equal(t, "node n2 is active", (<-c.admitted).sign)
+	assert.Empty(t, sockets.aborted)
+	assert.Equal(t, "node n2 is active", (<-c.admitted).signal)
 
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 6
@@ -190,27 +190,27 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
+	require.NoError(t, c.reconcile(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 
 	// The next epoch behaves the same way.
-	require.Len(t, sockets.ended, 1)
-	assert.Equal(t, storagePorts, (<-sockets.ended).ports)
+	require.Len(t, sockets.aborted, 1)
+	assert.Equal(t, storagePorts, (<-sockets.aborted).ports)
 
-	for _, machine := range []string{"02:00:00:00:00:01", "02:00:00:00:00:02"} {
-		c.looked = time.Now().Add(-time.Minute)
-		require.NoError(t, c.pass(ctx, reader{st}, floating, machine, zaptest.NewLogger(t)))
+	for _, mac := range []string{"02:00:00:00:00:01", "02:00:00:00:00:02"} {
+		c.lastSignal = time.Now().Add(-time.Minute)
+		require.NoError(t, c.reconcile(ctx, reader{st}, floating, mac, zaptest.NewLogger(t)))
 	}
 
-	assert.Equal(t, "floating address moved", (<-c.admitted).sign)
+	assert.Equal(t, "floating address moved", (<-c.admitted).signal)
 
 	// This node is partitioned, and learns of the epoch long after it has detected that epoch's master.
-	c.looked = time.Now().Add(-time.Minute)
-	require.NoError(t, c.pass(ctx, reader{st}, floating, "02:00:00:00:00:03", zaptest.NewLogger(t)))
-	require.Len(t, sockets.ended, 1)
-	assert.Equal(t, storagePorts, (<-sockets.ended).ports)
-	assert.Equal(t, "floating address moved", (<-c.admitted).sign)
+	c.lastSignal = time.Now().Add(-time.Minute)
+	require.NoError(t, c.reconcile(ctx, reader{st}, floating, "02:00:00:00:00:03", zaptest.NewLogger(t)))
+	require.Len(t, sockets.aborted, 1)
+	assert.Equal(t, storagePorts, (<-sockets.aborted).ports)
+	assert.Equal(t, "floating address moved", (<-c.admitted).signal)
 
-	c.looked = time.Now().Add(-time.Minute)
+	c.lastSignal = time.Now().Add(-time.Minute)
 	_, err = safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 7
 
@@ -218,7 +218,7 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	_, err = safe.StateUpdateWithConflicts(ctx, st, answering(5).Metadata(), func(r *resources.NodeReport) error {
+	_, err = safe.StateUpdateWithConflicts(ctx, st, answeringReport(5).Metadata(), func(r *resources.NodeReport) error {
 		r.TypedSpec().Report.Master.Epoch = 7
 
 		return nil
@@ -226,38 +226,38 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	require.NoError(t, err)
 
 	for range 2 {
-		require.NoError(t, c.pass(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
+		require.NoError(t, c.reconcile(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 	}
 
-	assert.Empty(t, sockets.ended, "chunkservers are already connected to this epoch's master")
+	assert.Empty(t, sockets.aborted, "chunkservers are already connected to this epoch's master")
 }
 
 func TestAddressMoved(t *testing.T) {
 	floating := netip.MustParseAddr("10.0.0.100")
-	neighbours := &fakeNeighbours{}
-	c := &Reconnector{Neighbours: neighbours}
+	neighbors := &fakeNeighbors{}
+	c := &Reconnector{Neighbors: neighbors}
 
 	for _, step := range []struct {
-		name, machine string
-		isHere, moved bool
+		name, mac  string
+		isLocal, moved bool
 	}{
 		{"first seen", "one", false, false},
 		{"same", "one", false, false},
 		{"no update", "", false, false},
 		{"moved", "two", false, true},
-		{"announced again", "two", false, false},
+		{"announced restart", "two", false, false},
 		{"moves to this node, which is a separate signal", "", true, false},
 		{"stale kernel entry", "two", true, false},
 		{"leaves this node", "", false, false},
 		{"returns to the previous holder", "two", false, true},
 	} {
-		assert.Equal(t, step.moved, c.moved(floating, step.machine, step.isHere, zaptest.NewLogger(t)), step.name)
+		assert.Equal(t, step.moved, c.addressMoved(floating, step.mac, step.isLocal, zaptest.NewLogger(t)), step.name)
 	}
 
-	assert.Equal(t, int32(1), neighbours.forgotten.Load(), "the entry must be flushed once, when the address becomes local")
+	assert.Equal(t, int32(1), neighbors.flushed.Load(), "the entry must be flushed once, when the address becomes local")
 }
 
-func answering(epoch uint64) *resources.NodeReport {
+func answeringReport(epoch uint64) *resources.NodeReport {
 	report := resources.NewNodeReport("n2")
 	report.TypedSpec().Report.Master = resources.MasterReport{Answering: true, Epoch: epoch}
 
@@ -268,36 +268,36 @@ func TestDetectFailover(t *testing.T) {
 	ctx, st := startControllers(t)
 	c := &Reconnector{}
 
-	sign := func(moved bool) (time.Time, string) {
+	signal := func(moved bool) (time.Time, string) {
 		t.Helper()
 
 		local, err := resources.Spec[*resources.AddressStatus](ctx, reader{st}, resources.AddressStatusID)
 		require.NoError(t, err)
 
-		since, text, err := c.sign(ctx, reader{st}, local, moved)
+		since, text, err := c.detectFailover(ctx, reader{st}, local, moved)
 		require.NoError(t, err)
 
 		return since, text
 	}
 
-	_, text := sign(false)
+	_, text := signal(false)
 	assert.Empty(t, text)
 
 	record := resources.NewAuthorityStatus()
 	record.TypedSpec().Epoch = 4
 	require.NoError(t, st.Create(ctx, record))
 
-	report := answering(4)
+	report := answeringReport(4)
 	require.NoError(t, st.Create(ctx, report))
 
 	local := resources.NewAddressStatus()
 	local.TypedSpec().Announced, local.TypedSpec().Epoch = true, 4
 	require.NoError(t, st.Create(ctx, local))
 
-	_, text = sign(false)
+	_, text = signal(false)
 	assert.Empty(t, text, "a restart of antlerd is not a failover")
 
-	c.heard = time.Now().Add(-time.Hour)
+	c.firstEpochSeen = time.Now().Add(-time.Hour)
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 5
 
@@ -305,7 +305,7 @@ func TestDetectFailover(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	_, text = sign(false)
+	_, text = signal(false)
 	assert.Empty(t, text, "the epoch is granted, but the report is from the old master")
 
 	_, err = safe.StateUpdateWithConflicts(ctx, st, report.Metadata(), func(r *resources.NodeReport) error {
@@ -315,17 +315,17 @@ func TestDetectFailover(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	c.began = time.Now().Add(-3 * time.Second)
-	since, text := sign(false)
-	first := c.looked
+	c.epochSeen = time.Now().Add(-3 * time.Second)
+	since, text := signal(false)
+	first := c.lastSignal
 
 	assert.Equal(t, "node n2 is active", text)
-	assert.Equal(t, c.began, since, "silent since the epoch began")
+	assert.Equal(t, c.epochSeen, since, "silent since the epoch start")
 
-	_, text = sign(false)
+	_, text = signal(false)
 	assert.Empty(t, text, "a report must signal only once")
 
-	since, text = sign(true)
+	since, text = signal(true)
 	assert.Equal(t, "floating address moved", text)
 	assert.Equal(t, first, since, "connections made since the first signal lead to the new master")
 
@@ -336,12 +336,12 @@ func TestDetectFailover(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	c.looked = time.Now().Add(-time.Hour)
-	since, text = sign(false)
+	c.lastSignal = time.Now().Add(-time.Hour)
+	since, text = signal(false)
 	assert.Equal(t, "floating address moved to this node", text)
-	assert.Equal(t, freshly, c.looked.Sub(since))
+	assert.Equal(t, minSilence, c.lastSignal.Sub(since))
 
-	_, text = sign(false)
+	_, text = signal(false)
 	assert.Empty(t, text)
 }
 
@@ -365,7 +365,7 @@ func TestMACOfNeighborUpdate(t *testing.T) {
 		{"incomplete", update("10.0.0.100", nil, unix.RTM_NEWNEIGH, netlink.NUD_INCOMPLETE), ""},
 		{"deleted", update("10.0.0.100", mac, unix.RTM_DELNEIGH, netlink.NUD_STALE), ""},
 	} {
-		assert.Equal(t, step.want, machineOf(floating, step.update), step.name)
+		assert.Equal(t, step.want, macOf(floating, step.update), step.name)
 	}
 }
 
@@ -385,18 +385,18 @@ func TestAbortOutboundAbortsStaleConnection(t *testing.T) {
 
 	loopback := netip.MustParseAddr("127.0.0.1")
 
-	count, err := HostSockets{}.Destroy(loopback, []uint16{port}, time.Now().Add(-time.Hour))
+	count, err := HostSockets{}.AbortOutbound(loopback, []uint16{port}, time.Now().Add(-time.Hour))
 	if err != nil {
 		t.Skipf("sock_diag is unavailable: %v", err)
 	}
 
 	assert.Zero(t, count, "the connection has not been silent for an hour")
 
-	count, err = HostSockets{}.Destroy(loopback, []uint16{port + 1}, time.Now().Add(time.Hour))
+	count, err = HostSockets{}.AbortOutbound(loopback, []uint16{port + 1}, time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	assert.Zero(t, count, "another port")
 
-	count, err = HostSockets{}.Destroy(loopback, []uint16{port}, time.Now().Add(time.Hour))
+	count, err = HostSockets{}.AbortOutbound(loopback, []uint16{port}, time.Now().Add(time.Hour))
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skipf("SOCK_DESTROY is unavailable: %v", err)
 	}

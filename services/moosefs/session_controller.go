@@ -29,7 +29,7 @@ type SessionController struct {
 }
 
 // sessionRetryInterval is the retry delay if the master did not answer, or has not yet noticed that a process is gone.
-const sessionsAgain = 5 * time.Second
+const sessionRetryInterval = 5 * time.Second
 
 // Name implements controller.Controller.
 func (*SessionController) Name() string { return "moosefs.SessionController" }
@@ -51,7 +51,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 	// done holds the mounts whose earlier sessions have all been ended.
 	var done map[string]int
 
-	timer := time.NewTimer(sessionsAgain)
+	timer := time.NewTimer(sessionRetryInterval)
 	defer timer.Stop()
 
 	for {
@@ -62,7 +62,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 		case <-timer.C:
 		}
 
-		mounts, err := processes(ctx, r)
+		mounts, err := mountPIDs(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 			continue
 		}
 
-		all, err := c.endOver(ctx, r, mounts)
+		all, err := c.endStaleSessions(ctx, r, mounts)
 		if err != nil {
 			logger.Info("failed to end stale sessions; their file locks may still be held", zap.Error(err))
 		}
@@ -79,7 +79,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 		if all {
 			done = mounts
 		} else {
-			timer.Reset(sessionsAgain)
+			timer.Reset(sessionRetryInterval)
 		}
 
 		r.ResetRestartBackoff()
@@ -88,7 +88,7 @@ func (c *SessionController) Run(ctx context.Context, r controller.Runtime, logge
 
 // mountPIDs returns the process IDs of the live mounts, by path. A new process means that the previous one's session
 // is stale.
-func processes(ctx context.Context, r controller.Reader) (map[string]int, error) {
+func mountPIDs(ctx context.Context, r controller.Reader) (map[string]int, error) {
 	mounts, err := safe.ReaderListAll[*resources.MountStatus](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list mounts: %w", err)
@@ -108,7 +108,7 @@ func processes(ctx context.Context, r controller.Reader) (map[string]int, error)
 // endStaleSessions ends this node's stale sessions and reports whether none can be left. It returns false if the
 // master still considers one of them connected, or if a live mount has no connected session, as happens shortly after
 // the master starts.
-func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mounts map[string]int) (bool, error) {
+func (c *SessionController) endStaleSessions(ctx context.Context, r controller.Reader, mounts map[string]int) (bool, error) {
 	cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
 	if err != nil {
 		return false, fmt.Errorf("read configuration: %w", err)
@@ -119,8 +119,8 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 		return false, err
 	}
 
-	master, hangUp := c.Master(address)
-	defer hangUp()
+	master, closeClient := c.Master(address)
+	defer closeClient()
 
 	all, err := master.Sessions(ctx)
 	if err != nil {
@@ -129,13 +129,13 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 
 	// List the mounts after the sessions. A mount that is created later then has no session in the list, so none is
 	// ended by mistake.
-	gone, err := c.notWanted(ctx, r)
+	gone, err := c.unwantedVolumePaths(ctx, r)
 	if err != nil {
 		return false, err
 	}
 
 	self := cfg.TypedSpec().Self().Address
-	last := lastOf(all, self)
+	last := newestSessions(all, self)
 
 	// A path has one process at a time, and the master assigns increasing session IDs.
 	ended, connected, err := endSessions(ctx, master, all, func(s protocol.Session) bool {
@@ -156,7 +156,7 @@ func (c *SessionController) endOver(ctx context.Context, r controller.Reader, mo
 
 // unwantedVolumePaths returns a predicate that matches the paths of volume mounts that are not requested on this node.
 // After a reboot, kubelet stages only the volumes that its pods still use.
-func (c *SessionController) notWanted(ctx context.Context, r controller.Reader) (func(path string) bool, error) {
+func (c *SessionController) unwantedVolumePaths(ctx context.Context, r controller.Reader) (func(path string) bool, error) {
 	specs, err := safe.ReaderListAll[*resources.VolumeMountSpec](ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("list volume mounts: %w", err)
@@ -171,11 +171,11 @@ func (c *SessionController) notWanted(ctx context.Context, r controller.Reader) 
 }
 
 // newestSessions returns the ID of the host's newest connected session for each path.
-func lastOf(all []protocol.Session, machine netip.Addr) map[string]uint32 {
+func newestSessions(all []protocol.Session, host netip.Addr) map[string]uint32 {
 	last := map[string]uint32{}
 
 	for _, s := range all {
-		if s.Address == machine && s.Connected {
+		if s.Address == host && s.Connected {
 			last[s.Path] = max(last[s.Path], s.ID)
 		}
 	}

@@ -20,19 +20,19 @@ import (
 
 // sessionMaster is a fake master that ends only disconnected sessions.
 type sessionMaster struct {
-	mu     sync.Mutex
-	all    []protocol.Session
-	silent error
-	asked  int
+	mu    sync.Mutex
+	all   []protocol.Session
+	err   error
+	queries int
 }
 
 func (m *sessionMaster) Sessions(context.Context) ([]protocol.Session, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	m.asked++
+	m.queries++
 
-	return slices.Clone(m.all), m.silent
+	return slices.Clone(m.all), m.err
 }
 
 func (m *sessionMaster) EndSession(_ context.Context, id uint32) (bool, error) {
@@ -48,15 +48,15 @@ func (m *sessionMaster) EndSession(_ context.Context, id uint32) (bool, error) {
 	return true, nil
 }
 
-func (m *sessionMaster) set(silent error, all ...protocol.Session) {
+func (m *sessionMaster) set(err error, all ...protocol.Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	m.all, m.silent, m.asked = all, silent, 0
+	m.all, m.err, m.queries = all, err, 0
 }
 
 // remaining returns the IDs of the remaining sessions, and the number of queries.
-func (m *sessionMaster) left() (ids []uint32, asked int) {
+func (m *sessionMaster) remaining() (ids []uint32, queries int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -64,7 +64,7 @@ func (m *sessionMaster) left() (ids []uint32, asked int) {
 		ids = append(ids, s.ID)
 	}
 
-	return ids, m.asked
+	return ids, m.queries
 }
 
 var (
@@ -83,8 +83,8 @@ func TestSessionControllerEndsStaleSessions(t *testing.T) {
 
 		// The node is partitioned, possibly for a long time. No newer session has replaced this one.
 		master.set(nil, before)
-		mounted(ctx, t, st, 100, false)
-		time.Sleep(sessionsAgain + time.Second/10)
+		setMountStatus(ctx, t, st, 100, false)
+		time.Sleep(sessionRetryInterval + time.Second/10)
 		require.Empty(t, events.text())
 
 		// The node lost power. At first the master considers the old process connected.
@@ -96,54 +96,54 @@ func TestSessionControllerEndsStaleSessions(t *testing.T) {
 			protocol.Session{ID: 6, Address: other, Path: "/mnt"},
 			protocol.Session{ID: 7, Address: self, Path: "/mounts/ended", Closed: true})
 		require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec("staged")))
-		mounted(ctx, t, st, 200, true)
+		setMountStatus(ctx, t, st, 200, true)
 		time.Sleep(time.Second)
 
-		ids, _ := master.left()
+		ids, _ := master.remaining()
 		require.Equal(t, []uint32{1, 5, 3, 4, 6, 7}, ids)
 
 		// The master fails over. It does not answer at first, and then no client has reconnected yet.
 		before.Connected, now.Connected = false, false
 		master.set(errors.New("master moved"), before, now)
-		time.Sleep(sessionsAgain + time.Second/10)
+		time.Sleep(sessionRetryInterval + time.Second/10)
 
 		master.set(nil, before, now)
-		time.Sleep(sessionsAgain + time.Second/10)
+		time.Sleep(sessionRetryInterval + time.Second/10)
 
-		ids, _ = master.left()
+		ids, _ = master.remaining()
 		require.Equal(t, []uint32{1, 5}, ids)
 
 		now.Connected = true
 		master.set(nil, before, now)
-		time.Sleep(sessionsAgain + time.Second/10)
+		time.Sleep(sessionRetryInterval + time.Second/10)
 
-		ids, _ = master.left()
+		ids, _ = master.remaining()
 		require.Equal(t, []uint32{5}, ids)
 
 		// The session of an unchanged process is not stale, even if the master shows it as disconnected.
 		now.Connected = false
 		master.set(nil, now)
-		mounted(ctx, t, st, 200, false)
-		mounted(ctx, t, st, 200, true)
-		time.Sleep(sessionsAgain + time.Second/10)
+		setMountStatus(ctx, t, st, 200, false)
+		setMountStatus(ctx, t, st, 200, true)
+		time.Sleep(sessionRetryInterval + time.Second/10)
 
-		ids, asked := master.left()
+		ids, queries := master.remaining()
 		require.Equal(t, []uint32{5}, ids)
-		require.Zero(t, asked)
+		require.Zero(t, queries)
 
 		// The process died and was restarted.
 		master.set(nil, now, protocol.Session{ID: 8, Address: self, Path: "/mnt", Connected: true})
-		mounted(ctx, t, st, 300, true)
+		setMountStatus(ctx, t, st, 300, true)
 		time.Sleep(time.Second)
 
-		ids, _ = master.left()
+		ids, _ = master.remaining()
 		require.Equal(t, []uint32{8}, ids)
 		require.Contains(t, events.text(), "sessions.ended: ended 1 stale mount sessions of this node")
 	})
 }
 
 // setMountStatus writes the status of the node-wide mount.
-func mounted(ctx context.Context, t *testing.T, st state.State, pid int, alive bool) {
+func setMountStatus(ctx context.Context, t *testing.T, st state.State, pid int, alive bool) {
 	t.Helper()
 
 	spec := resources.MountStatusSpec{Path: "/mnt", Mounted: true, PID: pid, Alive: alive}
@@ -171,7 +171,7 @@ func TestEndSessionsOfHost(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []int{1, 1}, []int{ended, connected})
 
-	ids, _ := master.left()
+	ids, _ := master.remaining()
 	require.Equal(t, []uint32{2, 3}, ids)
 
 	master.set(errors.New("no answer"))

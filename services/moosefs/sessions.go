@@ -19,19 +19,19 @@ type Sessions interface {
 
 // EndSessions ends the sessions of a host that is powered off or was reset. Sessions that are still connected are kept
 // and counted: the master takes 10 s to notice that a host is gone.
-func EndSessions(ctx context.Context, master Sessions, machine netip.Addr) (ended, connected int, err error) {
+func EndSessions(ctx context.Context, master Sessions, host netip.Addr) (ended, connected int, err error) {
 	all, err := master.Sessions(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
 
-	return endSessions(ctx, master, all, func(s protocol.Session) bool { return s.Address == machine })
+	return endSessions(ctx, master, all, func(s protocol.Session) bool { return s.Address == host })
 }
 
 // endSessions ends the sessions for which isStale returns true, and counts those that are still connected.
-func endSessions(ctx context.Context, master Sessions, all []protocol.Session, over func(protocol.Session) bool) (ended, connected int, err error) {
+func endSessions(ctx context.Context, master Sessions, all []protocol.Session, isStale func(protocol.Session) bool) (ended, connected int, err error) {
 	for _, s := range all {
-		if s.Closed || !over(s) {
+		if s.Closed || !isStale(s) {
 			continue
 		}
 

@@ -23,18 +23,18 @@ type HostSockets struct{}
 
 // abortableStates are the TCP states in which a connection still depends on its peer (enum in net/tcp_states.h):
 // ESTABLISHED, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT, LAST_ACK and CLOSING. SYN_SENT is excluded.
-var endedStates = []uint8{1, 4, 5, 8, 9, 11}
+var abortableStates = []uint8{1, 4, 5, 8, 9, 11}
 
 // AbortOutbound implements Sockets.
-func (HostSockets) Destroy(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
-	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool {
+func (HostSockets) AbortOutbound(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
+	return abortMatching(func(found *netlink.InetDiagTCPInfoResp) bool {
 		return slices.Contains(ports, found.InetDiagMsg.ID.DestinationPort) && stale(found, remote, since)
 	})
 }
 
 // AbortWithPeer implements Sockets.
-func (HostSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
-	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool {
+func (HostSockets) AbortWithPeer(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
+	return abortMatching(func(found *netlink.InetDiagTCPInfoResp) bool {
 		id := found.InetDiagMsg.ID
 
 		return (slices.Contains(ports, id.SourcePort) || slices.Contains(ports, id.DestinationPort)) && stale(found, remote, since)
@@ -42,12 +42,12 @@ func (HostSockets) Part(remote netip.Addr, ports []uint16, since time.Time) (int
 }
 
 // AbortInbound aborts all connections to a local port and returns their number.
-func (HostSockets) Drop(port uint16) (int, error) {
-	return destroy(func(found *netlink.InetDiagTCPInfoResp) bool { return found.InetDiagMsg.ID.SourcePort == port })
+func (HostSockets) AbortInbound(port uint16) (int, error) {
+	return abortMatching(func(found *netlink.InetDiagTCPInfoResp) bool { return found.InetDiagMsg.ID.SourcePort == port })
 }
 
 // LocalPort returns the source port of the process's connection to the address.
-func (HostSockets) PortOf(pid int, to netip.AddrPort) (uint16, error) {
+func (HostSockets) LocalPort(pid int, to netip.AddrPort) (uint16, error) {
 	all, err := connections()
 	if err != nil {
 		return 0, err
@@ -83,12 +83,12 @@ func connections() ([]*netlink.InetDiagTCPInfoResp, error) {
 	}
 
 	return slices.DeleteFunc(all, func(found *netlink.InetDiagTCPInfoResp) bool {
-		return found.InetDiagMsg == nil || !slices.Contains(endedStates, found.InetDiagMsg.State)
+		return found.InetDiagMsg == nil || !slices.Contains(abortableStates, found.InetDiagMsg.State)
 	}), nil
 }
 
 // abortMatching aborts the connections for which match returns true, and returns their number.
-func destroy(meant func(*netlink.InetDiagTCPInfoResp) bool) (int, error) {
+func abortMatching(match func(*netlink.InetDiagTCPInfoResp) bool) (int, error) {
 	all, err := connections()
 	if err != nil {
 		return 0, err
@@ -99,12 +99,12 @@ func destroy(meant func(*netlink.InetDiagTCPInfoResp) bool) (int, error) {
 	var failed error
 
 	for _, found := range all {
-		if !meant(found) {
+		if !match(found) {
 			continue
 		}
 
-		ended, err := sockdiag.Destroy(found.InetDiagMsg)
-		if ended {
+		aborted, err := sockdiag.Destroy(found.InetDiagMsg)
+		if aborted {
 			count++
 		}
 
@@ -128,21 +128,21 @@ func stale(found *netlink.InetDiagTCPInfoResp, remote netip.Addr, since time.Tim
 
 	// The kernel tracks data without a new acknowledgement separately. The clock is read after the kernel's snapshot,
 	// so any error favors keeping the connection.
-	heard := min(found.TCPInfo.Last_ack_recv, found.TCPInfo.Last_data_recv)
+	idleMillis := min(found.TCPInfo.Last_ack_recv, found.TCPInfo.Last_data_recv)
 
-	return time.Duration(heard)*time.Millisecond >= time.Since(since)
+	return time.Duration(idleMillis)*time.Millisecond >= time.Since(since)
 }
 
 // TCPProber probes a host by connecting to the port of the Antler API.
-type HostMachines struct{}
+type TCPProber struct{}
 
 // hostProbeTimeout leaves time for one SYN retransmission, which TCP sends after a second.
-const answerTime = 1200 * time.Millisecond
+const hostProbeTimeout = 1200 * time.Millisecond
 
 // Unreachable implements HostProber. A local error, such as having no network, is no evidence about the other host. A
 // timeout or a failed address resolution (EHOSTUNREACH) is.
-func (HostMachines) Gone(ctx context.Context, ip netip.Addr) bool {
-	dialer := net.Dialer{Timeout: answerTime}
+func (TCPProber) Unreachable(ctx context.Context, ip netip.Addr) bool {
+	dialer := net.Dialer{Timeout: hostProbeTimeout}
 
 	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(ip, constants.APIPort).String())
 	if err == nil {
@@ -157,10 +157,10 @@ func (HostMachines) Gone(ctx context.Context, ip netip.Addr) bool {
 }
 
 // HostNeighbors implements Neighbors with the kernel's neighbor table.
-type HostNeighbours struct{}
+type HostNeighbors struct{}
 
 // Watch implements Neighbors.
-func (HostNeighbours) Watch(ctx context.Context, ip netip.Addr) (<-chan string, error) {
+func (HostNeighbors) Watch(ctx context.Context, ip netip.Addr) (<-chan string, error) {
 	updates := make(chan netlink.NeighUpdate, 16)
 
 	err := netlink.NeighSubscribeWithOptions(updates, ctx.Done(), netlink.NeighSubscribeOptions{ListExisting: true})
@@ -168,32 +168,32 @@ func (HostNeighbours) Watch(ctx context.Context, ip netip.Addr) (<-chan string, 
 		return nil, fmt.Errorf("watch the neighbor table: %w", err)
 	}
 
-	machines := make(chan string)
+	macs := make(chan string)
 
 	go func() {
-		defer close(machines)
+		defer close(macs)
 
 		for update := range updates {
-			machine := machineOf(ip, update)
-			if machine == "" {
+			mac := macOf(ip, update)
+			if mac == "" {
 				continue
 			}
 
 			select {
-			case machines <- machine:
+			case macs <- mac:
 			case <-ctx.Done():
 			}
 		}
 	}()
 
-	return machines, nil
+	return macs, nil
 }
 
 // macOf returns the MAC address that an update reports for ip, or "" if it reports none. Incomplete, deleted and
 // failed entries do not show where the address is.
-func machineOf(ip netip.Addr, update netlink.NeighUpdate) string {
-	of, valid := netip.AddrFromSlice(update.IP)
-	if !valid || of.Unmap() != ip || update.Type != unix.RTM_NEWNEIGH {
+func macOf(ip netip.Addr, update netlink.NeighUpdate) string {
+	addr, valid := netip.AddrFromSlice(update.IP)
+	if !valid || addr.Unmap() != ip || update.Type != unix.RTM_NEWNEIGH {
 		return ""
 	}
 
@@ -205,15 +205,15 @@ func machineOf(ip netip.Addr, update netlink.NeighUpdate) string {
 }
 
 // Flush implements Neighbors.
-func (HostNeighbours) Forget(ip netip.Addr) error {
+func (HostNeighbors) Flush(ip netip.Addr) error {
 	all, err := netlink.NeighList(0, unix.AF_INET)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 		return fmt.Errorf("list the neighbor table: %w", err)
 	}
 
 	for _, found := range all {
-		of, valid := netip.AddrFromSlice(found.IP)
-		if !valid || of.Unmap() != ip {
+		addr, valid := netip.AddrFromSlice(found.IP)
+		if !valid || addr.Unmap() != ip {
 			continue
 		}
 

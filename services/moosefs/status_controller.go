@@ -24,7 +24,7 @@ const statusInterval = 5 * time.Second
 
 // failoverPollDelay postpones the first poll of a new master, so that clients and chunkservers, which all reconnect at
 // once, are served first.
-const afterTakeover = 2 * time.Second
+const failoverPollDelay = 2 * time.Second
 
 // defaultsTimeout bounds the MooseFS tools, which otherwise block for as long as the mount does.
 const defaultsTimeout = 20 * time.Second
@@ -59,7 +59,7 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, logger
 	timer := time.NewTimer(statusInterval)
 	defer timer.Stop()
 
-	var now served
+	var state pollState
 
 	for {
 		select {
@@ -74,62 +74,62 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, logger
 			return fmt.Errorf("read configuration: %w", err)
 		}
 
-		epoch, err := serving(ctx, r)
+		epoch, err := activeEpoch(ctx, r)
 		if err != nil {
 			return err
 		}
 
-		if epoch != now.epoch {
-			now = served{epoch: epoch, next: time.Now().Add(afterTakeover)}
+		if epoch != state.epoch {
+			state = pollState{epoch: epoch, next: time.Now().Add(failoverPollDelay)}
 		}
 
 		if epoch == 0 {
-			err = takeBack(ctx, r)
-			now.next = time.Now().Add(statusInterval)
+			err = clearStatus(ctx, r)
+			state.next = time.Now().Add(statusInterval)
 		} else {
-			err = c.look(ctx, r, cfg.TypedSpec().Cluster, &now, logger)
+			err = c.poll(ctx, r, cfg.TypedSpec().Cluster, &state, logger)
 		}
 
 		if err != nil {
 			return err
 		}
 
-		timer.Reset(max(time.Until(now.next), time.Millisecond))
+		timer.Reset(max(time.Until(state.next), time.Millisecond))
 		r.ResetRestartBackoff()
 	}
 }
 
 // pollState is the state of polling for one epoch.
-type served struct {
+type pollState struct {
 	// epoch is the epoch in which this node's master answers, or 0 if it does not.
 	epoch uint64
 	// next is the time of the next poll. polled is true after the first one.
-	next  time.Time
-	asked bool
+	next   time.Time
+	polled bool
 	// defaultsSet is true once the storage defaults are known to be correct.
-	defaults bool
+	defaultsSet bool
 }
 
 // poll queries the master if a poll is due, and sets the storage defaults as soon as possible.
-func (c *StatusController) look(ctx context.Context, r controller.ReaderWriter, cluster config.Cluster, now *served, logger *zap.Logger) error {
-	due := !time.Now().Before(now.next)
+func (c *StatusController) poll(ctx context.Context, r controller.ReaderWriter, cluster config.Cluster, state *pollState, logger *zap.Logger) error {
+	due := !time.Now().Before(state.next)
 
-	if !now.defaults && (due || now.asked) {
-		now.defaults = c.setDefaults(ctx, r, cluster.Storage, now.epoch, logger)
-		due = due || now.defaults
+	if !state.defaultsSet && (due || state.polled) {
+		state.defaultsSet = c.setDefaults(ctx, r, cluster.Storage, state.epoch, logger)
+		due = due || state.defaultsSet
 	}
 
 	if !due {
 		return nil
 	}
 
-	now.next, now.asked = time.Now().Add(statusInterval), true
+	state.next, state.polled = time.Now().Add(statusInterval), true
 
-	return c.report(ctx, r, cluster, now.defaults)
+	return c.report(ctx, r, cluster, state.defaultsSet)
 }
 
 // clearStatus removes the storage status, which is stale once this node's master stops answering.
-func takeBack(ctx context.Context, r controller.Runtime) error {
+func clearStatus(ctx context.Context, r controller.Runtime) error {
 	r.StartTrackingOutputs()
 
 	err := safe.CleanupOutputs[*resources.MooseFSStatus](ctx, r)
@@ -142,7 +142,7 @@ func takeBack(ctx context.Context, r controller.Runtime) error {
 
 // activeEpoch returns the epoch in which this node's master answers, or 0. A master that is saving its metadata before
 // it stops still answers.
-func serving(ctx context.Context, r controller.Reader) (uint64, error) {
+func activeEpoch(ctx context.Context, r controller.Reader) (uint64, error) {
 	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
 	if err != nil || master == nil || !master.Answering {
 		return 0, err
@@ -182,15 +182,15 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 	master, done := c.Master(address)
 	defer done()
 
-	spec, askErr := ask(ctx, master, cluster)
+	spec, queryErr := queryStatus(ctx, master, cluster)
 	spec.DefaultsSet = defaults
 
 	err = safe.WriterModify(ctx, r, resources.NewMooseFSStatus(), func(res *resources.MooseFSStatus) error {
-		if askErr == nil {
+		if queryErr == nil {
 			*res.TypedSpec() = spec
 		} else {
 			// Keep the last known values.
-			res.TypedSpec().Error = askErr.Error()
+			res.TypedSpec().Error = queryErr.Error()
 		}
 
 		return nil
@@ -203,7 +203,7 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 }
 
 // queryStatus queries the master and combines the responses.
-func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.MooseFSStatusSpec, error) {
+func queryStatus(ctx context.Context, master Master, cluster config.Cluster) (resources.MooseFSStatusSpec, error) {
 	info, err := master.Info(ctx)
 	if err != nil {
 		return resources.MooseFSStatusSpec{}, err
@@ -234,7 +234,7 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.
 
 	for _, cs := range chunkservers {
 		spec.Chunkservers = append(spec.Chunkservers, resources.ChunkserverStatus{
-			Address: cs.Address.String(), Node: member(cluster, cs.Address.Addr()),
+			Address: cs.Address.String(), Node: nodeName(cluster, cs.Address.Addr()),
 			Connected: cs.Connected, Maintenance: cs.Maintenance, Version: cs.Version.String(),
 			Used: cs.Used, Total: cs.Total, Chunks: cs.Chunks, Errors: cs.Errors,
 		})
@@ -242,7 +242,7 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.
 
 	for _, ml := range metaloggers {
 		spec.Metaloggers = append(spec.Metaloggers, resources.ConnectedMetalogger{
-			Address: ml.Address.String(), Node: member(cluster, ml.Address), Version: ml.Version.String(),
+			Address: ml.Address.String(), Node: nodeName(cluster, ml.Address), Version: ml.Version.String(),
 		})
 	}
 
@@ -254,7 +254,7 @@ func ask(ctx context.Context, master Master, cluster config.Cluster) (resources.
 }
 
 // nodeName returns the name of the node with the address, or "" for a server outside the cluster.
-func member(cluster config.Cluster, address netip.Addr) string {
+func nodeName(cluster config.Cluster, address netip.Addr) string {
 	for _, m := range cluster.Nodes {
 		if m.Address == address {
 			return m.Name

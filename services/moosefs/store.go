@@ -77,7 +77,7 @@ func (h HostStores) Prepare(ctx context.Context, index int, store config.ChunkSt
 }
 
 func (h HostStores) preparePath(index int, path string, durable bool) (Store, error) {
-	err := ownedDirectory(path)
+	err := ensureMFSDirectory(path)
 	if err != nil {
 		return Store{}, err
 	}
@@ -102,7 +102,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 	}
 
 	if !mounted {
-		err = h.bring(ctx, device, point)
+		err = h.mountDevice(ctx, device, point)
 		if err != nil {
 			return Store{}, err
 		}
@@ -124,12 +124,12 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 		return Store{}, errors.Join(err, unix.Unmount(point, unix.MNT_DETACH))
 	}
 
-	return store, ownedDirectory(store.Path)
+	return store, ensureMFSDirectory(store.Path)
 }
 
 // mountDevice checks the device and mounts it at point. A blank device is formatted first.
-func (h HostStores) bring(ctx context.Context, device, point string) error {
-	blank, err := h.inspect(ctx, device, formattingMark(point))
+func (h HostStores) mountDevice(ctx context.Context, device, point string) error {
+	blank, err := h.inspect(ctx, device, formattingFlag(point))
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 	if blank {
 		err = h.format(ctx, device, point)
 	} else {
-		err = unmark(point)
+		err = removeFormattingFlag(point)
 	}
 
 	if err != nil {
@@ -165,11 +165,11 @@ func (h HostStores) bring(ctx context.Context, device, point string) error {
 
 // formattingFlag returns the path of the flag that exists while a store is being formatted. mkfs writes the superblock
 // last, so until then the device is neither blank nor recognizable as a chunk store.
-func formattingMark(point string) string { return point + ".formatting" }
+func formattingFlag(point string) string { return point + ".formatting" }
 
 // inspect returns true if the device needs formatting, and false if it is already a chunk store. For any other content
 // it returns an error that describes the content.
-func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, error) {
+func (h HostStores) inspect(ctx context.Context, device, flag string) (bool, error) {
 	_, err := h.Device.Size(device)
 	taken := new(blockdev.TakenError)
 
@@ -198,7 +198,7 @@ func (h HostStores) inspect(ctx context.Context, device, mark string) (bool, err
 			device, found[0].Type, found[0].Label, found[0].Offset, device, device)
 	}
 
-	_, err = os.Stat(mark)
+	_, err = os.Stat(flag)
 	if err == nil {
 		return true, nil
 	}
@@ -249,8 +249,8 @@ func (h HostStores) signatures(ctx context.Context, device string) ([]signature,
 // format creates an ext4 file system tuned for chunks: files of 64 KiB to 64 MiB, and no blocks reserved for root.
 // mkfs populates it with the cluster ID, so it never exists without one.
 func (h HostStores) format(ctx context.Context, device, point string) error {
-	mark := formattingMark(point)
-	content := filepath.Join(mark, "content")
+	flag := formattingFlag(point)
+	content := filepath.Join(flag, "content")
 
 	err := os.MkdirAll(filepath.Join(content, "chunks"), 0o755)
 	if err == nil {
@@ -259,7 +259,7 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 
 	// The flag must survive a power cut.
 	if err == nil {
-		err = syncFileSystem(mark)
+		err = syncFileSystem(flag)
 	}
 
 	if err != nil {
@@ -273,20 +273,20 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 
 	unix.Sync()
 
-	return unmark(point)
+	return removeFormattingFlag(point)
 }
 
 // removeFormattingFlag removes the flag of a completely formatted store, before any chunk is written to it. A flag
 // left by a power cut would cause the store to be reformatted if it ever lost its superblock.
-func unmark(point string) error {
-	mark := formattingMark(point)
+func removeFormattingFlag(point string) error {
+	flag := formattingFlag(point)
 
-	_, err := os.Stat(mark)
+	_, err := os.Stat(flag)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 
-	return errors.Join(os.RemoveAll(mark), syncFileSystem(filepath.Dir(mark)))
+	return errors.Join(os.RemoveAll(flag), syncFileSystem(filepath.Dir(flag)))
 }
 
 // syncFileSystem flushes the whole file system that contains the directory.
@@ -313,7 +313,7 @@ func (h HostStores) checkOwner(device, point string) error {
 }
 
 // ensureMFSDirectory creates the directory if needed, and makes the MooseFS user its owner.
-func ownedDirectory(path string) error {
+func ensureMFSDirectory(path string) error {
 	err := os.MkdirAll(path, 0o750)
 	if err != nil {
 		return fmt.Errorf("create MooseFS directory: %w", err)

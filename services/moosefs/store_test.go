@@ -29,12 +29,12 @@ func TestStoreInspection(t *testing.T) {
 	const both = `{"signatures":[{"offset":"0x1fe","type":"dos"},{"offset":"0x438","type":"ext4","label":"antler-chunks"}]}`
 
 	for _, test := range []struct {
-		name   string
-		device fakeDevice
-		wipefs string
-		marked bool
-		format bool
-		err    string
+		name    string
+		device  fakeDevice
+		wipefs  string
+		flagged bool
+		format  bool
+		err     string
 	}{
 		{name: "blank", device: fakeDevice{blank: true}, format: true},
 		{name: "existing chunk store", wipefs: ours},
@@ -45,20 +45,20 @@ func TestStoreInspection(t *testing.T) {
 		{name: "another ext4", wipefs: unlabelled, err: "holds ext4"},
 		{name: "more than one signature", wipefs: both, err: "holds dos"},
 		{name: "unknown data", err: "without a known signature"},
-		{name: "formatting was interrupted", marked: true, format: true},
-		{name: "interrupted, then another disk", marked: true, wipefs: theirs, err: "holds xfs"},
+		{name: "formatting was interrupted", flagged: true, format: true},
+		{name: "interrupted, then another disk", flagged: true, wipefs: theirs, err: "holds xfs"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			mark := filepath.Join(t.TempDir(), "0.formatting")
-			if test.marked {
-				require.NoError(t, os.Mkdir(mark, 0o755))
+			flag := filepath.Join(t.TempDir(), "0.formatting")
+			if test.flagged {
+				require.NoError(t, os.Mkdir(flag, 0o755))
 			}
 
 			stores := HostStores{Device: test.device, Cluster: "5d1c", Runner: &fakeRunner{answers: map[string]string{
 				"wipefs --json --no-act /dev/vdb": test.wipefs,
 			}}}
 
-			format, err := stores.inspect(t.Context(), "/dev/vdb", mark)
+			format, err := stores.inspect(t.Context(), "/dev/vdb", flag)
 			assert.Equal(t, test.format, format)
 
 			if test.err != "" {
@@ -95,24 +95,24 @@ func TestFormatKeepsFlagUntilComplete(t *testing.T) {
 
 	run.codes = map[string]int{"mkfs.ext4": 1}
 	require.Error(t, stores.format(t.Context(), "/dev/vdb", point))
-	assert.DirExists(t, formattingMark(point))
+	assert.DirExists(t, formattingFlag(point))
 
 	run.codes = nil
 	require.NoError(t, stores.format(t.Context(), "/dev/vdb", point))
-	assert.NoDirExists(t, formattingMark(point))
+	assert.NoDirExists(t, formattingFlag(point))
 	require.Len(t, run.ran, 2)
 }
 
 func TestStaleFormattingFlagIsRemoved(t *testing.T) {
 	point := filepath.Join(t.TempDir(), "0")
-	require.NoError(t, os.Mkdir(formattingMark(point), 0o755))
+	require.NoError(t, os.Mkdir(formattingFlag(point), 0o755))
 
 	stores := HostStores{Device: fakeDevice{}, Runner: &fakeRunner{answers: map[string]string{
 		"wipefs --json --no-act /dev/none": `{"signatures":[{"offset":"0x438","type":"ext4","label":"antler-chunks"}]}`,
 	}}}
 
-	require.ErrorContains(t, stores.bring(t.Context(), "/dev/none", point), "mount /dev/none")
-	assert.NoDirExists(t, formattingMark(point))
+	require.ErrorContains(t, stores.mountDevice(t.Context(), "/dev/none", point), "mount /dev/none")
+	assert.NoDirExists(t, formattingFlag(point))
 }
 
 func TestForeignStoreIsRefused(t *testing.T) {

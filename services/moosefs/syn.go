@@ -23,7 +23,7 @@ const synInterval = 100 * time.Millisecond
 // beginning of each second in which it has none, and its own timeout is slightly more than a second (masterconn_serve
 // in masterconn.c). It would therefore not look for the master in every other second, and clients are admitted only
 // after the chunkservers have connected.
-const attemptTime = 850 * time.Millisecond
+const chunkserverConnectTimeout = 850 * time.Millisecond
 
 // cgroupRoot is the cgroup that contains all processes of the host.
 const cgroupRoot = "/sys/fs/cgroup"
@@ -44,8 +44,8 @@ const (
 // EnableFastSYN implements FastSYN with a small eBPF program that the kernel runs on each connect
 // (BPF_PROG_TYPE_SOCK_OPS, CONFIG_CGROUP_BPF). net.ipv4.tcp_syn_linear_timeouts determines how many retransmissions
 // use the short timeout before the backoff starts.
-func (HostSockets) Hasten(remote netip.Addr) (io.Closer, error) {
-	return hastenIn(cgroupRoot, remote, masterPorts{
+func (HostSockets) EnableFastSYN(remote netip.Addr) (io.Closer, error) {
+	return attachFastSYN(cgroupRoot, remote, masterPorts{
 		first: constants.MasterMetaloggerPort, last: constants.MasterClientPort, chunkservers: constants.MasterChunkserverPort,
 	})
 }
@@ -54,7 +54,7 @@ func (HostSockets) Hasten(remote netip.Addr) (io.Closer, error) {
 type masterPorts struct{ first, last, chunkservers uint16 }
 
 // attachFastSYN enables fast SYN retransmission for the processes in the cgroup at path.
-func hastenIn(path string, remote netip.Addr, ports masterPorts) (io.Closer, error) {
+func attachFastSYN(path string, remote netip.Addr, ports masterPorts) (io.Closer, error) {
 	ticks, err := kernelTicks(synInterval)
 	if err != nil {
 		return nil, fmt.Errorf("enable fast SYN retransmission to %s: %w", remote, err)
@@ -62,7 +62,7 @@ func hastenIn(path string, remote netip.Addr, ports masterPorts) (io.Closer, err
 
 	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name: "antler_syn", Type: ebpf.SockOps, AttachType: ebpf.AttachCGroupSockOps, License: "Apache-2.0",
-		Instructions: hastening(remote, ports, ticks),
+		Instructions: fastSYNProgram(remote, ports, ticks),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("enable fast SYN retransmission to %s: load eBPF program: %w", remote, err)
@@ -80,7 +80,7 @@ func hastenIn(path string, remote netip.Addr, ports masterPorts) (io.Closer, err
 
 // fastSYNProgram returns a program that sets the timeouts of connections to the ports of remote, and leaves all other
 // connections unchanged.
-func hastening(remote netip.Addr, ports masterPorts, ticks int32) asm.Instructions {
+func fastSYNProgram(remote netip.Addr, ports masterPorts, ticks int32) asm.Instructions {
 	const exit, attempt, limit = "exit", "attempt", "limit"
 
 	ip := remote.As4()
@@ -102,7 +102,7 @@ func hastening(remote netip.Addr, ports masterPorts, ticks int32) asm.Instructio
 		// Set the timeout for the connection attempt, and clear it once the connection is established. A connection
 		// that is established just after antlerd exits keeps the timeout, and reconnects after its first stall.
 		asm.JNE.Imm(asm.R2, int32(ports.chunkservers), exit).WithSymbol(attempt),
-		asm.Mov.Imm(asm.R3, int32(attemptTime.Milliseconds())),
+		asm.Mov.Imm(asm.R3, int32(chunkserverConnectTimeout.Milliseconds())),
 		asm.JEq.Imm(asm.R4, opConnect, limit),
 		asm.Mov.Imm(asm.R3, 0),
 		asm.JNE.Imm(asm.R4, opEstablished, exit),

@@ -16,13 +16,13 @@ import (
 // This test reads the SYN retransmission timeout from the kernel. It needs root.
 func TestFastSYNShortensTimeoutOnMasterPorts(t *testing.T) {
 	full, other := silentPort(t), silentPort(t)
-	hastened := hasten(t, masterPorts{first: full, last: full})
+	fastSYN := enableLoopbackFastSYN(t, masterPorts{first: full, last: full})
 
-	assert.Equal(t, synInterval, pause(t, full))
-	assert.Equal(t, time.Second, pause(t, other), "another port")
+	assert.Equal(t, synInterval, synTimeout(t, full))
+	assert.Equal(t, time.Second, synTimeout(t, other), "another port")
 
-	require.NoError(t, hastened.Close())
-	assert.Equal(t, time.Second, pause(t, full), "Close must restore the default")
+	require.NoError(t, fastSYN.Close())
+	assert.Equal(t, time.Second, synTimeout(t, full), "Close must restore the default")
 }
 
 func TestFastSYNLimitsOnlyChunkserverConnectAttempts(t *testing.T) {
@@ -34,35 +34,35 @@ func TestFastSYNLimitsOnlyChunkserverConnectAttempts(t *testing.T) {
 	}
 
 	port, clients := listeningPort(t), silentPort(t)
-	hasten(t, masterPorts{first: port, last: port, chunkservers: port})
-	hasten(t, masterPorts{first: clients, last: clients})
+	enableLoopbackFastSYN(t, masterPorts{first: port, last: port, chunkservers: port})
+	enableLoopbackFastSYN(t, masterPorts{first: clients, last: clients})
 
 	made := connect(t, port)
 	assert.Eventually(t, func() bool { return limit(made) == 0 }, 5*time.Second, time.Millisecond)
 
 	// The listener's queue is full now.
 	connect(t, port)
-	assert.Equal(t, attemptTime, limit(connect(t, port)))
+	assert.Equal(t, chunkserverConnectTimeout, limit(connect(t, port)))
 	assert.Zero(t, limit(connect(t, clients)), "a client must have no timeout: it would sleep for two seconds after one")
 }
 
 // enableLoopbackFastSYN enables fast SYN retransmission to loopback ports until the closer is closed or the test ends.
-func hasten(t *testing.T, ports masterPorts) io.Closer {
+func enableLoopbackFastSYN(t *testing.T, ports masterPorts) io.Closer {
 	t.Helper()
 
-	hastened, err := hastenIn(allProcesses(t), netip.MustParseAddr("127.0.0.1"), ports)
+	fastSYN, err := attachFastSYN(mountRootCgroup(t), netip.MustParseAddr("127.0.0.1"), ports)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, ebpf.ErrNotSupported) || errors.Is(err, unix.ENOSYS) {
 		t.Skipf("eBPF is unavailable: %v", err)
 	}
 
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = hastened.Close() })
+	t.Cleanup(func() { _ = fastSYN.Close() })
 
-	return hastened
+	return fastSYN
 }
 
 // mountRootCgroup mounts the root cgroup for the test and returns the mount point.
-func allProcesses(t *testing.T) string {
+func mountRootCgroup(t *testing.T) string {
 	t.Helper()
 
 	dir := t.TempDir()
@@ -129,7 +129,7 @@ func connect(t *testing.T, port uint16) int {
 }
 
 // synTimeout returns the SYN retransmission timeout of a new connection to the port.
-func pause(t *testing.T, port uint16) time.Duration {
+func synTimeout(t *testing.T, port uint16) time.Duration {
 	t.Helper()
 
 	info, err := unix.GetsockoptTCPInfo(connect(t, port), unix.SOL_TCP, unix.TCP_INFO)

@@ -12,7 +12,7 @@ import (
 )
 
 // writeRecord atomically records that a mount is requested.
-func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) error {
+func (m *VolumeMounts) writeRecord(id string, want resources.VolumeMountSpecSpec) error {
 	content, err := json.Marshal(want)
 	if err != nil {
 		return err
@@ -26,17 +26,17 @@ func (m *VolumeMounts) record(id string, want resources.VolumeMountSpecSpec) err
 	path := filepath.Join(m.Records, id)
 
 	// A volume ID never starts with a dot, so Restore can skip temporary files.
-	begun := filepath.Join(m.Records, "."+id)
+	temporary := filepath.Join(m.Records, "."+id)
 
-	err = os.WriteFile(begun, content, 0o600)
+	err = os.WriteFile(temporary, content, 0o600)
 	if err != nil {
 		return err
 	}
 
-	return os.Rename(begun, path)
+	return os.Rename(temporary, path)
 }
 
-func (m *VolumeMounts) forget(id string) error {
+func (m *VolumeMounts) removeRecord(id string) error {
 	err := os.Remove(filepath.Join(m.Records, id))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the mount record of volume %s: %w", id, err)
@@ -84,7 +84,7 @@ func (m *VolumeMounts) restore(ctx context.Context, id string) error {
 
 	err = json.Unmarshal(content, res.TypedSpec())
 	if err == nil {
-		err = check(res.TypedSpec().Volume, id)
+		err = checkNames(res.TypedSpec().Volume, id)
 	}
 
 	if err != nil {

@@ -45,27 +45,27 @@ type VolumeMounts struct {
 // Creating a container takes seconds, and up to a minute on a busy CPU. kubelet allows a call two minutes, and then
 // retries.
 const (
-	volumeMountDeadline  = time.Minute
-	volumeMountsStuck    = 16
-	volumeCallDeadline   = 10 * time.Second
-	sessionsCallDeadline = 5 * time.Second
+	volumeMountTimeout  = time.Minute
+	maxStuckVolumeCalls = 16
+	volumeCallTimeout   = 10 * time.Second
+	sessionsCallTimeout = 5 * time.Second
 )
 
 // NewVolumeMounts returns an initialized copy of m.
 func NewVolumeMounts(m VolumeMounts) *VolumeMounts {
-	m.calls = volume.NewCalls(volumeMountsStuck, volumeCallDeadline)
+	m.calls = volume.NewCalls(maxStuckVolumeCalls, volumeCallTimeout)
 
 	return &m
 }
 
 // checkNames rejects a name or ID that is unsafe in a path or in mfsmount's options.
-func check(name, id string) error {
+func checkNames(name, id string) error {
 	return errors.Join(volume.CheckName(name), volume.CheckName(id))
 }
 
 // Ensure requests a mount of the volume's data, and waits until it is mounted and the master answers through it.
 func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []string) error {
-	if err := check(name, id); err != nil {
+	if err := checkNames(name, id); err != nil {
 		return err
 	}
 
@@ -91,7 +91,7 @@ func (m *VolumeMounts) Ensure(ctx context.Context, name, id string, options []st
 // add writes the record before it creates the spec. A mount without a record would be stopped under its pod when
 // antlerd restarts.
 func (m *VolumeMounts) add(ctx context.Context, id string, want resources.VolumeMountSpecSpec) error {
-	err := m.record(id, want)
+	err := m.writeRecord(id, want)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (m *VolumeMounts) add(ctx context.Context, id string, want resources.Volume
 
 // await waits until the mount is alive.
 func (m *VolumeMounts) await(ctx context.Context, name, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, volumeMountDeadline)
+	ctx, cancel := context.WithTimeout(ctx, volumeMountTimeout)
 	defer cancel()
 
 	last := resources.MountStatusSpec{Path: volumeMountPath(m.Dir, id), Error: "its container is being created"}
@@ -132,7 +132,7 @@ func (m *VolumeMounts) await(ctx context.Context, name, id string) error {
 //
 // The root's inode number cannot serve as a check, because mfsmount reports 1 for the root of every mount.
 func (m *VolumeMounts) Open(ctx context.Context, name, id string) (*os.File, error) {
-	if err := check(name, id); err != nil {
+	if err := checkNames(name, id); err != nil {
 		return nil, err
 	}
 
@@ -153,7 +153,7 @@ func (m *VolumeMounts) Open(ctx context.Context, name, id string) (*os.File, err
 		return nil, err
 	}
 
-	err = m.shows(ctx, path, volume.PathOf(name))
+	err = m.checkSessionRoot(ctx, path, volume.PathOf(name))
 	if err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -182,8 +182,8 @@ func (m *VolumeMounts) open(ctx context.Context, path string) (*os.File, error) 
 }
 
 // checkSessionRoot asks the master whether the mount at path is rooted at the directory root.
-func (m *VolumeMounts) shows(ctx context.Context, path, root string) error {
-	ctx, cancel := context.WithTimeout(ctx, sessionsCallDeadline)
+func (m *VolumeMounts) checkSessionRoot(ctx context.Context, path, root string) error {
+	ctx, cancel := context.WithTimeout(ctx, sessionsCallTimeout)
 	defer cancel()
 
 	sessions, err := m.Sessions(ctx)
@@ -219,7 +219,7 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, volumeMountDeadline)
+	ctx, cancel := context.WithTimeout(ctx, volumeMountTimeout)
 	defer cancel()
 
 	err := m.State.Destroy(ctx, resources.NewVolumeMountSpec(id).Metadata())
@@ -256,5 +256,5 @@ func (m *VolumeMounts) Remove(ctx context.Context, id string) error {
 	}
 
 	// Remove the record last: up to this point, a restarted antlerd must know about the mount.
-	return m.forget(id)
+	return m.removeRecord(id)
 }

@@ -23,23 +23,23 @@ import (
 	"antler/services/volume"
 )
 
-const someID = "6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11"
+const testVolumeID = "6f1f5f0e-8b1c-4d0a-9c39-0a2f4b1d7e11"
 
 // fakeContainers reports a container as running for as long as its spec exists. It creates a plain directory in place
 // of the mount.
-type runningContainers struct{}
+type fakeContainers struct{}
 
-func (runningContainers) Name() string { return "containers.Controller" }
+func (fakeContainers) Name() string { return "containers.Controller" }
 
-func (runningContainers) Inputs() []controller.Input {
+func (fakeContainers) Inputs() []controller.Input {
 	return []controller.Input{{Namespace: resources.Namespace, Type: resources.ContainerSpecType, Kind: controller.InputWeak}}
 }
 
-func (runningContainers) Outputs() []controller.Output {
+func (fakeContainers) Outputs() []controller.Output {
 	return []controller.Output{{Type: resources.ContainerStatusType, Kind: controller.OutputExclusive}}
 }
 
-func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
+func (fakeContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -78,22 +78,22 @@ func (runningContainers) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 }
 
 // mountFixture is a VolumeMounts with a fake master that returns sessions.
-type mountBench struct {
+type mountFixture struct {
 	*VolumeMounts
 
 	sessions []protocol.SessionRoot
 	verify   error
 }
 
-func newMountBench(t *testing.T) (context.Context, *mountBench) {
+func newMountFixture(t *testing.T) (context.Context, *mountFixture) {
 	t.Helper()
 
 	dir := t.TempDir()
 	ctx, st := startControllers(t,
-		&VolumeMountController{Dir: dir + "/mounts"}, runningContainers{},
+		&VolumeMountController{Dir: dir + "/mounts"}, fakeContainers{},
 		&MountStatusController{Prober: fakeProber{}, VolumeDir: dir + "/mounts"})
 
-	b := &mountBench{}
+	b := &mountFixture{}
 	b.VolumeMounts = NewVolumeMounts(VolumeMounts{
 		State: st, Dir: dir + "/mounts", Records: dir + "/records", Logs: dir, Self: netip.MustParseAddr("10.0.0.1"),
 		Sessions: func(context.Context) ([]protocol.SessionRoot, error) { return b.sessions, nil },
@@ -105,43 +105,43 @@ func newMountBench(t *testing.T) (context.Context, *mountBench) {
 }
 
 // session returns a session for the mount of testVolumeID.
-func (b *mountBench) session(address, root string) protocol.SessionRoot {
+func (b *mountFixture) session(address, root string) protocol.SessionRoot {
 	return protocol.SessionRoot{
-		Session: protocol.Session{Address: netip.MustParseAddr(address), Connected: true, Path: filepath.Join(b.Dir, someID)}, Root: root,
+		Session: protocol.Session{Address: netip.MustParseAddr(address), Connected: true, Path: filepath.Join(b.Dir, testVolumeID)}, Root: root,
 	}
 }
 
 func TestVolumeMountLifecycle(t *testing.T) {
-	ctx, b := newMountBench(t)
+	ctx, b := newMountFixture(t)
 	options := []string{"mfscachemode=DIRECT", "mfsnoxattrs"}
 
 	for range 2 {
-		require.NoError(t, b.Ensure(ctx, "db", someID, options), "idempotent")
+		require.NoError(t, b.Ensure(ctx, "db", testVolumeID, options), "idempotent")
 	}
 
-	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
-		spec, path := c.TypedSpec(), filepath.Join(b.Dir, someID)
+	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+testVolumeID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
+		spec, path := c.TypedSpec(), filepath.Join(b.Dir, testVolumeID)
 		assert.Equal([]string{"/usr/bin/mfsmount", "-f", path}, spec.Args)
 		assert.Equal([]resources.ContainerMount{{Source: path, Destination: path, Shared: true}}, spec.Mounts)
 		assert.True(strings.HasSuffix(spec.Files[mountConfig].Content, "\nmfssubfolder=/volumes/db/data\nmfswritecachesize=32\nmfscachemode=DIRECT\nmfsnoxattrs\n"))
 		assert.Contains(spec.Files[mountConfig].Content, "mfspassword=client-secret\n", "without the admin flag")
 		assert.False(spec.RestartOnChange, "a pod has files open")
 	})
-	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+someID, func(s *resources.MountStatus, assert *assert.Assertions) {
-		assert.Equal(resources.MountStatusSpec{Path: filepath.Join(b.Dir, someID), Volume: "db", Mounted: true, Alive: true}, *s.TypedSpec())
+	rtestutils.AssertResource(ctx, t, b.State, "mfsvolume-"+testVolumeID, func(s *resources.MountStatus, assert *assert.Assertions) {
+		assert.Equal(resources.MountStatusSpec{Path: filepath.Join(b.Dir, testVolumeID), Volume: "db", Mounted: true, Alive: true}, *s.TypedSpec())
 	})
 
-	root, err := b.Open(ctx, "db", someID)
+	root, err := b.Open(ctx, "db", testVolumeID)
 	require.NoError(t, err)
 	require.NoError(t, root.Close())
 
-	require.ErrorIs(t, b.Ensure(ctx, "db", someID, nil), volume.ErrPrecondition, "the options of a running mount must not change")
-	require.ErrorIs(t, b.Ensure(ctx, "other", someID, options), volume.ErrPrecondition)
+	require.ErrorIs(t, b.Ensure(ctx, "db", testVolumeID, nil), volume.ErrPrecondition, "the options of a running mount must not change")
+	require.ErrorIs(t, b.Ensure(ctx, "other", testVolumeID, options), volume.ErrPrecondition)
 
-	require.NoError(t, os.WriteFile(filepath.Join(b.Logs, "mfsvolume-"+someID+".log"), nil, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(b.Logs, "mfsvolume-"+testVolumeID+".log"), nil, 0o600))
 
 	for range 2 {
-		require.NoError(t, b.Remove(ctx, someID), "idempotent")
+		require.NoError(t, b.Remove(ctx, testVolumeID), "idempotent")
 	}
 
 	for _, dir := range []string{b.Dir, b.Records} {
@@ -150,37 +150,37 @@ func TestVolumeMountLifecycle(t *testing.T) {
 		require.Empty(t, entries)
 	}
 
-	require.NoFileExists(t, filepath.Join(b.Logs, "mfsvolume-"+someID+".log"))
-	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, b.State, "mfsvolume-"+someID)
+	require.NoFileExists(t, filepath.Join(b.Logs, "mfsvolume-"+testVolumeID+".log"))
+	rtestutils.AssertNoResource[*resources.ContainerStatus](ctx, t, b.State, "mfsvolume-"+testVolumeID)
 }
 
 // After a restart of antlerd, a mount is requested again with the same options. After a reboot there are no records.
 func TestVolumeMountsAreRestored(t *testing.T) {
-	ctx, before := newMountBench(t)
-	require.NoError(t, before.Ensure(ctx, "db", someID, []string{"mfscachemode=NO"}))
-	require.NoError(t, os.WriteFile(filepath.Join(before.Records, "."+someID), []byte("{"), 0o600), "temporary file of an interrupted write")
+	ctx, before := newMountFixture(t)
+	require.NoError(t, before.Ensure(ctx, "db", testVolumeID, []string{"mfscachemode=NO"}))
+	require.NoError(t, os.WriteFile(filepath.Join(before.Records, "."+testVolumeID), []byte("{"), 0o600), "temporary file of an interrupted write")
 
-	ctx, after := newMountBench(t)
+	ctx, after := newMountFixture(t)
 	after.Records = before.Records
 	require.NoError(t, after.Restore(ctx))
-	rtestutils.AssertResource(ctx, t, after.State, "mfsvolume-"+someID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
+	rtestutils.AssertResource(ctx, t, after.State, "mfsvolume-"+testVolumeID, func(c *resources.ContainerSpec, assert *assert.Assertions) {
 		assert.Contains(c.TypedSpec().Files[mountConfig].Content, "mfssubfolder=/volumes/db/data\nmfswritecachesize=32\nmfscachemode=NO\n")
 	})
 
-	ctx, rebooted := newMountBench(t)
+	ctx, rebooted := newMountFixture(t)
 	require.NoError(t, rebooted.Restore(ctx))
-	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, rebooted.State, someID)
-	_, err := rebooted.Open(ctx, "db", someID)
+	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, rebooted.State, testVolumeID)
+	_, err := rebooted.Open(ctx, "db", testVolumeID)
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 	require.ErrorContains(t, err, "stage it first")
 }
 
 func TestRestoreContinuesPastDamagedRecords(t *testing.T) {
-	ctx, b := newMountBench(t)
+	ctx, b := newMountFixture(t)
 	require.NoError(t, os.Mkdir(b.Records, 0o700))
 
 	for name, content := range map[string]string{
-		"aaaa": "{", "bbbb": `{"volume":"../outside"}`, "BBBB": `{"volume":"db"}`, someID: `{"volume":"db"}`,
+		"aaaa": "{", "bbbb": `{"volume":"../outside"}`, "BBBB": `{"volume":"db"}`, testVolumeID: `{"volume":"db"}`,
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(b.Records, name), []byte(content), 0o600))
 	}
@@ -189,13 +189,13 @@ func TestRestoreContinuesPastDamagedRecords(t *testing.T) {
 	require.ErrorContains(t, err, "aaaa")
 	require.ErrorContains(t, err, "bbbb")
 	require.ErrorContains(t, err, "BBBB")
-	rtestutils.AssertResources(ctx, t, b.State, []resource.ID{someID}, func(*resources.VolumeMountSpec, *assert.Assertions) {})
+	rtestutils.AssertResources(ctx, t, b.State, []resource.ID{testVolumeID}, func(*resources.VolumeMountSpec, *assert.Assertions) {})
 }
 
 // Open requires that this mount's own session is rooted at the volume's data directory.
 func TestOpenChecksSessionRoot(t *testing.T) {
-	ctx, b := newMountBench(t)
-	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
+	ctx, b := newMountFixture(t)
+	require.NoError(t, b.Ensure(ctx, "db", testVolumeID, nil))
 
 	gone, elsewhere := b.session("10.0.0.1", "/volumes/db/data"), b.session("10.0.0.2", "/volumes/db/data")
 	gone.Connected = false
@@ -224,7 +224,7 @@ func TestOpenChecksSessionRoot(t *testing.T) {
 			mounts.Verify = func(*os.File) error { return c.verify }
 			checked.VolumeMounts = &mounts
 
-			root, err := checked.Open(ctx, "db", someID)
+			root, err := checked.Open(ctx, "db", testVolumeID)
 			require.ErrorIs(t, err, c.want)
 
 			if c.want == nil {
@@ -234,58 +234,58 @@ func TestOpenChecksSessionRoot(t *testing.T) {
 	}
 
 	b.Sessions = func(context.Context) ([]protocol.SessionRoot, error) { return nil, errors.New("no route to host") }
-	_, err := b.Open(ctx, "db", someID)
+	_, err := b.Open(ctx, "db", testVolumeID)
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 }
 
 // Open does not follow a symlink at the mount point.
 func TestOpenRejectsSymlinkAtMountPoint(t *testing.T) {
-	ctx, b := newMountBench(t)
-	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
+	ctx, b := newMountFixture(t)
+	require.NoError(t, b.Ensure(ctx, "db", testVolumeID, nil))
 
 	// Swap atomically, because the fake container controller recreates a missing directory.
 	link := filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink(t.TempDir(), link))
-	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, link, unix.AT_FDCWD, filepath.Join(b.Dir, someID), unix.RENAME_EXCHANGE))
+	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, link, unix.AT_FDCWD, filepath.Join(b.Dir, testVolumeID), unix.RENAME_EXCHANGE))
 
-	_, err := b.Open(ctx, "db", someID)
+	_, err := b.Open(ctx, "db", testVolumeID)
 	require.ErrorIs(t, err, volume.ErrPrecondition)
 }
 
 // A name or ID must not expand to several path components, or to another line of mfsmount's configuration.
 func TestVolumeMountsRejectUnsafeNames(t *testing.T) {
-	ctx, b := newMountBench(t)
+	ctx, b := newMountFixture(t)
 
-	for _, evil := range []string{
+	for _, unsafeName := range []string{
 		"", ".", "..", "../..", "/", "/etc", "a/b", "a\nmfsmeta", "a,mfsmeta", "a b", "-rf", ".hidden", "a\x00b", strings.Repeat("a", volume.MaxName+1), "a..b",
 	} {
-		require.ErrorIs(t, b.Ensure(ctx, evil, someID, nil), volume.ErrInvalid, evil)
-		require.ErrorIs(t, b.Ensure(ctx, "db", evil, nil), volume.ErrInvalid, evil)
-		require.ErrorIs(t, b.Remove(ctx, evil), volume.ErrInvalid, evil)
+		require.ErrorIs(t, b.Ensure(ctx, unsafeName, testVolumeID, nil), volume.ErrInvalid, unsafeName)
+		require.ErrorIs(t, b.Ensure(ctx, "db", unsafeName, nil), volume.ErrInvalid, unsafeName)
+		require.ErrorIs(t, b.Remove(ctx, unsafeName), volume.ErrInvalid, unsafeName)
 
-		_, err := b.Open(ctx, evil, someID)
-		require.ErrorIs(t, err, volume.ErrInvalid, evil)
-		_, err = b.Open(ctx, "db", evil)
-		require.ErrorIs(t, err, volume.ErrInvalid, evil)
+		_, err := b.Open(ctx, unsafeName, testVolumeID)
+		require.ErrorIs(t, err, volume.ErrInvalid, unsafeName)
+		_, err = b.Open(ctx, "db", unsafeName)
+		require.ErrorIs(t, err, volume.ErrInvalid, unsafeName)
 	}
 
-	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, b.State, someID)
+	rtestutils.AssertNoResource[*resources.VolumeMountSpec](ctx, t, b.State, testVolumeID)
 	require.NoDirExists(t, b.Records)
 	require.NoDirExists(t, b.Dir)
 }
 
 // The record stays while the volume is still mounted, so that a restarted antlerd knows about it.
 func TestFailedRemovalKeepsRecord(t *testing.T) {
-	ctx, b := newMountBench(t)
-	require.NoError(t, b.Ensure(ctx, "db", someID, nil))
+	ctx, b := newMountFixture(t)
+	require.NoError(t, b.Ensure(ctx, "db", testVolumeID, nil))
 
 	b.Release = func(string) error { return errors.New("fuse.mfs is still mounted") }
-	require.ErrorContains(t, b.Remove(ctx, someID), "still mounted")
-	require.FileExists(t, filepath.Join(b.Records, someID))
+	require.ErrorContains(t, b.Remove(ctx, testVolumeID), "still mounted")
+	require.FileExists(t, filepath.Join(b.Records, testVolumeID))
 
 	b.Release = os.RemoveAll
-	require.NoError(t, b.Remove(ctx, someID))
-	require.NoFileExists(t, filepath.Join(b.Records, someID))
+	require.NoError(t, b.Remove(ctx, testVolumeID))
+	require.NoFileExists(t, filepath.Join(b.Records, testVolumeID))
 }
 
 // Waiting for a mount to appear or disappear times out with ErrUnavailable.
@@ -293,17 +293,17 @@ func TestVolumeMountWaitsTimeOut(t *testing.T) {
 	ctx, st := startControllers(t)
 	m := NewVolumeMounts(VolumeMounts{State: st, Dir: t.TempDir(), Records: t.TempDir()})
 
-	status := resources.NewMountStatus(VolumeMountContainer(someID))
+	status := resources.NewMountStatus(VolumeMountContainer(testVolumeID))
 	status.TypedSpec().Error = "no connection to a master"
 	require.NoError(t, st.Create(ctx, status))
 
 	short, cancel := context.WithTimeout(ctx, 0)
 	defer cancel()
 
-	err := m.await(short, "db", someID)
+	err := m.await(short, "db", testVolumeID)
 	require.ErrorIs(t, err, volume.ErrUnavailable)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
-	require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec(someID)))
-	require.ErrorIs(t, m.Remove(short, someID), volume.ErrUnavailable)
+	require.NoError(t, st.Create(ctx, resources.NewVolumeMountSpec(testVolumeID)))
+	require.ErrorIs(t, m.Remove(short, testVolumeID), volume.ErrUnavailable)
 }

@@ -17,12 +17,12 @@ import (
 
 // wire is two machines with one cable: the test's thread is on "node", whose
 // interface is node0; "peer" has peer0.
-type wire struct {
+type vethPair struct {
 	node, peer netns.NsHandle
 }
 
-// newWire makes the two network namespaces and leaves the thread in the node's.
-func newWire(t *testing.T) *wire {
+// newVethPair makes the two network namespaces and leaves the thread in the node's.
+func newVethPair(t *testing.T) *vethPair {
 	t.Helper()
 
 	if os.Getuid() != 0 {
@@ -34,7 +34,7 @@ func newWire(t *testing.T) *wire {
 	origin, err := netns.Get()
 	require.NoError(t, err)
 
-	w := &wire{}
+	w := &vethPair{}
 	t.Cleanup(func() {
 		// If this fails the thread must not be used again: it stays locked and
 		// ends with the goroutine.
@@ -64,7 +64,7 @@ func newWire(t *testing.T) *wire {
 	return w
 }
 
-func (w *wire) up(t *testing.T, ns netns.NsHandle, name string) (up bool) {
+func (w *vethPair) up(t *testing.T, ns netns.NsHandle, name string) (up bool) {
 	t.Helper()
 
 	w.in(t, ns, func() {
@@ -77,7 +77,7 @@ func (w *wire) up(t *testing.T, ns netns.NsHandle, name string) (up bool) {
 	return up
 }
 
-func (w *wire) configure(t *testing.T, ns netns.NsHandle, name string, prefixes ...string) {
+func (w *vethPair) configure(t *testing.T, ns netns.NsHandle, name string, prefixes ...string) {
 	t.Helper()
 
 	w.in(t, ns, func() {
@@ -97,7 +97,7 @@ func (w *wire) configure(t *testing.T, ns netns.NsHandle, name string, prefixes 
 }
 
 // in runs f on one of the two machines.
-func (w *wire) in(t *testing.T, ns netns.NsHandle, f func()) {
+func (w *vethPair) in(t *testing.T, ns netns.NsHandle, f func()) {
 	t.Helper()
 
 	before, err := netns.Get()
@@ -112,7 +112,7 @@ func (w *wire) in(t *testing.T, ns netns.NsHandle, f func()) {
 
 // stale gives the peer a wrong hardware address for addr, as if another node
 // had held it before.
-func (w *wire) stale(t *testing.T, addr netip.Addr) {
+func (w *vethPair) stale(t *testing.T, addr netip.Addr) {
 	t.Helper()
 
 	w.in(t, w.peer, func() {
@@ -126,7 +126,7 @@ func (w *wire) stale(t *testing.T, addr netip.Addr) {
 }
 
 // neighbour is the hardware address that the peer has for addr.
-func (w *wire) neighbour(t *testing.T, addr netip.Addr) string {
+func (w *vethPair) neighbour(t *testing.T, addr netip.Addr) string {
 	t.Helper()
 
 	var mac string
@@ -146,7 +146,7 @@ func (w *wire) neighbour(t *testing.T, addr netip.Addr) string {
 }
 
 // mac of the node's interface.
-func (w *wire) mac(t *testing.T, ns netns.NsHandle, name string) net.HardwareAddr {
+func (w *vethPair) mac(t *testing.T, ns netns.NsHandle, name string) net.HardwareAddr {
 	t.Helper()
 
 	var mac net.HardwareAddr
@@ -183,7 +183,7 @@ func await(t *testing.T, what string, is func() bool) {
 func addresses(t *testing.T) string {
 	t.Helper()
 
-	all, err := assignedAddresses()
+	all, err := listAddresses()
 	require.NoError(t, err)
 
 	var out []string

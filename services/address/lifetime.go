@@ -18,44 +18,44 @@ import (
 // LifetimeRefresher ties the lifetime (valid_lft) of the floating addresses to the lease, and extends it on each lease
 // renewal. The kernel therefore removes the addresses when the lease expires, even if antlerd hangs or has exited.
 // Another node may hold them by then.
-type Lasting struct {
+type LifetimeRefresher struct {
 	floating []netip.Addr
-	news     chan struct{}
+	updated  chan struct{}
 
 	mu sync.Mutex
 	// leaseExpiry is the last known expiry of the lease. addressExpiry is the earliest time at which the kernel
 	// removes the addresses.
-	until, ends time.Time
+	leaseExpiry, addressExpiry time.Time
 }
 
 // NewLifetimeRefresher returns a refresher that has no lease yet.
-func NewLasting(floating []netip.Addr) *Lasting {
-	return &Lasting{floating: floating, news: make(chan struct{}, 1)}
+func NewLifetimeRefresher(floating []netip.Addr) *LifetimeRefresher {
+	return &LifetimeRefresher{floating: floating, updated: make(chan struct{}, 1)}
 }
 
 // SetLeaseExpiry records a new expiry of the lease and wakes Run. It does not call the kernel, which may be busy with
 // other interfaces, and so never blocks.
-func (l *Lasting) Until(end time.Time) {
+func (l *LifetimeRefresher) SetLeaseExpiry(end time.Time) {
 	l.mu.Lock()
-	l.until = end
+	l.leaseExpiry = end
 	l.mu.Unlock()
 
 	select {
-	case l.news <- struct{}{}:
+	case l.updated <- struct{}{}:
 	default:
 	}
 }
 
 // Run refreshes the lifetime after each SetLeaseExpiry until ctx is done.
-func (l *Lasting) Run(ctx context.Context, logger *zap.Logger) {
+func (l *LifetimeRefresher) Run(ctx context.Context, logger *zap.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.news:
+		case <-l.updated:
 		}
 
-		err := l.Keep()
+		err := l.Refresh()
 		if err != nil {
 			logger.Warn("the floating address may expire before the lease", zap.Error(err))
 		}
@@ -64,7 +64,7 @@ func (l *Lasting) Run(ctx context.Context, logger *zap.Logger) {
 
 // validSeconds returns the lifetime to give an address now. The kernel counts whole seconds, so the remaining lease is
 // rounded up, and one second is added as a margin. The lifetime is infinite before the first lease, and if l is nil.
-func (l *Lasting) valid() uint32 {
+func (l *LifetimeRefresher) validSeconds() uint32 {
 	if l == nil {
 		return math.MaxUint32
 	}
@@ -72,16 +72,16 @@ func (l *Lasting) valid() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if l.until.IsZero() {
+	if l.leaseExpiry.IsZero() {
 		return math.MaxUint32
 	}
 
-	return 1 + uint32(math.Ceil(max(0, time.Until(l.until).Seconds())))
+	return 1 + uint32(math.Ceil(max(0, time.Until(l.leaseExpiry).Seconds())))
 }
 
 // leaseExpired reports whether the lease has expired. If it has, any decision that antlerd made before a stall is
 // stale.
-func (l *Lasting) over() bool {
+func (l *LifetimeRefresher) leaseExpired() bool {
 	if l == nil {
 		return false
 	}
@@ -89,32 +89,32 @@ func (l *Lasting) over() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	return !l.until.IsZero() && !time.Now().Before(l.until)
+	return !l.leaseExpiry.IsZero() && !time.Now().Before(l.leaseExpiry)
 }
 
 // addressMu serializes the removal of an address with the extension of its lifetime, which would otherwise add the
 // removed address again.
-var changing sync.Mutex
+var addressMu sync.Mutex
 
 // Refresh extends the lifetime of the floating addresses on this node to the expiry of the lease, if it is shorter.
-func (l *Lasting) Keep() error {
+func (l *LifetimeRefresher) Refresh() error {
 	l.mu.Lock()
-	covered := !l.ends.Before(l.until)
+	covered := !l.addressExpiry.Before(l.leaseExpiry)
 	l.mu.Unlock()
 
 	if covered {
 		return nil
 	}
 
-	changing.Lock()
-	defer changing.Unlock()
+	addressMu.Lock()
+	defer addressMu.Unlock()
 
-	now, valid := time.Now(), l.valid()
-	all, err := assignedAddresses()
+	now, valid := time.Now(), l.validSeconds()
+	all, err := listAddresses()
 
 	for _, a := range all {
 		if a.origin == origin && slices.Contains(l.floating, a.prefix.Addr()) {
-			err = errors.Join(err, put(a.link, a.prefix, valid))
+			err = errors.Join(err, replaceAddress(a.link, a.prefix, valid))
 		}
 	}
 
@@ -123,14 +123,14 @@ func (l *Lasting) Keep() error {
 	}
 
 	l.mu.Lock()
-	l.ends = now.Add(time.Duration(valid) * time.Second)
+	l.addressExpiry = now.Add(time.Duration(valid) * time.Second)
 	l.mu.Unlock()
 
 	return nil
 }
 
 // replaceAddress adds a floating address to a link, or updates its lifetime in seconds.
-func put(link int, prefix netip.Prefix, valid uint32) error {
+func replaceAddress(link int, prefix netip.Prefix, valid uint32) error {
 	times := unix.IfaCacheinfo{Valid: valid, Prefered: valid} //nolint:misspell // the kernel's spelling
 	attrs := []*nl.RtAttr{nl.NewRtAttr(ifaProto, []byte{origin})}
 

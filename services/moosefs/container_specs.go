@@ -29,7 +29,7 @@ const dataPath = "/var/lib/mfs"
 type setting struct{ key, value string }
 
 // formatSettings renders settings in MooseFS's "KEY = value" format.
-func lines(settings []setting) string {
+func formatSettings(settings []setting) string {
 	var out strings.Builder
 
 	for _, s := range settings {
@@ -42,7 +42,7 @@ func lines(settings []setting) string {
 // commonSettings returns the settings that the chunkserver and the metalogger share. BIND_HOST is needed because the
 // active node would otherwise connect to the floating address from that same address, and the master treats a
 // different source address as a different server.
-func common(self config.Member, floating netip.Addr) []setting {
+func commonSettings(self config.Member, floating netip.Addr) []setting {
 	return []setting{
 		{"WORKING_USER", "mfs"},
 		{"WORKING_GROUP", "mfs"},
@@ -72,7 +72,7 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 	}
 
 	self := cfg.Self()
-	settings := append(common(self, floating),
+	settings := append(commonSettings(self, floating),
 		setting{"MASTER_PORT", strconv.Itoa(constants.MasterChunkserverPort)},
 		setting{"AUTH_CODE", cfg.Cluster.ChunkserverSecret},
 		setting{"CSSERV_LISTEN_HOST", self.Address.String()},
@@ -108,7 +108,7 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 		// the pages that are written. See image/preload.
 		Env: []string{"LD_PRELOAD=/usr/lib/antler/tables.so"},
 		Files: map[string]resources.ContainerFile{
-			"mfs/mfschunkserver.cfg": {Content: lines(settings), Owner: constants.MFSUser},
+			"mfs/mfschunkserver.cfg": {Content: formatSettings(settings), Owner: constants.MFSUser},
 			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: constants.MFSUser},
 		},
 		Mounts:          mounts,
@@ -127,7 +127,7 @@ func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpe
 		return resources.ContainerSpecSpec{}, err
 	}
 
-	settings := append(common(cfg.Self(), floating),
+	settings := append(commonSettings(cfg.Self(), floating),
 		setting{"MASTER_PORT", strconv.Itoa(constants.MasterMetaloggerPort)},
 		setting{"MASTER_TIMEOUT", "10"},
 		// Download the full metadata every six hours, and keep the hourly changelogs for twelve times as long, so that
@@ -139,7 +139,7 @@ func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpe
 
 	return resources.ContainerSpecSpec{
 		Args:            []string{"/usr/sbin/mfsmetalogger", "-f", "-c", "/etc/mfs/mfsmetalogger.cfg", "start"},
-		Files:           map[string]resources.ContainerFile{"mfs/mfsmetalogger.cfg": {Content: lines(settings), Owner: constants.MFSUser}},
+		Files:           map[string]resources.ContainerFile{"mfs/mfsmetalogger.cfg": {Content: formatSettings(settings), Owner: constants.MFSUser}},
 		Mounts:          []resources.ContainerMount{{Source: path, Destination: dataPath}},
 		Capabilities:    []string{"CAP_SYS_NICE"},
 		Restart:         true,
@@ -151,7 +151,7 @@ func metaloggerSpec(cfg *config.Config, path string) (resources.ContainerSpecSpe
 
 // clientIOTimeout is how long a mount waits for a master before it returns an I/O error. An operator can fix a storage
 // outage within a day, whereas applications that got EIO have to be repaired one by one afterwards.
-const clientPatience = 24 * time.Hour
+const clientIOTimeout = 24 * time.Hour
 
 // ioRetries returns the value of mfsioretries that gives the timeout. The delay before retry n is 1 ms + 0.3 s * (n-1)
 // for n in 1..29, which adds up to 121.8 s, and 10 s after that (mastercomm.c; the workers in writedata.c and
@@ -184,7 +184,7 @@ const (
 	adminWriteCache = 16
 )
 
-func writeCacheOf(mib int) string { return "mfswritecachesize=" + strconv.Itoa(mib) }
+func writeCacheOption(mib int) string { return "mfswritecachesize=" + strconv.Itoa(mib) }
 
 func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSpecSpec, error) {
 	floating, err := config.FloatingIPv4(cfg.Cluster)
@@ -199,7 +199,7 @@ func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSp
 		// A session can be resumed only from the same address.
 		"mfsbind=" + cfg.Self().Address.String(),
 		"mfspassword=" + password,
-		"mfsioretries=" + strconv.Itoa(ioRetries(clientPatience)),
+		"mfsioretries=" + strconv.Itoa(ioRetries(clientIOTimeout)),
 		// With such a long timeout, permanent failures must return an error instead of waiting. These two options
 		// apply only while every known chunkserver is connected.
 		"mfserroronlostchunk",
@@ -210,7 +210,7 @@ func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSp
 		// chunkservers when close returns.
 		"mfsfsyncmintime=0.0",
 		"mfsrlimitnofile=65536",
-		writeCacheOf(writeCache),
+		writeCacheOption(writeCache),
 		"mfsallowoomkiller",
 		// Mount immediately; accesses block until the master is reachable.
 		"mfsdelayedinit",
@@ -239,7 +239,7 @@ func volumeMountSpec(cfg *config.Config, path string, mount resources.VolumeMoun
 	}
 
 	file := spec.Files[mountConfig]
-	options := append([]string{"mfssubfolder=" + volume.PathOf(mount.Volume), writeCacheOf(volumeWriteCache)}, mount.Options...)
+	options := append([]string{"mfssubfolder=" + volume.PathOf(mount.Volume), writeCacheOption(volumeWriteCache)}, mount.Options...)
 	file.Content += strings.Join(options, "\n") + "\n"
 	spec.Files[mountConfig] = file
 

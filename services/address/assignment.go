@@ -18,10 +18,10 @@ import (
 
 // assignments tracks the addresses that the controller has added to this node. Only the controller's goroutine uses
 // it; claims arrive through a channel.
-type holding struct {
+type assignments struct {
 	network Network
 	events  events.Emitter
-	times   Times
+	timing  Timing
 	logger  *zap.Logger
 	claims  chan claim
 
@@ -29,24 +29,24 @@ type holding struct {
 	held   map[netip.Addr]*assignment
 	errors []error
 	// standbyErrors are the reasons why this standby could not hold the addresses after a failover.
-	homeless []error
+	standbyErrors []error
 	// cleaned is true if all addresses, including stale ones, have been removed since this node last held any.
-	swept bool
+	cleaned bool
 }
 
 // assignment is one address on this node.
 type assignment struct {
-	link    string
-	segment Segment
+	link      string
+	announcer Announcer
 	// added is the start of the announcement schedule, announced the number of announcements sent since then, and
 	// lastAnnounced the time of the last attempt.
-	added     time.Time
-	announced int
-	last      time.Time
+	added         time.Time
+	announced     int
+	lastAnnounced time.Time
 	// conflictMAC is the last other host that claimed the address, and conflictSeen the time of that claim.
-	rival   net.HardwareAddr
-	heard   time.Time
-	problem error
+	conflictMAC  net.HardwareAddr
+	conflictSeen time.Time
+	announceErr  error
 }
 
 // claim is a frame in which another host claims addr.
@@ -55,11 +55,11 @@ type claim struct {
 	from net.HardwareAddr
 }
 
-func newHolding(c *Controller, logger *zap.Logger) *holding {
-	return &holding{
+func newAssignments(c *Controller, logger *zap.Logger) *assignments {
+	return &assignments{
 		network: c.Network,
 		events:  c.Events,
-		times:   c.Times,
+		timing:  c.Timing,
 		logger:  logger,
 		// A buffer of one is enough: a claim that is dropped will be repeated.
 		claims: make(chan claim, 1),
@@ -68,8 +68,8 @@ func newHolding(c *Controller, logger *zap.Logger) *holding {
 }
 
 // hold adds the missing addresses and sends the announcements that are due.
-func (s *holding) hold(spec resources.AddressSpecSpec) {
-	s.errors, s.homeless, s.swept = nil, nil, false
+func (s *assignments) hold(spec resources.AddressSpecSpec) {
+	s.errors, s.standbyErrors, s.cleaned = nil, nil, false
 
 	if s.epoch != spec.Epoch {
 		s.epoch = spec.Epoch
@@ -85,7 +85,7 @@ func (s *holding) hold(spec resources.AddressSpecSpec) {
 		s.errors = append(s.errors, err)
 	}
 
-	s.drop(func(addr netip.Addr) bool { return !slices.Contains(addrs, addr) })
+	s.removeIf(func(addr netip.Addr) bool { return !slices.Contains(addrs, addr) })
 
 	for _, addr := range addrs {
 		if err := s.ensure(addr); err != nil {
@@ -95,7 +95,7 @@ func (s *holding) hold(spec resources.AddressSpecSpec) {
 }
 
 // ensure adds one address to its interface, and announces it if an announcement is due.
-func (s *holding) ensure(addr netip.Addr) error {
+func (s *assignments) ensure(addr netip.Addr) error {
 	link, err := s.network.Add(addr)
 	if err != nil {
 		return err
@@ -103,12 +103,12 @@ func (s *holding) ensure(addr netip.Addr) error {
 
 	a := s.held[addr]
 	if a == nil || a.link != link {
-		a = s.added(addr, link)
+		a = s.track(addr, link)
 	}
 
 	// Without an announcer the address still works for hosts that resolve it, so keep the address and retry.
-	if a.segment == nil {
-		a.segment, err = s.network.Join(link, addr, s.listen(addr))
+	if a.announcer == nil {
+		a.announcer, err = s.network.NewAnnouncer(link, addr, s.claimCallback(addr))
 		if err != nil {
 			return fmt.Errorf("announce floating address %s on %s: %w", addr, link, err)
 		}
@@ -118,12 +118,12 @@ func (s *holding) ensure(addr netip.Addr) error {
 		s.announce(addr, a)
 	}
 
-	return a.problem
+	return a.announceErr
 }
 
 // track records a new assignment.
-func (s *holding) added(addr netip.Addr, link string) *assignment {
-	s.forget(addr)
+func (s *assignments) track(addr netip.Addr, link string) *assignment {
+	s.untrack(addr)
 
 	a := &assignment{link: link, added: time.Now()}
 	s.held[addr] = a
@@ -133,16 +133,16 @@ func (s *holding) added(addr netip.Addr, link string) *assignment {
 }
 
 // announce sends one announcement.
-func (s *holding) announce(addr netip.Addr, a *assignment) {
-	a.last = time.Now()
+func (s *assignments) announce(addr netip.Addr, a *assignment) {
+	a.lastAnnounced = time.Now()
 
-	if err := a.segment.Announce(); err != nil {
-		a.problem = fmt.Errorf("announce floating address %s on %s: %w", addr, a.link, err)
+	if err := a.announcer.Announce(); err != nil {
+		a.announceErr = fmt.Errorf("announce floating address %s on %s: %w", addr, a.link, err)
 
 		return
 	}
 
-	a.problem = nil
+	a.announceErr = nil
 	a.announced++
 
 	if a.announced == 1 {
@@ -151,26 +151,26 @@ func (s *holding) announce(addr netip.Addr, a *assignment) {
 }
 
 // due returns the time of the next announcement, counted from when the address was added.
-func (s *holding) due(a *assignment) time.Duration {
-	if a.announced < len(s.times.Announce) {
-		return s.times.Announce[a.announced]
+func (s *assignments) due(a *assignment) time.Duration {
+	if a.announced < len(s.timing.Announce) {
+		return s.timing.Announce[a.announced]
 	}
 
-	if s.contested(a) {
-		return a.last.Sub(a.added) + s.times.Contest
+	if s.inConflict(a) {
+		return a.lastAnnounced.Sub(a.added) + s.timing.ConflictProbe
 	}
 
-	return a.last.Sub(a.added) + s.times.Repeat
+	return a.lastAnnounced.Sub(a.added) + s.timing.Repeat
 }
 
 // inConflict reports whether another host has claimed the address recently.
-func (s *holding) contested(a *assignment) bool {
-	return a.rival != nil && time.Since(a.heard) < s.times.Claim
+func (s *assignments) inConflict(a *assignment) bool {
+	return a.conflictMAC != nil && time.Since(a.conflictSeen) < s.timing.ConflictExpiry
 }
 
 // conflictError describes the other host that claims one of this node's addresses.
-func (s *holding) conflict(addr netip.Addr, from net.HardwareAddr) error {
-	if node, ours := s.network.Node(from); ours {
+func (s *assignments) conflictError(addr netip.Addr, from net.HardwareAddr) error {
+	if node, isNode := s.network.NodeByMAC(from); isNode {
 		return fmt.Errorf("the node at %s also claims floating address %s: it releases the address once it learns of the new active node; restart it if the conflict persists", node, addr)
 	}
 
@@ -178,7 +178,7 @@ func (s *holding) conflict(addr netip.Addr, from net.HardwareAddr) error {
 }
 
 // claimCallback returns the function that the announcer calls when another host claims addr.
-func (s *holding) listen(addr netip.Addr) func(net.HardwareAddr) {
+func (s *assignments) claimCallback(addr netip.Addr) func(net.HardwareAddr) {
 	return func(from net.HardwareAddr) {
 		select {
 		case s.claims <- claim{addr, slices.Clone(from)}:
@@ -188,21 +188,21 @@ func (s *holding) listen(addr netip.Addr) func(net.HardwareAddr) {
 }
 
 // handleClaim records a conflicting claim and defends the address.
-func (s *holding) hear(c claim) {
+func (s *assignments) handleClaim(c claim) {
 	a := s.held[c.addr]
-	if a == nil || a.segment == nil {
+	if a == nil || a.announcer == nil {
 		return
 	}
 
-	if a.rival.String() != c.from.String() {
-		message := s.conflict(c.addr, c.from).Error()
+	if a.conflictMAC.String() != c.from.String() {
+		message := s.conflictError(c.addr, c.from).Error()
 		s.events.Emit(events.AddressConflict, s.epoch, message)
 		s.logger.Warn(message)
 	}
 
-	a.rival, a.heard = c.from, time.Now()
+	a.conflictMAC, a.conflictSeen = c.from, time.Now()
 
-	if time.Since(a.last) < s.times.Defend {
+	if time.Since(a.lastAnnounced) < s.timing.Defend {
 		return
 	}
 
@@ -214,23 +214,23 @@ func (s *holding) hear(c claim) {
 }
 
 // checkStandby checks ahead of a failover that this node could hold the addresses.
-func (s *holding) standBy(spec resources.AddressSpecSpec) {
-	s.homeless = nil
+func (s *assignments) checkStandby(spec resources.AddressSpecSpec) {
+	s.standbyErrors = nil
 
 	// release reports parse errors.
 	addrs, _ := parse(spec.Addresses)
 
 	for _, addr := range addrs {
-		if _, err := s.network.Home(addr); err != nil {
-			s.homeless = append(s.homeless, err)
+		if _, err := s.network.FindLink(addr); err != nil {
+			s.standbyErrors = append(s.standbyErrors, err)
 		}
 	}
 }
 
 // release removes all floating addresses from this node: those it holds, those in the spec, and those left by an
 // earlier antlerd. After it has succeeded, it does nothing until the next hold.
-func (s *holding) release(spec resources.AddressSpecSpec) {
-	if s.swept {
+func (s *assignments) release(spec resources.AddressSpecSpec) {
+	if s.cleaned {
 		return
 	}
 
@@ -241,12 +241,12 @@ func (s *holding) release(spec resources.AddressSpecSpec) {
 		s.errors = append(s.errors, err)
 	}
 
-	leftovers, err := s.network.Leftovers()
+	leftovers, err := s.network.Managed()
 	if err != nil {
 		s.errors = append(s.errors, err)
 	}
 
-	s.drop(func(netip.Addr) bool { return true })
+	s.removeIf(func(netip.Addr) bool { return true })
 
 	for _, addr := range append(addrs, leftovers...) {
 		if s.held[addr] != nil {
@@ -258,11 +258,11 @@ func (s *holding) release(spec resources.AddressSpecSpec) {
 		}
 	}
 
-	s.swept = len(s.errors) == 0
+	s.cleaned = len(s.errors) == 0
 }
 
 // removeIf removes the held addresses for which match returns true.
-func (s *holding) drop(match func(netip.Addr) bool) {
+func (s *assignments) removeIf(match func(netip.Addr) bool) {
 	for _, addr := range s.addresses() {
 		if !match(addr) {
 			continue
@@ -275,37 +275,37 @@ func (s *holding) drop(match func(netip.Addr) bool) {
 			continue
 		}
 
-		s.forget(addr)
+		s.untrack(addr)
 		s.events.Emit(events.AddressRemoved, s.epoch, fmt.Sprintf("removed floating address %s from %s", addr, link))
 	}
 }
 
 // untrack closes the announcer of one address. It does not remove the address.
-func (s *holding) forget(addr netip.Addr) {
-	if a := s.held[addr]; a != nil && a.segment != nil {
-		_ = a.segment.Close()
+func (s *assignments) untrack(addr netip.Addr) {
+	if a := s.held[addr]; a != nil && a.announcer != nil {
+		_ = a.announcer.Close()
 	}
 
 	delete(s.held, addr)
 }
 
 // untrackAll closes all announcers. It does not remove the addresses.
-func (s *holding) leave() {
+func (s *assignments) untrackAll() {
 	for _, addr := range s.addresses() {
-		s.forget(addr)
+		s.untrack(addr)
 	}
 }
 
 // next returns the time until the next announcement or retry.
-func (s *holding) next() time.Duration {
-	wait := s.times.Repeat
+func (s *assignments) next() time.Duration {
+	wait := s.timing.Repeat
 	if len(s.errors) > 0 {
-		wait = s.times.Again
+		wait = s.timing.Retry
 	}
 
 	for _, a := range s.held {
 		// An assignment that failed follows the retry interval instead.
-		if a.segment != nil && a.problem == nil {
+		if a.announcer != nil && a.announceErr == nil {
 			wait = min(wait, s.due(a)-time.Since(a.added))
 		}
 	}
@@ -314,14 +314,14 @@ func (s *holding) next() time.Duration {
 }
 
 // addresses returns the held addresses, sorted.
-func (s *holding) addresses() []netip.Addr {
+func (s *assignments) addresses() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(s.held), netip.Addr.Compare)
 }
 
 // status returns the current state as an AddressStatusSpec.
-func (s *holding) status() resources.AddressStatusSpec {
+func (s *assignments) status() resources.AddressStatusSpec {
 	status := resources.AddressStatusSpec{Epoch: s.epoch, Announced: len(s.held) > 0}
-	problems := slices.Concat(s.errors, s.homeless)
+	problems := slices.Concat(s.errors, s.standbyErrors)
 
 	var links []string
 
@@ -334,8 +334,8 @@ func (s *holding) status() resources.AddressStatusSpec {
 			links = append(links, a.link)
 		}
 
-		if s.contested(a) {
-			problems = append(problems, s.conflict(addr, a.rival))
+		if s.inConflict(a) {
+			problems = append(problems, s.conflictError(addr, a.conflictMAC))
 		}
 	}
 

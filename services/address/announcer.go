@@ -15,7 +15,7 @@ import (
 const sendTimeout = 200 * time.Millisecond
 
 // NewAnnouncer implements Network.
-func (Kernel) Join(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Segment, error) {
+func (Kernel) NewAnnouncer(link string, addr netip.Addr, claimed func(net.HardwareAddr)) (Announcer, error) {
 	ifi, err := net.InterfaceByName(link)
 	if err != nil {
 		return nil, err
@@ -26,14 +26,14 @@ func (Kernel) Join(link string, addr netip.Addr, claimed func(net.HardwareAddr))
 	}
 
 	if addr.Is4() {
-		return joinARP(ifi, addr, claimed)
+		return newARPAnnouncer(ifi, addr, claimed)
 	}
 
-	return joinNDP(ifi, addr, claimed)
+	return newNDPAnnouncer(ifi, addr, claimed)
 }
 
 // claimListener is a raw socket that receives the frames in which other hosts claim an address.
-type hearing struct {
+type claimListener struct {
 	conn *packet.Conn
 	done chan struct{}
 }
@@ -41,9 +41,9 @@ type hearing struct {
 // listenForClaims opens a raw socket for the frames of one protocol that pass the filter. It calls claimed with the
 // MAC address of every sender other than this interface. sender extracts that address, and returns false if the frame
 // is not a claim.
-func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
+func listenForClaims(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 	sender func(frame []byte) (net.HardwareAddr, bool), claimed func(net.HardwareAddr),
-) (*hearing, error) {
+) (*claimListener, error) {
 	program, err := bpf.Assemble(filter)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 		return nil, err
 	}
 
-	l := &hearing{conn: conn, done: make(chan struct{})}
+	l := &claimListener{conn: conn, done: make(chan struct{})}
 
 	go func() {
 		defer close(l.done)
@@ -79,7 +79,7 @@ func hear(ifi *net.Interface, protocol int, filter []bpf.Instruction,
 }
 
 // send transmits one frame.
-func (l *hearing) send(frame []byte) error {
+func (l *claimListener) send(frame []byte) error {
 	if err := l.conn.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (l *hearing) send(frame []byte) error {
 }
 
 // Close stops the listener. claimed is not called after Close returns.
-func (l *hearing) Close() error {
+func (l *claimListener) Close() error {
 	err := l.conn.Close()
 	<-l.done
 
