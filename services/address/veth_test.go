@@ -3,8 +3,6 @@ package address
 import (
 	"net"
 	"net/netip"
-	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -13,44 +11,23 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"antler/services/host/netnstest"
 )
 
-// wire is two machines with one cable: the test's thread is on "node", whose
-// interface is node0; "peer" has peer0.
+// vethPair is two network namespaces joined by a veth pair. The test's thread is in "node", which has the
+// interface node0; "peer" has peer0.
 type vethPair struct {
 	node, peer netns.NsHandle
 }
 
-// newVethPair makes the two network namespaces and leaves the thread in the node's.
+// newVethPair creates both namespaces and leaves the thread in the node's.
 func newVethPair(t *testing.T) *vethPair {
 	t.Helper()
 
-	if os.Getuid() != 0 {
-		t.Skip("needs root for network namespaces")
-	}
-
-	runtime.LockOSThread()
-
-	origin, err := netns.Get()
-	require.NoError(t, err)
-
 	w := &vethPair{}
-	t.Cleanup(func() {
-		// If this fails the thread must not be used again: it stays locked and
-		// ends with the goroutine.
-		if netns.Set(origin) == nil {
-			runtime.UnlockOSThread()
-		}
-
-		for _, ns := range []netns.NsHandle{origin, w.node, w.peer} {
-			_ = ns.Close()
-		}
-	})
-
-	w.peer, err = netns.New()
-	require.NoError(t, err)
-	w.node, err = netns.New()
-	require.NoError(t, err)
+	w.peer = netnstest.Enter(t)
+	w.node = netnstest.Enter(t)
 
 	require.NoError(t, netlink.LinkAdd(&netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: "node0"}, PeerName: "peer0", PeerNamespace: netlink.NsFd(w.peer),
@@ -58,7 +35,7 @@ func newVethPair(t *testing.T) *vethPair {
 
 	w.configure(t, w.node, "node0", "10.77.0.1/24", "fd77::1/64")
 	w.configure(t, w.peer, "peer0", "10.77.0.2/24", "fd77::2/64")
-	// Until the kernel has noticed the carrier it drops what is sent.
+	// The kernel drops outgoing frames until it has detected the carrier.
 	await(t, "carrier", func() bool { return w.up(t, w.node, "node0") && w.up(t, w.peer, "peer0") })
 
 	return w
@@ -96,7 +73,7 @@ func (w *vethPair) configure(t *testing.T, ns netns.NsHandle, name string, prefi
 	})
 }
 
-// in runs f on one of the two machines.
+// in runs f in one of the two namespaces.
 func (w *vethPair) in(t *testing.T, ns netns.NsHandle, f func()) {
 	t.Helper()
 
@@ -110,8 +87,7 @@ func (w *vethPair) in(t *testing.T, ns netns.NsHandle, f func()) {
 	require.NoError(t, netns.Set(before))
 }
 
-// stale gives the peer a wrong hardware address for addr, as if another node
-// had held it before.
+// stale gives the peer a stale MAC address for addr, as if another node had held it before.
 func (w *vethPair) stale(t *testing.T, addr netip.Addr) {
 	t.Helper()
 
@@ -125,8 +101,8 @@ func (w *vethPair) stale(t *testing.T, addr netip.Addr) {
 	})
 }
 
-// neighbour is the hardware address that the peer has for addr.
-func (w *vethPair) neighbour(t *testing.T, addr netip.Addr) string {
+// neighbor returns the MAC address that the peer has cached for addr.
+func (w *vethPair) neighbor(t *testing.T, addr netip.Addr) string {
 	t.Helper()
 
 	var mac string
@@ -145,7 +121,7 @@ func (w *vethPair) neighbour(t *testing.T, addr netip.Addr) string {
 	return mac
 }
 
-// mac of the node's interface.
+// mac returns the MAC address of an interface.
 func (w *vethPair) mac(t *testing.T, ns netns.NsHandle, name string) net.HardwareAddr {
 	t.Helper()
 
@@ -161,23 +137,23 @@ func (w *vethPair) mac(t *testing.T, ns netns.NsHandle, name string) net.Hardwar
 	return mac
 }
 
-// await asks the kernel again and again. testify's Eventually won't do: it asks
-// from another thread, which is on another machine here.
-func await(t *testing.T, what string, is func() bool) {
+// await polls until done returns true. testify's Eventually cannot be used: it polls from another thread, which
+// is in another namespace.
+func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
 
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 
 	for range 5000 {
-		if is() {
+		if done() {
 			return
 		}
 
 		<-tick.C
 	}
 
-	t.Fatalf("waited 5 s for %s", what)
+	t.Fatalf("timed out after 5 s waiting for %s", what)
 }
 
 func addresses(t *testing.T) string {

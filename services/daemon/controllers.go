@@ -30,6 +30,7 @@ import (
 	"antler/services/moosefs"
 	"antler/services/node"
 	"antler/services/replication"
+	"antler/services/traffic"
 	"antler/services/volume"
 )
 
@@ -122,12 +123,12 @@ func (d *antlerd) arm() error {
 
 // serving are those that may make this node serve.
 func (d *antlerd) serving() []controller.Controller {
-	door := address.ClientGate{
+	gate := traffic.ClientGate{
 		Floating:  floatingAddresses(d.config.Cluster),
 		FirstPort: constants.MasterMetaloggerPort, LastPort: constants.MasterClientPort, RequestPort: constants.MasterClientPort,
 	}
 
-	err := door.Allow()
+	err := gate.Allow()
 	if err != nil {
 		d.logger.Warn("clients may wait two seconds longer in a failover", zap.Error(err))
 	}
@@ -156,7 +157,7 @@ func (d *antlerd) serving() []controller.Controller {
 		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
-			Gate: door, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
+			Gate: gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
 			Activity: process.ActivityOf, ObserveTime: d.clock.Heard, SelfFence: d.relieve,
 			FastShutdown: d.hurry, FastShutdownSaveTimeout: d.platform.patience.save,
 		},
@@ -210,8 +211,8 @@ func (d *antlerd) storage() []controller.Controller {
 			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Persistent() },
 			VolumeDir: constants.VolumeMountDir, Events: d.events,
 		},
-		&moosefs.Reconnector{Sockets: moosefs.HostSockets{}, FastSYN: moosefs.HostSockets{}, Neighbors: moosefs.HostNeighbors{}, Probe: moosefs.ProbeMaster, Events: d.events},
-		&moosefs.Disconnector{Sockets: moosefs.HostSockets{}, Prober: moosefs.TCPProber{}, Events: d.events},
+		&traffic.Reconnector{Sockets: traffic.HostSockets{}, FastSYN: traffic.HostSockets{}, Neighbors: traffic.HostNeighbors{}, Probe: traffic.ProbeMaster, Events: d.events},
+		&traffic.Disconnector{Sockets: traffic.HostSockets{}, Prober: traffic.TCPProber{}, Events: d.events},
 	}
 }
 

@@ -42,6 +42,7 @@ import (
 	"antler/services/replication/handler"
 	"antler/services/server"
 	"antler/services/timing"
+	"antler/services/traffic"
 	"antler/services/volume"
 )
 
@@ -277,7 +278,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},
 		Systems: appliance.System{Host: appliance.HostUpgrade(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
-		Interrupt: func() (int, error) { return moosefs.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
+		Interrupt: func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
 		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
 			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))
 		}, d.registerCSI},

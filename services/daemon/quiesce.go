@@ -9,16 +9,16 @@ import (
 
 	"antler/api/constants"
 	"antler/api/resources"
-	"antler/services/address"
 	"antler/services/moosefs"
+	"antler/services/traffic"
 )
 
 // drainTime is what writes that are under way get to end by themselves. mfsmount sends the end
 // of one 0.1 s after its last data (WORKER_IDLE_TIMEOUT); one that never pauses is cut off.
 const drainTime = 150 * time.Millisecond
 
-func (d *antlerd) pause() address.Pause {
-	return address.Pause{Floating: floatingAddresses(d.config.Cluster), RequestPort: constants.MasterClientPort}
+func (d *antlerd) pause() traffic.Pause {
+	return traffic.Pause{Floating: floatingAddresses(d.config.Cluster), RequestPort: constants.MasterClientPort}
 }
 
 // still runs do, which makes snapshots, while all clients wait. MooseFS lets a client write to
@@ -67,7 +67,7 @@ func (d *antlerd) adminPort(ctx context.Context) (uint16, error) {
 	var failed error
 
 	for _, floating := range floatingAddresses(d.config.Cluster) {
-		port, err := moosefs.HostSockets{}.LocalPort(mount.PID, netip.AddrPortFrom(floating, constants.MasterClientPort))
+		port, err := traffic.HostSockets{}.LocalPort(mount.PID, netip.AddrPortFrom(floating, constants.MasterClientPort))
 		if err == nil {
 			return port, nil
 		}

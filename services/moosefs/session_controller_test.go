@@ -20,9 +20,9 @@ import (
 
 // sessionMaster is a fake master that ends only disconnected sessions.
 type sessionMaster struct {
-	mu    sync.Mutex
-	all   []protocol.Session
-	err   error
+	mu      sync.Mutex
+	all     []protocol.Session
+	err     error
 	queries int
 }
 

@@ -29,7 +29,7 @@ func TestPatientTimingIsValid(t *testing.T) {
 
 // The promise: a power cut costs a client at most 8 s, if taking over needs no more
 // than 2.5 s and the client's own retry up to 1.2 s: it sends a SYN that
-// nobody answers again after 1 s (address.Door).
+// nobody answers again after 1 s (traffic.ClientGate).
 func TestDefaultTimingKeepsThePromise(t *testing.T) {
 	const takeOver, retry, commit = 2500 * time.Millisecond, 1200 * time.Millisecond, 100 * time.Millisecond
 

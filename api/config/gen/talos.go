@@ -112,7 +112,7 @@ func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) 
 	// mfsmaster forks to write its metadata: without this the fork fails as soon
 	// as metadata takes more than half of the memory.
 	// And requests that come to a new master too early are sent again each 0.2 s,
-	// SYNs each 0.1 s, instead of after pauses that double (address.Door, moosefs.Hastener).
+	// SYNs each 0.1 s, instead of after pauses that double (traffic.ClientGate, traffic.FastSYN).
 	machine.Machine.Sysctls = map[string]string{
 		"vm.overcommit_memory": "1", "net.ipv4.tcp_thin_linear_timeouts": "1", "net.ipv4.tcp_syn_linear_timeouts": "20",
 	}

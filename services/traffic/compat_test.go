@@ -1,4 +1,4 @@
-package address
+package traffic
 
 import (
 	"testing"
@@ -10,4 +10,9 @@ import (
 func TestReleasedNftablesNamesAreUnchanged(t *testing.T) {
 	require.Equal(t, "antler", gateTable)
 	require.Equal(t, "antler-pause", pauseTable)
+}
+
+func TestReleasedControllerNamesAreUnchanged(t *testing.T) {
+	require.Equal(t, "moosefs.Reconnector", (&Reconnector{}).Name())
+	require.Equal(t, "moosefs.Disconnector", (&Disconnector{}).Name())
 }

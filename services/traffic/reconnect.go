@@ -1,4 +1,4 @@
-package moosefs
+package traffic
 
 import (
 	"context"
@@ -128,13 +128,13 @@ type Reconnector struct {
 	localEpoch uint64
 }
 
-// Name implements controller.Controller.
+// Name implements controller.Controller. The name is public, so it keeps its released "moosefs" prefix.
 func (*Reconnector) Name() string { return "moosefs.Reconnector" }
 
 // Inputs implements controller.Controller.
 func (*Reconnector) Inputs() []controller.Input {
 	return []controller.Input{
-		nodeConfigInput(),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
 		resources.Input(resources.AddressStatusType, resources.AddressStatusID),
 		resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID),
 		{Namespace: resources.Namespace, Type: resources.NodeReportType, Kind: controller.InputWeak},
@@ -249,7 +249,7 @@ func (c *Reconnector) reconcile(ctx context.Context, r controller.Reader, floati
 type failover struct {
 	floating netip.Addr
 	since    time.Time
-	signal     string
+	signal   string
 }
 
 // awaitAdmission sends the failover to c.admitted when the new master accepts client requests, or after

@@ -1,4 +1,4 @@
-package moosefs
+package traffic
 
 import (
 	"context"
@@ -11,9 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/safe"
-	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -238,7 +236,7 @@ func TestAddressMoved(t *testing.T) {
 	c := &Reconnector{Neighbors: neighbors}
 
 	for _, step := range []struct {
-		name, mac  string
+		name, mac      string
 		isLocal, moved bool
 	}{
 		{"first seen", "one", false, false},
@@ -406,19 +404,4 @@ func TestAbortOutboundAbortsStaleConnection(t *testing.T) {
 
 	_, err = conn.Read(make([]byte, 1))
 	assert.ErrorIs(t, err, unix.ECONNABORTED)
-}
-
-// reader adapts a state.State to controller.Reader.
-type reader struct{ state.State }
-
-func (r reader) Get(ctx context.Context, p resource.Pointer, opts ...state.GetOption) (resource.Resource, error) {
-	return r.State.Get(ctx, p, opts...)
-}
-
-func (r reader) List(ctx context.Context, k resource.Kind, opts ...state.ListOption) (resource.List, error) {
-	return r.State.List(ctx, k, opts...)
-}
-
-func (r reader) ContextWithTeardown(ctx context.Context, p resource.Pointer) (context.Context, error) {
-	return ctx, nil
 }

@@ -1,4 +1,4 @@
-package moosefs
+package traffic
 
 import (
 	"context"
@@ -81,13 +81,13 @@ func (s *suspect) due() time.Time {
 	return s.lastProbe.Add(min(max(minSuspectProbeInterval, s.lastProbe.Sub(s.since)/2), maxSuspectProbeInterval))
 }
 
-// Name implements controller.Controller.
+// Name implements controller.Controller. The name is public, so it keeps its released "moosefs" prefix.
 func (*Disconnector) Name() string { return "moosefs.Disconnector" }
 
 // Inputs implements controller.Controller.
 func (*Disconnector) Inputs() []controller.Input {
 	return []controller.Input{
-		nodeConfigInput(),
+		resources.Input(resources.NodeConfigType, resources.NodeConfigID),
 		resources.Input(resources.ReplicaSpecType, resources.ReplicaSpecID),
 		resources.Input(resources.ReplicaStatusType, resources.ReplicaStatusID),
 		{Namespace: resources.Namespace, Type: resources.NodeReportType, Kind: controller.InputWeak},

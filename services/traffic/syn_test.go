@@ -1,4 +1,4 @@
-package moosefs
+package traffic
 
 import (
 	"errors"

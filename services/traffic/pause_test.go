@@ -1,4 +1,4 @@
-package address
+package traffic
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -53,18 +52,11 @@ func (c client) receive(timeout time.Duration) error {
 // newPauseFixture starts a fake master with two clients.
 func newPauseFixture(t *testing.T) (pause Pause, exempt, others client) {
 	t.Helper()
-	newVethPair(t)
-
-	lo, err := netlink.LinkByName("lo")
-	require.NoError(t, err)
-	require.NoError(t, netlink.LinkSetUp(lo))
-
-	_, err = Kernel{}.Add(floating4)
-	require.NoError(t, err)
+	enterActiveNode(t)
 
 	pause = Pause{Floating: []netip.Addr{floating4, floating6}, RequestPort: 9421}
 
-	err = pause.End()
+	err := pause.End()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		t.Skip("this kernel has no nftables")
 	}
