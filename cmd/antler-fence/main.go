@@ -1,6 +1,5 @@
-// Command antler-fence is DRBD's handler. The kernel starts it, also where a replica
-// has lost its peer: it asks the quorum, through the antlerd that runs, whether writes
-// may go on.
+// Command antler-fence is DRBD's fence-peer handler. The kernel runs it for every DRBD handler event. When a replica
+// has lost its peer, it asks the quorum, through the running antlerd, whether writes may resume.
 package main
 
 import (

@@ -30,6 +30,7 @@ import (
 	"antler/services/moosefs"
 	"antler/services/node"
 	"antler/services/replication"
+	"antler/services/replication/drbd"
 	"antler/services/traffic"
 	"antler/services/volume"
 )
@@ -149,8 +150,10 @@ func (d *antlerd) serving() []controller.Controller {
 		&replication.ReplicaController{
 			Node: d.config.Node.Name, Runner: command.Exec{}, Device: d.blockDevice(),
 			Fencer: d.authority, Saver: d.aside, Events: d.events, Timing: d.timing,
-			Config: replication.ConfigPath, Marker: replication.MarkerPath, BreakMark: replication.BreakMarkPath, LossMark: replication.LossMarkPath, SoundMark: replication.SoundMarkPath, Handler: d.handler, Helpers: replication.Helpers{Proc: "/proc"}.Running,
-			Module: d.drbd, Fence: func(why string) error { return d.fencer.Fence(why, d.logger) },
+			Config: drbd.ConfigPath, Marker: replication.MarkerPath, AbortFlag: replication.AbortFlagPath,
+			DiskLostFlag: replication.DiskLostFlagPath, VerifiedFlag: replication.VerifiedFlagPath,
+			Handler: d.handler, HelperRunning: drbd.HelperThreads{Proc: "/proc"}.Running,
+			Module: d.drbd, SelfFence: func(why string) error { return d.fencer.Fence(why, d.logger) },
 		},
 		&metadata.SpecController{},
 		&metadata.KillController{Killer: d.tasks, Events: d.events},
@@ -304,8 +307,8 @@ func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) { ret
 func (hostMetadata) Save(ctx context.Context) error { return metadata.NewLocalMaster().Save(ctx) }
 
 // replica is the kernel's resource with the metadata.
-func (d *antlerd) replica() replication.DRBD {
-	return replication.DRBD{
-		Runner: command.Exec{}, Config: replication.ConfigPath, Node: d.config.Node.Name, Module: d.drbd,
+func (d *antlerd) replica() drbd.Driver {
+	return drbd.Driver{
+		Runner: command.Exec{}, Config: drbd.ConfigPath, Node: d.config.Node.Name, Module: d.drbd,
 	}
 }

@@ -39,6 +39,7 @@ import (
 	"antler/services/platform/appliance"
 	"antler/services/platform/appliance/journal"
 	"antler/services/replication"
+	"antler/services/replication/drbd"
 	"antler/services/replication/handler"
 	"antler/services/server"
 	"antler/services/timing"
@@ -66,7 +67,7 @@ type antlerd struct {
 	// aside saves what a replica holds that is given up.
 	aside *metadata.ReplicaExporter
 	// drbd is the kernel's.
-	drbd *replication.Module
+	drbd *drbd.Module
 	// orphans is nil where no pod can have volumes.
 	orphans *csidriver.OrphanCollector
 	// mounts of single volumes; nil as well.
@@ -185,7 +186,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 	}
 
 	d := &antlerd{
-		platform: on, config: cfg, timing: times, drbd: replication.NewModule(replication.ProcDRBD),
+		platform: on, config: cfg, timing: times, drbd: drbd.NewModule(drbd.ProcPath),
 		hurry: make(chan struct{}), lasting: address.NewLifetimeRefresher(floatingAddresses(cfg.Cluster)),
 	}
 	d.aside = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)

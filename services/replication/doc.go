@@ -1,50 +1,40 @@
-// Package replication looks after the block device that holds the metadata: a
-// DRBD resource called "meta", minor 0, with internal metadata, on one device of
-// each metadata node. It knows nothing of what is on it.
+// Package replication manages the replicated block device that holds the MooseFS metadata: a DRBD resource called
+// "meta", minor 0, with internal metadata, on one device of each metadata node. It does not interpret the device's
+// content. This package has the replica policy and the controllers; package drbd drives DRBD 8.4 and 9.
 //
-// DRBD, the 8.4 of the mainline kernel or 9 (see Parts), is driven through drbdadm
-// and drbdsetup, and watched through `drbdsetup events2`. Its protocol C
-// acknowledges a write when both replicas have it. With `fencing resource-and-stonith` it freezes I/O when
-// the peer is lost and runs the handler that the module parameter
-// usermode_helper names (package handler), which asks antlerd (HandlerServer), which
-// asks the quorum. Only when the quorum has
-// recorded that the peer is outdated does I/O go on. No quorum, no write.
+// # Fencing
 //
-// # What may never happen
+// DRBD's protocol C acknowledges a write when both replicas have it. With `fencing resource-and-stonith`, DRBD 8.4
+// suspends I/O when it loses the peer, and runs the fence-peer handler named by the module parameter usermode_helper
+// (package handler). The handler asks antlerd (HandlerServer), which asks the Raft quorum. I/O resumes only after the
+// quorum has recorded that the peer is outdated, so a lone replica cannot write without a quorum. DRBD 9 suspends I/O
+// through its quorum option instead, and runs no handler (drbd/drbd9.go).
 //
-//   - A device that is neither blank nor ours is never written to (inspect.go).
-//   - Nothing is created without the quorum's recorded consent. What was created
-//     is remembered in a marker on this node before the first byte is written,
-//     so that a crash in the middle is no mystery afterwards (create.go).
-//   - The replicas are declared equal without a resync only while both are
-//     zeroed and nothing was ever served, and they part once after that, so that
-//     neither believes an old word of the other.
-//   - No epoch begins while a peer that the quorum trusts is connected and not
-//     written to.
-//   - A split brain is never resolved without a person's word, which the quorum
-//     has recorded: DRBD stays StandAlone, and the status says so. With it the
-//     side that is given up is saved first.
-//   - Nothing is taken down while the kernel waits for its handler: it would die of the
-//     answer (helper_thread.go).
-//   - DRBD 8.4 doesn't end a freeze by the handler's answer: a node may die of that, or the
-//     replicas part. antlerd ends it before it answers (go_on.go).
-//   - A primary that has lost its disk, or let go of it, has nobody outdated: it is the
-//     peer that shall serve.
-//   - Nobody is parted from to have what a comparison found copied from a replica that
-//     may be the one at fault (compare.go).
-//   - A primary that runs is never taken down because antlerd restarts.
-//   - The handler never answers with an exit code by which DRBD would let writes
-//     go on without the quorum's word. 5 ("unreachable") and 7 ("fenced") are such
-//     codes; a refusal is 1.
+// # Safety invariants
 //
-// # Parts
+//   - A device that is neither blank nor this node's replica is never written to (inspect.go).
+//   - A replica is created only with the quorum's recorded consent. A marker file on this node records the creation
+//     before the first byte is written, so an interrupted creation is recognized after a crash (create in steps.go).
+//   - The initial resync is skipped only while both replicas are zeroed and nothing has ever been served. They then
+//     reconnect once, so that neither acts on a stale state message from the other (skipInitialSync in steps.go).
+//   - No epoch starts while a peer that the quorum considers up to date is connected but does not receive writes
+//     (unmirrored in plan.go).
+//   - A split brain is resolved only by an operator's decision that the quorum has recorded. Until then DRBD stays
+//     StandAlone and the status reports it. The discarded side's metadata is saved first.
+//   - The resource is never taken down while the kernel waits for the fence-peer handler: the handler's exit would
+//     crash the kernel (drbd/helper_thread.go).
+//   - antlerd resumes I/O on DRBD 8.4 before it answers the handler. Resuming through the handler's exit code can
+//     crash the node or make the replicas diverge (drbd/drbd84.go).
+//   - A primary that has lost or detached its disk never outdates its peer, because the peer must take over.
+//   - After an online verify, antlerd never triggers a resync from a replica that may be the faulty one (verify.go).
+//   - A restart of antlerd never takes down a running primary.
+//   - Without the quorum's commit, the handler never exits with a code that lets DRBD resume writes. 5 ("unreachable")
+//     and 7 ("fenced") are such codes; a refusal is 1.
 //
-// SpecController decides what the replica should be (ReplicaSpec),
-// ReplicaController brings that about and reports (ReplicaStatus). The latter is
-// a loop around a pure function, next (plan.go): from what is wanted and what
-// the kernel says it chooses one step, which runs beside the loop, because
-// promoting may wait for the quorum while the kernel goes on telling.
+// # Controllers
 //
-// DRBD 9 has another syntax of configuration, other commands, and a quorum option
-// that freezes I/O without a handler: nine.go.
+// SpecController computes the desired state (ReplicaSpec). ReplicaController reconciles the replica with it and
+// reports the result (ReplicaStatus). It is a loop around the pure function nextStep (plan.go), which chooses one step
+// from the spec and the kernel's state. The step runs concurrently with the loop, because a promotion may wait for the
+// quorum while kernel events keep arriving.
 package replication

@@ -16,38 +16,37 @@ import (
 	"antler/services/host/command"
 )
 
-// fakeDRBD is a Runner that plays two connected replicas, of which one is here.
-// Programs of a kind it doesn't know are a failure of the test.
+// fakeDRBD is a Runner that simulates the local one of two connected replicas. Unknown commands return an error.
 type fakeDRBD struct {
 	t *testing.T
 
 	mu sync.Mutex
-	// ran are the commands so far, without what is the same in all.
+	// ran lists the commands so far, without their common prefix.
 	ran []string
-	// refuse has the errors that a command ends with, the first first.
+	// refuse has the errors that successive runs of a command return.
 	refuse map[string][]error
-	// wipefs is its answer.
+	// wipefs is the output of wipefs.
 	wipefs string
-	// status is what DRBD 9 says of itself in JSON.
-	status string
-	// exists: the kernel has the resource.
+
+	// exists is true if the kernel has the resource.
 	exists bool
-	// differ are what comparisons of the replicas find, in KiB, the first first; none is 0.
-	// peerDisk is what the peer's disk is after one.
-	differ   []int
-	peerDisk string
-	// frozen is what a look at it lists while I/O is frozen.
-	frozen []string
-	// hang makes "primary" hang until its context ends.
+	// mismatches lists what successive verifies find, in KiB; after the last they find 0. peerDisk is the peer's disk
+	// state after a verify.
+	mismatches []int
+	peerDisk   string
+	// suspended is the events2 listing while I/O is suspended.
+	suspended []string
+	// hang makes "primary" block until its context is done.
 	hang bool
-	// linger, if there is one, keeps "primary" until it is closed.
+	// linger, if set, makes "primary" block after its event until the channel is closed.
 	linger chan struct{}
-	// follower takes events; pending are those from before there was one.
+	// follower delivers events to Follow.
 	follower chan string
-	// helper: the kernel waits for the handler; looked counts who asked.
-	helper  atomic.Bool
-	looked  atomic.Int32
-	pending []string
+	// helper is true while the kernel waits for the handler. helperChecks counts the queries for that.
+	helper       atomic.Bool
+	helperChecks atomic.Int32
+	// initial is the initial listing.
+	initial []string
 }
 
 func newFakeDRBD(t *testing.T, existing ...string) *fakeDRBD {
@@ -55,7 +54,7 @@ func newFakeDRBD(t *testing.T, existing ...string) *fakeDRBD {
 
 	return &fakeDRBD{
 		t: t, refuse: map[string][]error{}, wipefs: `{"signatures": []}`,
-		follower: make(chan string, 100), pending: append(existing, "exists -"),
+		follower: make(chan string, 100), initial: append(existing, "exists -"),
 		exists: len(existing) > 0,
 	}
 }
@@ -96,7 +95,7 @@ func (f *fakeDRBD) Run(ctx context.Context, args ...string) (string, error) {
 	return f.effect(short)
 }
 
-// effect is what the kernel would tell.
+// effect emits the kernel's events for a command, and returns the command's output.
 func (f *fakeDRBD) effect(command string) (string, error) {
 	switch command {
 	case "wipefs":
@@ -106,63 +105,63 @@ func (f *fakeDRBD) effect(command string) (string, error) {
 		return f.wipefs, nil
 	case "create-md --force meta", "connect --discard-my-data meta", "disk-options 0 --resync-rate=873K", "disk-options 0 --resync-rate=20M":
 	case "verify 0 --start=0":
-		f.tell("change peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:VerifyS",
+		f.emit("change peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:VerifyS",
 			"change peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Established")
 	case "events2 --now --statistics meta":
 		return f.statistics(), nil
 	case "connect meta":
-		if f.parted() {
-			f.tell("create connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Secondary",
+		if f.wasDisconnected() {
+			f.emit("create connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Secondary",
 				"create peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:UpToDate")
 		}
 	case "disconnect meta":
-		f.tell("destroy peer-device name:meta peer-node-id:0 conn-name:peer volume:0",
+		f.emit("destroy peer-device name:meta peer-node-id:0 conn-name:peer volume:0",
 			"destroy connection name:meta peer-node-id:0 conn-name:peer")
 	case "adjust meta":
-		if f.was(true) {
+		if f.swapExists(true) {
 			break
 		}
 
-		f.tell("create resource name:meta role:Secondary suspended:no",
+		f.emit("create resource name:meta role:Secondary suspended:no",
 			"create device name:meta volume:0 minor:0 disk:Inconsistent",
 			"create connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Secondary",
 			"create peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:Inconsistent")
 	case "new-current-uuid 0 --clear-bitmap":
-		// The peer's last word, from before it heard of that, comes afterwards.
-		f.tell("change device name:meta volume:0 minor:0 disk:UpToDate",
+		// A stale state message, which the peer sent before it learned of the change, arrives last.
+		f.emit("change device name:meta volume:0 minor:0 disk:UpToDate",
 			"change peer-device name:meta peer-node-id:0 conn-name:peer volume:0 peer-disk:UpToDate",
 			"change peer-device name:meta peer-node-id:0 conn-name:peer volume:0 peer-disk:Inconsistent")
 	case "primary 0":
-		f.tell("change resource name:meta role:Primary")
+		f.emit("change resource name:meta role:Primary")
 
 		if f.linger != nil {
 			<-f.linger
 		}
 	case "primary 0 --force":
-		f.tell("change resource name:meta role:Primary", "change device name:meta volume:0 minor:0 disk:UpToDate")
+		f.emit("change resource name:meta role:Primary", "change device name:meta volume:0 minor:0 disk:UpToDate")
 	case "secondary 0":
-		f.tell("change resource name:meta role:Secondary")
+		f.emit("change resource name:meta role:Secondary")
 	case "detach 0 --force":
-		f.tell("change device name:meta volume:0 minor:0 disk:Failed", "change device name:meta volume:0 minor:0 disk:Diskless")
+		f.emit("change device name:meta volume:0 minor:0 disk:Failed", "change device name:meta volume:0 minor:0 disk:Diskless")
 	case "resume-io 0":
 		f.mu.Lock()
-		f.frozen = nil
+		f.suspended = nil
 		f.mu.Unlock()
 
-		f.tell("change resource name:meta suspended:no")
+		f.emit("change resource name:meta suspended:no")
 	case "down meta":
-		f.was(false)
-		f.tell("destroy device name:meta volume:0 minor:0", "destroy resource name:meta")
+		f.swapExists(false)
+		f.emit("destroy device name:meta volume:0 minor:0", "destroy resource name:meta")
 	case "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force":
-		f.tell("change connection name:meta peer-node-id:0 conn-name:peer connection:StandAlone role:Unknown")
+		f.emit("change connection name:meta peer-node-id:0 conn-name:peer connection:StandAlone role:Unknown")
 	default:
-		return f.effectNine(command)
+		return f.effect9(command)
 	}
 
 	return "", nil
 }
 
-// allow ends that a command is refused.
+// allow stops refusing a command.
 func (f *fakeDRBD) allow(command string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -170,33 +169,33 @@ func (f *fakeDRBD) allow(command string) {
 	delete(f.refuse, command)
 }
 
-func (f *fakeDRBD) helpers() (bool, error) {
-	f.looked.Add(1)
+func (f *fakeDRBD) helperRunning() (bool, error) {
+	f.helperChecks.Add(1)
 
 	return f.helper.Load(), nil
 }
 
-// parted reports whether the peer was parted from in order, or for what it holds.
-func (f *fakeDRBD) parted() bool {
+// wasDisconnected reports whether the peer was disconnected gracefully, or after a verify.
+func (f *fakeDRBD) wasDisconnected() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	return slices.Contains(f.ran, "disconnect meta") || slices.Contains(f.ran, "verify 0 --start=0")
 }
 
-// statistics are those of a connected pair after a comparison.
+// statistics returns the listing of a suspended primary, or else of a connected pair after a verify.
 func (f *fakeDRBD) statistics() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if f.frozen != nil {
-		return strings.Join(append(f.frozen, "exists -"), "\n")
+	if f.suspended != nil {
+		return strings.Join(append(f.suspended, "exists -"), "\n")
 	}
 
 	found := 0
-	// Before a comparison its size is what is asked for.
-	if before := len(f.ran) - 2; before >= 0 && f.ran[before] == fully && len(f.differ) > 0 {
-		found, f.differ = f.differ[0], f.differ[1:]
+	// Only the query that follows the reset of the rate reads a result. The one before a verify reads the size.
+	if before := len(f.ran) - 2; before >= 0 && f.ran[before] == cmdResyncRate && len(f.mismatches) > 0 {
+		found, f.mismatches = f.mismatches[0], f.mismatches[1:]
 	}
 
 	return fmt.Sprintf(`exists resource name:meta role:Primary suspended:no
@@ -207,31 +206,30 @@ exists -
 `, cmp.Or(f.peerDisk, resources.DiskUpToDate), found)
 }
 
-// effectNine is what DRBD 9 would tell.
-func (f *fakeDRBD) effectNine(command string) (string, error) {
+// effect9 is effect for the commands of DRBD 9.
+func (f *fakeDRBD) effect9(command string) (string, error) {
 	switch command {
 	case "primary meta":
-		f.tell("change resource name:meta role:Primary may_promote:no")
+		f.emit("change resource name:meta role:Primary may_promote:no")
 	case "primary meta --force":
-		f.tell("change resource name:meta role:Primary may_promote:no", "change device name:meta volume:0 minor:0 disk:UpToDate quorum:yes")
+		f.emit("change resource name:meta role:Primary may_promote:no", "change device name:meta volume:0 minor:0 disk:UpToDate quorum:yes")
 	case "secondary meta", "secondary meta --force":
-		f.tell("change resource name:meta role:Secondary")
+		f.emit("change resource name:meta role:Secondary")
 	case "resource-options meta --quorum=off":
-		f.tell("change resource name:meta suspended:no", "change device name:meta volume:0 minor:0 quorum:yes")
+		f.emit("change resource name:meta suspended:no", "change device name:meta volume:0 minor:0 quorum:yes")
 	case "resource-options meta --quorum=2":
-	case "status --json meta":
-		return f.status, nil
+
 	case "disconnect meta 1 --force":
-		f.tell("change connection name:meta peer-node-id:1 conn-name:n2 connection:StandAlone role:Unknown")
+		f.emit("change connection name:meta peer-node-id:1 conn-name:n2 connection:StandAlone role:Unknown")
 	default:
-		return "", fmt.Errorf("the fake doesn't know %q", command)
+		return "", fmt.Errorf("fakeDRBD: unknown command %q", command)
 	}
 
 	return "", nil
 }
 
-// was reports whether the resource existed, and notes whether it does now.
-func (f *fakeDRBD) was(now bool) bool {
+// swapExists sets whether the resource exists, and returns the previous value.
+func (f *fakeDRBD) swapExists(now bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -241,14 +239,14 @@ func (f *fakeDRBD) was(now bool) bool {
 	return before
 }
 
-func (f *fakeDRBD) tell(lines ...string) {
+func (f *fakeDRBD) emit(lines ...string) {
 	for _, line := range lines {
 		f.follower <- line
 	}
 }
 
 func (f *fakeDRBD) Follow(ctx context.Context, line func(string), _ ...string) error {
-	for _, l := range f.pending {
+	for _, l := range f.initial {
 		line(l)
 	}
 
@@ -262,7 +260,7 @@ func (f *fakeDRBD) Follow(ctx context.Context, line func(string), _ ...string) e
 	}
 }
 
-// commands returns what ran, but looks.
+// commands returns the commands run so far, except wipefs.
 func (f *fakeDRBD) commands() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -278,7 +276,7 @@ func (f *fakeDRBD) commands() []string {
 	return out
 }
 
-// fakeDevice is a Device of a size that remembers whether it was zeroed.
+// fakeDevice is a Device that records whether it was zeroed.
 type fakeDevice struct {
 	mu     sync.Mutex
 	size   int64
@@ -310,19 +308,19 @@ func (d *fakeDevice) Zero(context.Context, string) error {
 	return nil
 }
 
-// fakeHandler is asked nothing, and notes what it would say.
+// fakeHandler gets no requests, and records whether it would refuse them.
 type fakeHandler struct{ refusing atomic.Bool }
 
 func (h *fakeHandler) Fencing() bool { return false }
 
-func (h *fakeHandler) Refuse(refuse bool) { h.refusing.Store(refuse) }
+func (h *fakeHandler) SetRefusing(refuse bool) { h.refusing.Store(refuse) }
 
-func (*fakeHandler) Secondary(bool) {}
+func (*fakeHandler) SetSecondary(bool) {}
 
-// fencer answers what is sent to it.
-type fencer struct{ answers chan error }
+// fakeFencer returns the errors sent to answers.
+type fakeFencer struct{ answers chan error }
 
-func (f fencer) Outdate(ctx context.Context, _ string) error {
+func (f fakeFencer) Outdate(ctx context.Context, _ string) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -331,26 +329,26 @@ func (f fencer) Outdate(ctx context.Context, _ string) error {
 	}
 }
 
-// saver is asked to save, and fails as often as it is told to.
-type saver struct {
+// fakeSaver counts its calls, and fails the first ones.
+type fakeSaver struct {
 	mu    sync.Mutex
-	asked int
+	calls int
 	fails int
 }
 
-func (s *saver) SaveAside(context.Context) error {
+func (s *fakeSaver) SaveAside(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.asked++
-	if s.asked <= s.fails {
-		return errors.New("save the replica: no room")
+	s.calls++
+	if s.calls <= s.fails {
+		return errors.New("save the replica: no space left")
 	}
 
 	return nil
 }
 
-// eventLog remembers the kinds of events.
+// eventLog records the kinds of emitted events.
 type eventLog struct {
 	mu    sync.Mutex
 	kinds []string

@@ -16,36 +16,36 @@ import (
 
 	"go.uber.org/zap"
 
+	"antler/services/replication/drbd"
 	"antler/services/replication/handler"
 )
 
-// HandlerServer answers DRBD's fence-peer handler, which the kernel runs as a
-// process of its own (package handler), over a unix socket: one line in, one line
-// out.
+// HandlerServer answers DRBD's fence-peer handler, which the kernel runs as a separate process (package handler). The
+// protocol is one request line and one response line on a unix socket:
 //
 //	fence-peer meta ipv4 10.0.0.2
 //	4
 //
-// A connection that ends without an answer means that antlerd goes away: the
-// handler comes back to the next one.
+// A connection that closes without a response means that antlerd is exiting. The handler then retries until the next
+// antlerd answers.
 type HandlerServer struct {
-	// Socket is handler.Socket but in tests.
+	// Socket is handler.Socket, except in tests.
 	Socket string
 	Fencer Fencer
-	// Peer gives the name of the node with an address.
+	// Peer returns the name of the node that has the address.
 	Peer func(netip.Addr) (string, bool)
-	// OnlyPeer is the other node with a replica, "" where that isn't known.
+	// OnlyPeer returns the other node with a replica, or "" if it is unknown.
 	OnlyPeer func() string
-	// DRBD is what the handler belongs to.
-	DRBD   DRBD
+	// DRBD controls the resource that calls the handler.
+	DRBD   drbd.Driver
 	Logger *zap.Logger
 
 	mu sync.Mutex
-	// calls are ended by their functions.
+	// calls has the cancel function of each request in progress.
 	calls    map[net.Conn]context.CancelCauseFunc
 	refusing bool
-	// secondary: what is asked is about becoming primary, and DRBD changes nothing else until it
-	// has its answer. Else it is about I/O that is frozen.
+	// secondary is true if the replica is secondary. A request then belongs to a promotion, and DRBD makes no other
+	// state change until it has the answer. Otherwise the request is about suspended I/O.
 	secondary bool
 }
 
@@ -57,29 +57,29 @@ func (s *HandlerServer) Fencing() bool {
 	return len(s.calls) > 0
 }
 
-// errRefusing is the cause of a no that is not the quorum's.
-var errRefusing = errors.New("this node is on its way out of the primary role")
+// errRefusing is the cause of a refusal that comes from this node, not from the quorum.
+var errRefusing = errors.New("this node is leaving the primary role")
 
-// Refuse implements Handler.
-func (s *HandlerServer) Refuse(refuse bool) {
+// SetRefusing implements Handler.
+func (s *HandlerServer) SetRefusing(refuse bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	s.refusing = refuse
 
 	if refuse {
-		for _, end := range s.calls {
-			end(errRefusing)
+		for _, cancel := range s.calls {
+			cancel(errRefusing)
 		}
 	}
 }
 
-// Secondary implements Handler.
-func (s *HandlerServer) Secondary(is bool) {
+// SetSecondary implements Handler.
+func (s *HandlerServer) SetSecondary(secondary bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.secondary = is
+	s.secondary = secondary
 }
 
 func (s *HandlerServer) isSecondary() bool {
@@ -89,8 +89,8 @@ func (s *HandlerServer) isSecondary() bool {
 	return s.secondary
 }
 
-// begin notes a call that end ends.
-func (s *HandlerServer) begin(conn net.Conn, end context.CancelCauseFunc) {
+// addCall registers a request. It cancels the request at once if the server is refusing.
+func (s *HandlerServer) addCall(conn net.Conn, cancel context.CancelCauseFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -98,26 +98,26 @@ func (s *HandlerServer) begin(conn net.Conn, end context.CancelCauseFunc) {
 		s.calls = map[net.Conn]context.CancelCauseFunc{}
 	}
 
-	s.calls[conn] = end
+	s.calls[conn] = cancel
 
 	if s.refusing {
-		end(errRefusing)
+		cancel(errRefusing)
 	}
 }
 
-// over notes that it has ended.
-func (s *HandlerServer) over(conn net.Conn) {
+// removeCall unregisters a finished request.
+func (s *HandlerServer) removeCall(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	delete(s.calls, conn)
 }
 
-// Run answers calls until ctx ends.
+// Run answers requests until ctx is done.
 func (s *HandlerServer) Run(ctx context.Context) error {
 	listener, err := s.listen(ctx)
 	if err != nil {
-		return fmt.Errorf("listen for DRBD's handler on %s: %w", s.Socket, err)
+		return fmt.Errorf("listen for DRBD's fence-peer handler on %s: %w", s.Socket, err)
 	}
 
 	stop := context.AfterFunc(ctx, func() { listener.Close() })
@@ -133,7 +133,7 @@ func (s *HandlerServer) Run(ctx context.Context) error {
 		}
 
 		if err != nil {
-			return fmt.Errorf("wait for DRBD's handler on %s: %w", s.Socket, err)
+			return fmt.Errorf("accept DRBD's fence-peer handler on %s: %w", s.Socket, err)
 		}
 
 		calls.Go(func() { s.serve(ctx, conn) })
@@ -146,7 +146,7 @@ func (s *HandlerServer) listen(ctx context.Context) (net.Listener, error) {
 		return nil, err
 	}
 
-	// What an antlerd before this one left.
+	// Remove the stale socket of a previous antlerd.
 	err = os.Remove(s.Socket)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -170,7 +170,7 @@ func (s *HandlerServer) listen(ctx context.Context) (net.Listener, error) {
 func (s *HandlerServer) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 
-	// antlerd's end is no answer.
+	// On shutdown, close the connection without an answer.
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 
@@ -182,11 +182,10 @@ func (s *HandlerServer) serve(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	s.begin(conn, cancel)
-	defer s.over(conn)
+	s.addCall(conn, cancel)
+	defer s.removeCall(conn)
 
-	// The handler sends no more: reading ends when it does, and there is nobody
-	// to answer then.
+	// The handler sends nothing more, so the read returns when the handler exits. Cancel the request then.
 	go func() {
 		_, _ = conn.Read(make([]byte, 1))
 		cancel(nil)
@@ -204,7 +203,7 @@ func (s *HandlerServer) serve(ctx context.Context, conn net.Conn) {
 	}
 
 	if err != nil {
-		s.Logger.Warn("peer is not outdated, I/O stays frozen", zap.Error(err))
+		s.Logger.Warn("peer was not outdated; I/O stays suspended", zap.Error(err))
 		fmt.Fprintf(conn, "%d %s\n", handler.Refused, strings.Join(strings.Fields(err.Error()), " "))
 
 		return
@@ -215,9 +214,9 @@ func (s *HandlerServer) serve(ctx context.Context, conn net.Conn) {
 
 // answer returns nil only when the quorum has recorded that the peer is outdated.
 func (s *HandlerServer) answer(ctx context.Context, line string) error {
-	peer, err := s.asked(line)
+	peer, err := s.parseRequest(line)
 	if err != nil {
-		return fmt.Errorf("answer DRBD's handler: %w", err)
+		return fmt.Errorf("answer DRBD's fence-peer handler: %w", err)
 	}
 
 	s.Logger.Info("DRBD lost its peer: asking the quorum to outdate it", zap.String("peer", peer))
@@ -228,17 +227,17 @@ func (s *HandlerServer) answer(ctx context.Context, line string) error {
 		return outdate(ctx)
 	}
 
-	_, err = s.DRBD.goOn(ctx, outdate)
+	_, err = s.DRBD.FencePeerAndResume(ctx, outdate)
 
 	return err
 }
 
-// asked returns the peer that a question is about. While there is no connection
-// (promoting with the peer gone) DRBD names none: there is only the one.
-func (s *HandlerServer) asked(line string) (string, error) {
+// parseRequest returns the name of the peer to fence. Without a connection, as in a promotion while the peer is down,
+// DRBD passes no address; the request then refers to the only peer.
+func (s *HandlerServer) parseRequest(line string) (string, error) {
 	words := strings.Fields(line)
-	if len(words) < 2 || words[0] != handler.FencePeer || words[1] != resourceName {
-		return "", fmt.Errorf("%q is no question we know", strings.TrimSpace(line))
+	if len(words) < 2 || words[0] != handler.FencePeer || words[1] != drbd.ResourceName {
+		return "", fmt.Errorf("unknown request %q", strings.TrimSpace(line))
 	}
 
 	if only := s.OnlyPeer(); len(words) == 2 && only != "" {
@@ -246,7 +245,7 @@ func (s *HandlerServer) asked(line string) (string, error) {
 	}
 
 	if len(words) != 4 {
-		return "", fmt.Errorf("%q names no peer", strings.TrimSpace(line))
+		return "", fmt.Errorf("request %q names no peer", strings.TrimSpace(line))
 	}
 
 	address, err := netip.ParseAddr(words[3])
@@ -256,7 +255,7 @@ func (s *HandlerServer) asked(line string) (string, error) {
 
 	peer, found := s.Peer(address.Unmap())
 	if !found {
-		return "", fmt.Errorf("no node of the cluster has the address %s: see that the configuration is the same everywhere", address)
+		return "", fmt.Errorf("no cluster node has the address %s: check that all nodes have the same configuration", address)
 	}
 
 	return peer, nil

@@ -16,6 +16,7 @@ import (
 
 	"antler/api/resources"
 	"antler/services/host/command"
+	"antler/services/replication/drbd"
 	"antler/services/replication/handler"
 	"antler/services/timing"
 )
@@ -50,8 +51,8 @@ func serve(t *testing.T, s *HandlerServer) (stop func()) {
 	return stop
 }
 
-func TestTheHandlerAnswersWhatTheQuorumSays(t *testing.T) {
-	f := fencer{make(chan error, 1)}
+func TestHandlerReturnsQuorumAnswer(t *testing.T) {
+	f := fakeFencer{make(chan error, 1)}
 	server := newServer(t, f)
 
 	defer serve(t, server)()
@@ -65,19 +66,19 @@ func TestTheHandlerAnswersWhatTheQuorumSays(t *testing.T) {
 	assert.Equal(t, handler.Refused, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
 }
 
-// A primary that has lost its peer is frozen. The kernel must not have to end that itself.
-func TestAFrozenPrimaryGoesOnBeforeTheHandlerAnswers(t *testing.T) {
-	f := fencer{make(chan error, 1)}
+// antlerd must resume the I/O of a primary that has lost its peer, so that the kernel does not have to.
+func TestIOResumesBeforeHandlerAnswers(t *testing.T) {
+	f := fakeFencer{make(chan error, 1)}
 	server := newServer(t, f)
-	server.Secondary(false)
+	server.SetSecondary(false)
 
-	drbd := newFakeDRBD(t)
-	drbd.frozen = frozenPrimary()
-	server.DRBD = DRBD{Runner: drbd, Config: filepath.Join(t.TempDir(), "meta.res"), Node: "n1", Module: moduleOf(resources.DRBD84)}
+	fake := newFakeDRBD(t)
+	fake.suspended = suspendedPrimary()
+	server.DRBD = drbd.Driver{Runner: fake, Config: filepath.Join(t.TempDir(), "meta.res"), Node: "n1", Module: moduleOf(t, resources.DRBD84)}
 
-	content, err := server.DRBD.renderConfig(wanted(func(*resources.ReplicaSpecSpec) {}), timing.Default())
+	content, err := server.DRBD.RenderConfig(specWith(func(*resources.ReplicaSpecSpec) {}), timing.Default())
 	require.NoError(t, err)
-	require.NoError(t, writeConfig(server.DRBD.Config, content))
+	require.NoError(t, drbd.WriteConfig(server.DRBD.Config, content))
 
 	defer serve(t, server)()
 
@@ -85,31 +86,30 @@ func TestAFrozenPrimaryGoesOnBeforeTheHandlerAnswers(t *testing.T) {
 
 	assert.Equal(t, handler.Refused, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
 
-	parted := "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force"
-	assert.Equal(t, []string{readResult, parted}, drbd.commands())
+	assert.Equal(t, []string{cmdStatistics, cmdDisconnect}, fake.commands())
 
 	f.answers <- nil
 
-	// The kernel asks again when it is parted from the peer.
-	drbd.refuse[strings.TrimPrefix(parted, "drbdsetup ")] = []error{&command.Error{Code: 10, Output: "additional info from kernel: unknown connection"}}
+	// The disconnect makes the kernel call the handler again.
+	fake.refuse[cmdDisconnect] = []error{&command.Error{Code: 10, Output: "additional info from kernel: unknown connection"}}
 
 	assert.Equal(t, handler.Outdated, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
-	assert.Equal(t, []string{readResult, parted, readResult, parted, "resume-io 0"}, drbd.commands())
+	assert.Equal(t, []string{cmdStatistics, cmdDisconnect, cmdStatistics, cmdDisconnect, "resume-io 0"}, fake.commands())
 
 	f.answers <- nil
 
-	// That was because of the parting, and there is nothing left to do.
-	drbd.mu.Lock()
-	drbd.frozen = frozenPrimary()
-	drbd.frozen[0] = strings.Replace(drbd.frozen[0], "fencing", "no", 1)
-	drbd.mu.Unlock()
+	// A further call caused by the disconnect finds nothing left to do.
+	fake.mu.Lock()
+	fake.suspended = suspendedPrimary()
+	fake.suspended[0] = strings.Replace(fake.suspended[0], "fencing", "no", 1)
+	fake.mu.Unlock()
 
 	assert.Equal(t, handler.Outdated, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
-	assert.Equal(t, []string{readResult, parted, readResult, parted, "resume-io 0", readResult}, drbd.commands())
+	assert.Equal(t, []string{cmdStatistics, cmdDisconnect, cmdStatistics, cmdDisconnect, "resume-io 0", cmdStatistics}, fake.commands())
 }
 
-func TestTheHandlerKnowsItsPeers(t *testing.T) {
-	f := fencer{make(chan error, 1)}
+func TestHandlerRefusesUnknownPeerOrResource(t *testing.T) {
+	f := fakeFencer{make(chan error, 1)}
 	server := newServer(t, f)
 
 	defer serve(t, server)()
@@ -119,12 +119,12 @@ func TestTheHandlerKnowsItsPeers(t *testing.T) {
 	stranger := func(string) string { return "10.0.0.9" }
 	assert.Equal(t, handler.Refused, handler.Main([]string{"fence-peer", "meta"}, stranger, server.Socket))
 	assert.Equal(t, handler.Refused, handler.Main([]string{"fence-peer", "other"}, getenv, server.Socket))
-	assert.Len(t, f.answers, 1, "the quorum was not asked")
+	assert.Len(t, f.answers, 1, "the quorum must not be asked")
 }
 
-// antlerd may be restarted at any moment: the handler waits for the next one.
-func TestTheHandlerOutlivesAntlerd(t *testing.T) {
-	f := fencer{make(chan error)}
+// antlerd may restart at any moment. The handler waits for the next one.
+func TestHandlerRetriesAcrossRestart(t *testing.T) {
+	f := fakeFencer{make(chan error)}
 	server := newServer(t, f)
 	stop := serve(t, server)
 	code := make(chan int, 1)
@@ -133,7 +133,7 @@ func TestTheHandlerOutlivesAntlerd(t *testing.T) {
 
 	require.Eventually(t, server.Fencing, 10*time.Second, time.Millisecond)
 	stop()
-	assert.Empty(t, code, "an antlerd that goes away gives no answer")
+	assert.Empty(t, code, "an exiting antlerd must not answer")
 
 	defer serve(t, server)()
 
@@ -142,14 +142,14 @@ func TestTheHandlerOutlivesAntlerd(t *testing.T) {
 	assert.Equal(t, handler.Outdated, <-code)
 }
 
-func TestTheSocketIsRootsOnly(t *testing.T) {
-	server := newServer(t, fencer{})
+func TestListenReplacesStaleSocket(t *testing.T) {
+	server := newServer(t, fakeFencer{})
 
 	listener, err := server.listen(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, listener.Close())
 
-	// What a killed antlerd left is no obstacle.
+	// Leave a stale socket, as a killed antlerd does.
 	left, err := net.Listen("unix", server.Socket)
 	require.NoError(t, err)
 	left.(*net.UnixListener).SetUnlinkOnClose(false)
@@ -160,9 +160,9 @@ func TestTheSocketIsRootsOnly(t *testing.T) {
 	require.NoError(t, listener.Close())
 }
 
-// While this node leaves the primary role by force nobody is outdated for it.
-func TestTheHandlerIsRefused(t *testing.T) {
-	f := fencer{make(chan error, 1)}
+// While this node is being forced out of the primary role, it must not outdate its peer.
+func TestSetRefusingFailsRequests(t *testing.T) {
+	f := fakeFencer{make(chan error, 1)}
 	server := newServer(t, f)
 
 	defer serve(t, server)()
@@ -172,14 +172,14 @@ func TestTheHandlerIsRefused(t *testing.T) {
 	go func() { code <- handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket) }()
 
 	require.Eventually(t, server.Fencing, 10*time.Second, time.Millisecond)
-	server.Refuse(true)
-	assert.Equal(t, handler.Refused, <-code, "what was being asked")
+	server.SetRefusing(true)
+	assert.Equal(t, handler.Refused, <-code, "the request in progress must be refused")
 
 	f.answers <- nil
 
 	assert.Equal(t, handler.Refused, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
 	require.Eventually(t, func() bool { return !server.Fencing() }, 10*time.Second, time.Millisecond)
 
-	server.Refuse(false)
+	server.SetRefusing(false)
 	assert.Equal(t, handler.Outdated, handler.Main([]string{"fence-peer", "meta"}, getenv, server.Socket))
 }

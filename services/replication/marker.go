@@ -9,24 +9,24 @@ import (
 	"path/filepath"
 
 	"antler/api/constants"
+	"antler/services/host/atomicfile"
 )
 
-// MarkerPath is where this node remembers that it made a replica.
+// MarkerPath is the file in which this node records that it created a replica.
 const MarkerPath = constants.StateDir + "/replica.json"
 
-// marker is what this node remembers of the replica it made. Without it DRBD's
-// metadata on the device is somebody else's.
+// marker records the replica that this node created. Without a marker, DRBD metadata on the device is foreign.
 type marker struct {
-	// ConsentID is the consent under which it was made.
+	// ConsentID is the consent under which the replica was created.
 	ConsentID string `json:"consentID"`
-	// Device as it was named at the time, for people.
+	// Device is the device's path at that time. It is for information only.
 	Device string `json:"device"`
-	// Created says that DRBD's metadata was written as a whole. Until then the
-	// device counts as blank: this node is writing to it.
+	// Created is true once DRBD's metadata is completely written. Until then the device counts as blank, because its
+	// content is this node's unfinished work.
 	Created bool `json:"created"`
 }
 
-// markerFile keeps the marker.
+// markerFile stores the marker.
 type markerFile struct{ path string }
 
 // read returns an empty marker if there is none.
@@ -37,82 +37,48 @@ func (m markerFile) read() (marker, error) {
 	}
 
 	if err != nil {
-		return marker{}, fmt.Errorf("read the replica's marker: %w", err)
+		return marker{}, fmt.Errorf("read replica marker: %w", err)
 	}
 
-	var mark marker
+	var record marker
 
-	err = json.Unmarshal(text, &mark)
-	if err != nil || mark.ConsentID == "" {
-		return marker{}, fmt.Errorf("read the replica's marker: %s is damaged (%w): the replica is left alone; if its device is blank or not needed, remove that file", m.path, err)
+	err = json.Unmarshal(text, &record)
+	if err != nil || record.ConsentID == "" {
+		return marker{}, fmt.Errorf("read replica marker: %s is corrupt (%w): the replica is left untouched; if its device is blank or not needed, remove that file", m.path, err)
 	}
 
-	return mark, nil
+	return record, nil
 }
 
-// write has the marker on disk, name and all, when it returns.
-func (m markerFile) write(mark marker) error {
-	text, err := json.Marshal(mark)
+// write replaces the marker atomically. The file and its directory entry are durable when it returns.
+func (m markerFile) write(record marker) error {
+	text, err := json.Marshal(record)
 	if err != nil {
-		return fmt.Errorf("write the replica's marker: %w", err)
+		return fmt.Errorf("write replica marker: %w", err)
 	}
 
-	err = writeDurably(m.path, append(text, '\n'))
+	err = os.MkdirAll(filepath.Dir(m.path), 0o700)
+	if err == nil {
+		err = atomicfile.Write(m.path, append(text, '\n'), 0o600)
+	}
+
 	if err != nil {
-		return fmt.Errorf("write the replica's marker: %w", err)
+		return fmt.Errorf("write replica marker: %w", err)
 	}
 
 	return nil
 }
 
-// writeDurably replaces the file at path, so that after a power cut there is
-// either the old or the new one, and after it returned the new one.
-func writeDurably(path string, content []byte) error {
-	dir := filepath.Dir(path)
-
-	err := os.MkdirAll(dir, 0o700)
-	if err != nil {
+// markCreated records that the replica is created. It must succeed before the replica holds data: until then, any
+// content without a signature may be overwritten. It is idempotent, and up calls it again in case a power cut
+// interrupted create.
+func (m markerFile) markCreated() error {
+	record, err := m.read()
+	if err != nil || record.ConsentID == "" || record.Created {
 		return err
 	}
 
-	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
+	record.Created = true
 
-	_, err = file.Write(content)
-	err = errors.Join(err, file.Sync(), file.Close())
-
-	if err != nil {
-		return err
-	}
-
-	err = os.Rename(path+".new", path)
-	if err != nil {
-		return err
-	}
-
-	return syncDir(dir)
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-// finish notes that the replica is created, before anything is on it. A power cut may have come between the two, and
-// while it isn't noted whatever is on the device without a signature counts as ours to overwrite.
-func (m markerFile) finish() error {
-	mark, err := m.read()
-	if err != nil || mark.ConsentID == "" || mark.Created {
-		return err
-	}
-
-	mark.Created = true
-
-	return m.write(mark)
+	return m.write(record)
 }

@@ -6,197 +6,196 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"antler/api/resources"
+	"antler/services/replication/drbd"
 )
 
-// step is one thing to do with the replica.
+// step is one operation on the replica. Its value appears in logs and error messages.
 type step string
 
 const (
-	stepNone    step = ""
-	stepInspect step = "inspect the device"
-	stepCreate  step = "create the replica"
-	stepUp      step = "bring the replica up"
-	stepBreak   step = "break off frozen I/O"
-	stepDemote  step = "demote"
-	stepRecycle step = "attach the disk again"
-	stepRetire  step = "take the replica down, which another node holds now"
-	stepEqual   step = "declare the new replicas equal"
-	stepFirst   step = "make the only replica the first version"
-	stepPromote step = "promote"
-	stepFence   step = "have the peer outdated"
-	stepConnect step = "connect to the peer again"
-	stepDiscard step = "save and discard what only this replica has"
-	stepMeasure step = "measure the resync"
-	stepCompare step = "compare the replicas"
-	stepJudge   step = "see what the comparison of the replicas has found"
+	stepNone            step = ""
+	stepInspect         step = "inspect the device"
+	stepCreate          step = "create the replica"
+	stepUp              step = "bring the replica up"
+	stepAbortIO         step = "abort suspended I/O"
+	stepDemote          step = "demote"
+	stepReattach        step = "reattach the disk"
+	stepRetire          step = "take down the replica, which has moved to another node"
+	stepSkipInitialSync step = "skip the initial resync"
+	stepForcePrimary    step = "force the first promotion"
+	stepPromote         step = "promote"
+	stepFencePeer       step = "fence the peer"
+	stepConnect         step = "reconnect to the peer"
+	stepDiscard         step = "save and discard this replica's changes"
+	stepMeasure         step = "measure the resync"
+	stepVerify          step = "start an online verify"
+	stepVerifyResult    step = "read the online verify result"
 )
 
-// situation is all that the choice of the next step depends on.
-type situation struct {
-	// spec is nil while nothing is wanted of this node.
-	spec   *resources.ReplicaSpecSpec
-	kernel kernel
-	found  finding
-	// stale: the configuration of the running resource is not the wanted one.
-	stale bool
-	// broken: this node has let go of its disk to get out of the primary role.
-	broken bool
-	// lost: an error took the disk away.
-	lost bool
-	// failedEpoch is the epoch in which promoting was given up.
+// planInput is everything that the choice of the next step depends on.
+type planInput struct {
+	// spec is nil while this node has no ReplicaSpec.
+	spec       *resources.ReplicaSpecSpec
+	kernel     drbd.State
+	inspection inspection
+	// staleConfig is true if the running resource's configuration differs from the desired one.
+	staleConfig bool
+	// aborted is true if this node is leaving the primary role by aborting I/O, until its disk is reattached.
+	aborted bool
+	// diskLost is true if an I/O error has detached the disk.
+	diskLost bool
+	// failedEpoch is the epoch in which promotion failed.
 	failedEpoch uint64
-	// fencing: DRBD's handler is being answered.
+	// fencing is true while a request of the fence-peer handler is in progress.
 	fencing bool
-	// compare: it is time to compare the replicas; judge: they were, and what was found
-	// isn't known yet.
-	compare, judge bool
+	// verifyDue is true if an online verify is due. verifyFinished is true if one has finished and its result has not
+	// been read.
+	verifyDue, verifyFinished bool
 }
 
-// next chooses the step to take now. The order matters: first out of what is
-// dangerous, then into what is wanted, then what can wait.
-func next(s situation) step {
+// nextStep chooses the next step. The order matters: first leave dangerous states, then reach the desired role, then
+// do maintenance.
+func nextStep(in planInput) step {
 	switch {
-	case s.spec == nil || !s.kernel.known:
+	case in.spec == nil || !in.kernel.Known:
 		return stepNone
-	case !s.kernel.exists:
-		return s.begin()
-	case s.spec.Force && s.kernel.role == resources.RolePrimary && s.kernel.suspended != "":
-		return stepBreak
-	case s.spec.Role == resources.RoleSecondary && s.kernel.role == resources.RolePrimary:
+	case !in.kernel.Exists:
+		return in.nextSetupStep()
+	case in.spec.Force && in.kernel.Role == resources.RolePrimary && in.kernel.Suspended != "":
+		return stepAbortIO
+	case in.spec.Role == resources.RoleSecondary && in.kernel.Role == resources.RolePrimary:
 		return stepDemote
-	case s.spec.Away && s.kernel.role == resources.RoleSecondary:
+	case in.spec.Away && in.kernel.Role == resources.RoleSecondary:
 		return stepRetire
-	case s.broken && s.kernel.role == resources.RoleSecondary && s.counts():
-		return stepRecycle
-	// The disk is not attached, and it was not the disk's fault.
-	case s.kernel.disk == diskDiskless && !s.broken && !s.lost && s.counts():
+	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.hasConsent():
+		return stepReattach
+	// The disk is detached, but neither by a failure nor by an abort.
+	case in.kernel.Disk == drbd.DiskDiskless && !in.aborted && !in.diskLost && in.hasConsent():
 		return stepUp
-	// drbdadm would attach a disk that is not.
-	case s.stale && s.counts() && (s.kernel.role != resources.RolePrimary || s.kernel.suspended == "") && !s.broken && !s.lost:
+	// Not after an abort or a disk failure: drbdadm adjust would attach the disk.
+	case in.staleConfig && in.hasConsent() && (in.kernel.Role != resources.RolePrimary || in.kernel.Suspended == "") && !in.aborted && !in.diskLost:
 		return stepUp
-	// It is out of the primary role by force (DRBD 9), and not to come back to it.
-	case s.spec.Force && s.kernel.role != resources.RolePrimary:
-		return s.tend()
-	case s.spec.Role == resources.RolePrimary && s.kernel.role != resources.RolePrimary:
-		return s.ascend()
-	case s.spec.Role == resources.RolePrimary && resources.WaitsForFencing(s.kernel.suspended) && !s.fencing && s.goesOnAlone():
-		return stepFence
-	case unmirrored(s.spec, s.kernel):
-		return stepFence
+	// The replica was forced out of the primary role (DRBD 9) and must not be promoted again.
+	case in.spec.Force && in.kernel.Role != resources.RolePrimary:
+		return in.nextMaintenanceStep()
+	case in.spec.Role == resources.RolePrimary && in.kernel.Role != resources.RolePrimary:
+		return in.nextPromotionStep()
+	case in.spec.Role == resources.RolePrimary && resources.WaitsForFencing(in.kernel.Suspended) && !in.fencing && in.canResumeAlone():
+		return stepFencePeer
+	case unmirrored(in.spec, in.kernel):
+		return stepFencePeer
 	}
 
-	return s.tend()
+	return in.nextMaintenanceStep()
 }
 
-// counts: the quorum is known to count on this node's replica, and so is who has the
-// other one. What is in force stays so until then.
-func (s situation) counts() bool { return s.spec.ConsentID != "" }
+// hasConsent reports whether the quorum is known to count on this node's replica, and so which node has the other one.
+// Until then the applied configuration is left unchanged.
+func (in planInput) hasConsent() bool { return in.spec.ConsentID != "" }
 
-// goesOnAlone: the peer is lost, and this side has what to go on with. Without its disk
-// the peer is the one that does.
-func (s situation) goesOnAlone() bool {
-	return s.kernel.connection != connected && s.kernel.disk == resources.DiskUpToDate && !s.broken
+// canResumeAlone reports whether the peer is lost and the local disk is fit to continue without it. If the disk is
+// not, the peer must take over.
+func (in planInput) canResumeAlone() bool {
+	return in.kernel.Connection != drbd.Connected && in.kernel.Disk == resources.DiskUpToDate && !in.aborted
 }
 
-// unmirrored: the peer is connected and doesn't write what is written here, and
-// the quorum, which may grant the next epoch to it, doesn't know that yet. DRBD
-// calls its handler only for a peer that is lost.
-func unmirrored(spec *resources.ReplicaSpecSpec, k kernel) bool {
-	if spec.Role != resources.RolePrimary || !spec.PeerTrusted || k.role != resources.RolePrimary || k.connection != connected || k.disk != resources.DiskUpToDate {
+// unmirrored reports whether the peer is connected but does not receive writes, while the quorum still considers it up
+// to date and may grant it the next epoch. DRBD calls the fence-peer handler only for a lost peer, so antlerd must
+// fence this one itself.
+func unmirrored(spec *resources.ReplicaSpecSpec, k drbd.State) bool {
+	if spec.Role != resources.RolePrimary || !spec.PeerTrusted || k.Role != resources.RolePrimary || k.Connection != drbd.Connected || k.Disk != resources.DiskUpToDate {
 		return false
 	}
 
-	switch k.peerDisk {
-	case diskDiskless, diskFailed, diskInconsistent, diskOutdated, diskConsistent:
+	switch k.PeerDisk {
+	case drbd.DiskDiskless, drbd.DiskFailed, drbd.DiskInconsistent, drbd.DiskOutdated, drbd.DiskConsistent:
 		return true
 	}
 
 	return false
 }
 
-// begin is for a resource that the kernel doesn't have.
-func (s situation) begin() step {
+// nextSetupStep chooses the step for a resource that does not exist in the kernel.
+func (in planInput) nextSetupStep() step {
 	switch {
-	case s.found.phase == resources.ReplicaPhaseUnknown, s.found.consent != s.spec.ConsentID:
+	case in.inspection.phase == resources.ReplicaPhaseUnknown, in.inspection.consent != in.spec.ConsentID:
 		return stepInspect
-	// Connected before that is known, one that was moved away while this node was off could
-	// be taken for its successor.
-	case s.found.phase == resources.ReplicaPhaseDown && s.counts():
+	// Wait for the consent. A replica that was moved away while this node was off could otherwise connect and be
+	// mistaken for its successor.
+	case in.inspection.phase == resources.ReplicaPhaseDown && in.hasConsent():
 		return stepUp
-	case s.found.phase == resources.ReplicaPhaseBlank && s.counts():
+	case in.inspection.phase == resources.ReplicaPhaseBlank && in.hasConsent():
 		return stepCreate
 	}
 
 	return stepNone
 }
 
-// ascend leads to the primary role.
-func (s situation) ascend() step {
-	k := s.kernel
-	fresh := s.spec.First && !s.spec.Formatted && k.disk == diskInconsistent
+// nextPromotionStep chooses the next step towards the primary role.
+func (in planInput) nextPromotionStep() step {
+	k := in.kernel
+	fresh := in.spec.First && !in.spec.Formatted && k.Disk == drbd.DiskInconsistent
 
 	switch {
-	// DRBD would take what the peer has, and the quorum knows better whether that is all.
-	case !attached(k.disk):
-		return s.tend()
-	case fresh && s.spec.Peer == "":
-		return stepFirst
-	// The peer, if it is blank as well, gets all blocks. Before one that has data
-	// it is left to DRBD, which connects them not.
-	case fresh && s.spec.Restored && k.peerDisk != resources.DiskUpToDate && s.failedEpoch != s.spec.Epoch:
-		return stepFirst
-	// Both were zeroed when they were created: that is why they are equal.
-	case fresh && k.connection == connected && k.peerDisk == diskInconsistent:
-		return stepEqual
-	// The peer is still being created, or has not yet heard that it is equal.
-	case fresh, s.spec.First && !s.spec.Formatted && !s.spec.Restored && s.spec.Peer != "" && !s.joined():
-		return s.tend()
-	case s.failedEpoch == s.spec.Epoch:
-		return s.tend()
+	// Without a local disk DRBD would serve the peer's data, but only the quorum knows whether that data is complete.
+	case !drbd.DiskAttached(k.Disk):
+		return in.nextMaintenanceStep()
+	case fresh && in.spec.Peer == "":
+		return stepForcePrimary
+	// A peer that is blank too gets a full resync. A peer that has data is left to DRBD, which refuses to connect the
+	// two.
+	case fresh && in.spec.Restored && k.PeerDisk != resources.DiskUpToDate && in.failedEpoch != in.spec.Epoch:
+		return stepForcePrimary
+	// The replicas are identical, because both were zeroed when they were created.
+	case fresh && k.Connection == drbd.Connected && k.PeerDisk == drbd.DiskInconsistent:
+		return stepSkipInitialSync
+	// The peer is still being created, or has not yet learned that the initial resync was skipped.
+	case fresh, in.spec.First && !in.spec.Formatted && !in.spec.Restored && in.spec.Peer != "" && !in.peerReceivesWrites():
+		return in.nextMaintenanceStep()
+	case in.failedEpoch == in.spec.Epoch:
+		return in.nextMaintenanceStep()
 	}
 
 	return stepPromote
 }
 
-// joined reports whether the peer gets what is written here: now, or at the end
-// of the resync.
-func (s situation) joined() bool {
-	return s.kernel.connection == connected && (s.kernel.peerDisk == resources.DiskUpToDate || s.kernel.syncing())
+// peerReceivesWrites reports whether local writes reach the peer, either now or by the end of the running resync.
+func (in planInput) peerReceivesWrites() bool {
+	return in.kernel.Connection == drbd.Connected && (in.kernel.PeerDisk == resources.DiskUpToDate || in.kernel.Resyncing())
 }
 
-// tend looks after what is neither wanted nor dangerous.
-func (s situation) tend() step {
-	apart := s.kernel.splitBrain && !s.spec.PeerDiscards
+// nextMaintenanceStep chooses among the steps that neither change the role nor end a dangerous state.
+func (in planInput) nextMaintenanceStep() step {
+	unresolvedSplit := in.kernel.SplitBrain && !in.spec.PeerDiscards
 
 	switch {
-	case s.spec.Discard && s.kernel.splitBrain && s.kernel.alone() && s.kernel.role == resources.RoleSecondary && !s.broken:
+	case in.spec.Discard && in.kernel.SplitBrain && in.kernel.IsStandAlone() && in.kernel.Role == resources.RoleSecondary && !in.aborted:
 		return stepDiscard
-	// Without its disk it must not: see recycle. And a peer that was parted from must not be
-	// back before the quorum's word is in: DRBD would take it for the same, and copy nothing.
-	case s.spec.Peer != "" && s.kernel.alone() && !apart && !s.broken && !s.fencing:
+	// Do not reconnect between an abort and the reattach (see abortIO). Do not reconnect while the peer is being
+	// fenced either: DRBD would treat it as in sync, and skip the resync.
+	case in.spec.Peer != "" && in.kernel.IsStandAlone() && !unresolvedSplit && !in.aborted && !in.fencing:
 		return stepConnect
-	case s.kernel.syncing():
+	case in.kernel.Resyncing():
 		return stepMeasure
-	case s.judge && s.spec.Role != "" && s.kernel.replication == established:
-		return stepJudge
-	case s.compare && s.comparable():
-		return stepCompare
+	case in.verifyFinished && in.spec.Role != "" && in.kernel.Replication == drbd.Established:
+		return stepVerifyResult
+	case in.verifyDue && in.canVerify():
+		return stepVerify
 	}
 
 	return stepNone
 }
 
-// pause is how long a step waits before it is tried again. Steps that others
-// wait for are tried often.
-func (s step) pause(failures int) time.Duration {
+// retryDelay returns the delay before a step runs again, with exponential backoff for some. Steps that a failover
+// waits for are retried quickly.
+func (s step) retryDelay(failures int) time.Duration {
 	switch s {
-	case stepRecycle:
+	case stepReattach:
 		return min(5*time.Second, 100*time.Millisecond<<min(failures, 6))
-	case stepDemote, stepBreak:
-		// "secondary" is refused for a moment after anybody has had a look at the
-		// device, and for as long as it is mounted.
+	case stepDemote, stepAbortIO:
+		// DRBD refuses "secondary" while the device is mounted, and briefly after any process has opened it.
 		return 100 * time.Millisecond
-	case stepFence, stepEqual, stepFirst, stepPromote:
+	case stepFencePeer, stepSkipInitialSync, stepForcePrimary, stepPromote:
 		return 300 * time.Millisecond
 	case stepMeasure, stepInspect:
 		return 2 * time.Second
@@ -205,8 +204,8 @@ func (s step) pause(failures int) time.Duration {
 	return min(10*time.Second, 500*time.Millisecond<<min(failures, 5))
 }
 
-// level keeps what is done every few seconds out of the log.
-func (s step) level() zapcore.Level {
+// logLevel returns the step's log level. Steps that run every few seconds are logged at debug level.
+func (s step) logLevel() zapcore.Level {
 	if s == stepInspect || s == stepMeasure {
 		return zapcore.DebugLevel
 	}
@@ -214,16 +213,16 @@ func (s step) level() zapcore.Level {
 	return zapcore.InfoLevel
 }
 
-// stillWanted reports whether a step that is under way is worth finishing.
-// Promoting ends at once when the lease is lost.
-func (s step) stillWanted(begun, now *resources.ReplicaSpecSpec) bool {
+// stillWanted reports whether a running step should continue under the current spec. A promotion, for example, is
+// canceled as soon as the lease is lost.
+func (s step) stillWanted(started, current *resources.ReplicaSpecSpec) bool {
 	switch s {
-	case stepPromote, stepFence, stepEqual, stepFirst:
-		return now != nil && now.Role == resources.RolePrimary && now.Epoch == begun.Epoch
-	case stepJudge:
-		return now != nil && now.Role == begun.Role && now.Epoch == begun.Epoch
+	case stepPromote, stepFencePeer, stepSkipInitialSync, stepForcePrimary:
+		return current != nil && current.Role == resources.RolePrimary && current.Epoch == started.Epoch
+	case stepVerifyResult:
+		return current != nil && current.Role == started.Role && current.Epoch == started.Epoch
 	case stepDiscard:
-		return now != nil && now.Discard && now.Epoch == begun.Epoch
+		return current != nil && current.Discard && current.Epoch == started.Epoch
 	}
 
 	return true

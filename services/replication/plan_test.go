@@ -6,34 +6,35 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"antler/api/resources"
+	"antler/services/replication/drbd"
 )
 
-func TestNext(t *testing.T) {
+func TestNextStep(t *testing.T) {
 	const epoch = 7
 
-	up := kernel{
-		known: true, exists: true, role: resources.RoleSecondary, disk: resources.DiskUpToDate, connection: connected,
-		peerRole: resources.RoleSecondary, peerDisk: resources.DiskUpToDate, replication: "Established",
+	up := drbd.State{
+		Known: true, Exists: true, Role: resources.RoleSecondary, Disk: resources.DiskUpToDate, Connection: drbd.Connected,
+		PeerRole: resources.RoleSecondary, PeerDisk: resources.DiskUpToDate, Replication: "Established",
 	}
 	fresh := up
-	fresh.disk, fresh.peerDisk = diskInconsistent, diskInconsistent
+	fresh.Disk, fresh.PeerDisk = drbd.DiskInconsistent, drbd.DiskInconsistent
 
-	with := func(k kernel, change func(*kernel)) kernel {
+	with := func(k drbd.State, change func(*drbd.State)) drbd.State {
 		change(&k)
 
 		return k
 	}
 
-	primary := with(up, func(k *kernel) { k.role = resources.RolePrimary })
-	frozen := with(primary, func(k *kernel) { k.suspended, k.connection = resources.SuspendedFencing, "Connecting" })
+	primary := with(up, func(k *drbd.State) { k.Role = resources.RolePrimary })
+	suspended := with(primary, func(k *drbd.State) { k.Suspended, k.Connection = resources.SuspendedFencing, "Connecting" })
 
-	unwritten := with(primary, func(k *kernel) { k.peerDisk = diskInconsistent })
+	peerInconsistent := with(primary, func(k *drbd.State) { k.PeerDisk = drbd.DiskInconsistent })
 
 	serve := resources.ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", ConsentID: "c", Formatted: true, Role: resources.RolePrimary, Epoch: epoch}
 	trusting := serve
 	trusting.PeerTrusted = true
-	rest := serve
-	rest.Role = resources.RoleSecondary
+	standby := serve
+	standby.Role = resources.RoleSecondary
 	first := serve
 	first.Formatted, first.First = false, true
 	alone := first
@@ -42,17 +43,17 @@ func TestNext(t *testing.T) {
 	restored.Restored = true
 	force := serve
 	force.Force = true
-	forceDown := rest
+	forceDown := standby
 	forceDown.Force = true
-	noConsent := rest
+	noConsent := standby
 	noConsent.ConsentID = ""
 	away := noConsent
 	away.Away = true
-	keep := rest
+	keep := standby
 	keep.Role = ""
 
-	apart := with(up, func(k *kernel) { k.connection, k.splitBrain = standAlone, true })
-	discard := rest
+	split := with(up, func(k *drbd.State) { k.Connection, k.SplitBrain = drbd.StandAlone, true })
+	discard := standby
 	discard.Discard = true
 	discardAndServe := serve
 	discardAndServe.Discard = true
@@ -61,104 +62,104 @@ func TestNext(t *testing.T) {
 
 	for _, c := range []struct {
 		name string
-		s    situation
+		s    planInput
 		want step
 	}{
-		{"nothing is wanted", situation{kernel: up}, stepNone},
-		{"the kernel has not told yet", situation{spec: &serve}, stepNone},
-		{"nobody has looked at the device", situation{spec: &rest, kernel: kernel{known: true}}, stepInspect},
-		{"blank without consent", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseBlank}}, stepNone},
-		{"blank with consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseBlank, consent: "c"}}, stepCreate},
-		{"refused, whatever the consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseRefused, consent: "c"}}, stepNone},
-		{"missing", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseMissing, consent: "c"}}, stepNone},
-		{"ours", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown, consent: "c"}}, stepUp},
-		{"ours, and whether it still counts is not known", situation{spec: &noConsent, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown}}, stepNone},
-		{"ours by an older consent", situation{spec: &rest, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown, consent: "b"}}, stepInspect},
-		{"moved away", situation{spec: &away, kernel: up}, stepRetire},
-		{"moved away and taken down", situation{spec: &away, kernel: kernel{known: true}, found: finding{phase: resources.ReplicaPhaseDown}}, stepNone},
-		{"adopted with another peer by the configuration", situation{spec: &noConsent, kernel: up, stale: true}, stepNone},
-		{"as it should be", situation{spec: &serve, kernel: primary}, stepNone},
-		{"adopted: what is primary stays so", situation{spec: &keep, kernel: primary}, stepNone},
-		{"adopted: what is secondary stays so", situation{spec: &keep, kernel: up}, stepNone},
+		{"no spec", planInput{kernel: up}, stepNone},
+		{"kernel state unknown", planInput{spec: &serve}, stepNone},
+		{"device not inspected", planInput{spec: &standby, kernel: drbd.State{Known: true}}, stepInspect},
+		{"blank without consent", planInput{spec: &noConsent, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseBlank}}, stepNone},
+		{"blank with consent", planInput{spec: &standby, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseBlank, consent: "c"}}, stepCreate},
+		{"refused despite consent", planInput{spec: &standby, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseRefused, consent: "c"}}, stepNone},
+		{"missing", planInput{spec: &standby, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseMissing, consent: "c"}}, stepNone},
+		{"own replica", planInput{spec: &standby, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseDown, consent: "c"}}, stepUp},
+		{"own replica, consent unknown", planInput{spec: &noConsent, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseDown}}, stepNone},
+		{"inspected under an older consent", planInput{spec: &standby, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseDown, consent: "b"}}, stepInspect},
+		{"moved away", planInput{spec: &away, kernel: up}, stepRetire},
+		{"moved away and taken down", planInput{spec: &away, kernel: drbd.State{Known: true}, inspection: inspection{phase: resources.ReplicaPhaseDown}}, stepNone},
+		{"adopted, stale configuration, consent unknown", planInput{spec: &noConsent, kernel: up, staleConfig: true}, stepNone},
+		{"desired state reached", planInput{spec: &serve, kernel: primary}, stepNone},
+		{"adopted primary stays primary", planInput{spec: &keep, kernel: primary}, stepNone},
+		{"adopted secondary stays secondary", planInput{spec: &keep, kernel: up}, stepNone},
 
-		{"promote", situation{spec: &serve, kernel: up}, stepPromote},
-		{"out of it by force: not promoted again", situation{spec: &force, kernel: up}, stepNone},
-		{"DRBD 9 lacks its quorum", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.suspended = resources.SuspendedQuorum })}, stepFence},
-		{"frozen for another reason as well", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.suspended = "user,quorum" })}, stepNone},
-		{"DRBD 9, out by force: nobody is outdated", situation{spec: &force, kernel: with(frozen, func(k *kernel) {
-			k.role, k.suspended = resources.RoleSecondary, resources.SuspendedQuorum
+		{"promote", planInput{spec: &serve, kernel: up}, stepPromote},
+		{"forced out: not promoted again", planInput{spec: &force, kernel: up}, stepNone},
+		{"DRBD 9 lacks its quorum", planInput{spec: &serve, kernel: with(suspended, func(k *drbd.State) { k.Suspended = resources.SuspendedQuorum })}, stepFencePeer},
+		{"suspended for another reason too", planInput{spec: &serve, kernel: with(suspended, func(k *drbd.State) { k.Suspended = "user,quorum" })}, stepNone},
+		{"DRBD 9 forced out: peer is not fenced", planInput{spec: &force, kernel: with(suspended, func(k *drbd.State) {
+			k.Role, k.Suspended = resources.RoleSecondary, resources.SuspendedQuorum
 		})}, stepNone},
-		{"promote with the peer gone", situation{spec: &serve, kernel: with(up, func(k *kernel) { k.connection, k.disk = "Connecting", diskConsistent })}, stepPromote},
-		{"given up in this epoch", situation{spec: &serve, kernel: up, failedEpoch: epoch}, stepNone},
-		{"given up in an epoch before", situation{spec: &serve, kernel: up, failedEpoch: epoch - 1}, stepPromote},
-		{"demote", situation{spec: &rest, kernel: primary}, stepDemote},
+		{"promote with the peer gone", planInput{spec: &serve, kernel: with(up, func(k *drbd.State) { k.Connection, k.Disk = "Connecting", drbd.DiskConsistent })}, stepPromote},
+		{"promotion failed in this epoch", planInput{spec: &serve, kernel: up, failedEpoch: epoch}, stepNone},
+		{"promotion failed in an earlier epoch", planInput{spec: &serve, kernel: up, failedEpoch: epoch - 1}, stepPromote},
+		{"demote", planInput{spec: &standby, kernel: primary}, stepDemote},
 
-		{"two fresh replicas are declared equal", situation{spec: &first, kernel: fresh}, stepEqual},
-		{"but not without the peer", situation{spec: &first, kernel: with(fresh, func(k *kernel) { k.connection = "Connecting" })}, stepNone},
-		{"nor with a peer that has data", situation{spec: &first, kernel: with(fresh, func(k *kernel) { k.peerDisk = resources.DiskUpToDate })}, stepNone},
-		{"nor once it was formatted", situation{spec: &serve, kernel: fresh}, stepPromote},
-		{"declared equal: the peer is connected to anew", situation{spec: &first, kernel: with(up, func(k *kernel) { k.connection, k.peerDisk = standAlone, "" })}, stepConnect},
-		{"which takes a moment", situation{spec: &first, kernel: with(up, func(k *kernel) { k.connection, k.peerDisk = "Connecting", "DUnknown" })}, stepNone},
-		{"and it has heard of it", situation{spec: &first, kernel: up}, stepPromote},
-		{"or gets all blocks", situation{spec: &first, kernel: with(up, func(k *kernel) { k.peerDisk, k.replication = diskInconsistent, "SyncSource" })}, stepPromote},
-		{"the peer is not written to, and the quorum doesn't know", situation{spec: &trusting, kernel: unwritten}, stepFence},
-		{"the quorum knows", situation{spec: &serve, kernel: unwritten}, stepNone},
-		{"a peer whose disk is not known yet", situation{spec: &trusting, kernel: with(primary, func(k *kernel) { k.peerDisk = "DUnknown" })}, stepNone},
-		{"restored: not equal, but the first version", situation{spec: &restored, kernel: fresh}, stepFirst},
-		{"restored, without the peer", situation{spec: &restored, kernel: with(fresh, func(k *kernel) { k.connection = "Connecting" })}, stepFirst},
-		{"restored, but the peer has data", situation{spec: &restored, kernel: with(fresh, func(k *kernel) { k.peerDisk = resources.DiskUpToDate })}, stepNone},
-		{"restored on a replica that has data", situation{spec: &restored, kernel: up}, stepPromote},
-		{"the only replica is the first version", situation{spec: &alone, kernel: with(fresh, func(k *kernel) { k.connection = "" })}, stepFirst},
-		{"the only replica, later", situation{spec: &alone, kernel: with(up, func(k *kernel) { k.connection = "" })}, stepPromote},
+		{"new replicas skip the initial resync", planInput{spec: &first, kernel: fresh}, stepSkipInitialSync},
+		{"new replica waits for its peer", planInput{spec: &first, kernel: with(fresh, func(k *drbd.State) { k.Connection = "Connecting" })}, stepNone},
+		{"new replica, peer has data", planInput{spec: &first, kernel: with(fresh, func(k *drbd.State) { k.PeerDisk = resources.DiskUpToDate })}, stepNone},
+		{"formatted: initial resync is not skipped", planInput{spec: &serve, kernel: fresh}, stepPromote},
+		{"initial resync skipped: reconnect", planInput{spec: &first, kernel: with(up, func(k *drbd.State) { k.Connection, k.PeerDisk = drbd.StandAlone, "" })}, stepConnect},
+		{"initial resync skipped: connecting", planInput{spec: &first, kernel: with(up, func(k *drbd.State) { k.Connection, k.PeerDisk = "Connecting", "DUnknown" })}, stepNone},
+		{"initial resync skipped: peer up to date", planInput{spec: &first, kernel: up}, stepPromote},
+		{"new peer gets a full resync", planInput{spec: &first, kernel: with(up, func(k *drbd.State) { k.PeerDisk, k.Replication = drbd.DiskInconsistent, "SyncSource" })}, stepPromote},
+		{"unmirrored peer that the quorum trusts", planInput{spec: &trusting, kernel: peerInconsistent}, stepFencePeer},
+		{"unmirrored peer already outdated", planInput{spec: &serve, kernel: peerInconsistent}, stepNone},
+		{"peer disk unknown", planInput{spec: &trusting, kernel: with(primary, func(k *drbd.State) { k.PeerDisk = "DUnknown" })}, stepNone},
+		{"restored: forced promotion", planInput{spec: &restored, kernel: fresh}, stepForcePrimary},
+		{"restored, without the peer", planInput{spec: &restored, kernel: with(fresh, func(k *drbd.State) { k.Connection = "Connecting" })}, stepForcePrimary},
+		{"restored, but the peer has data", planInput{spec: &restored, kernel: with(fresh, func(k *drbd.State) { k.PeerDisk = resources.DiskUpToDate })}, stepNone},
+		{"restored on a replica that has data", planInput{spec: &restored, kernel: up}, stepPromote},
+		{"new single replica: forced promotion", planInput{spec: &alone, kernel: with(fresh, func(k *drbd.State) { k.Connection = "" })}, stepForcePrimary},
+		{"existing single replica", planInput{spec: &alone, kernel: with(up, func(k *drbd.State) { k.Connection = "" })}, stepPromote},
 
-		{"frozen: the handler is being answered", situation{spec: &serve, kernel: frozen, fencing: true}, stepNone},
-		{"frozen: nobody asks the quorum any more", situation{spec: &serve, kernel: frozen}, stepFence},
-		{"frozen and the lease lost", situation{spec: &force, kernel: frozen}, stepBreak},
-		{"frozen, unmounted, and the lease lost", situation{spec: &forceDown, kernel: frozen}, stepBreak},
-		{"force without a freeze takes nothing away", situation{spec: &force, kernel: primary}, stepNone},
-		{"broken off, still primary", situation{spec: &rest, broken: true, kernel: with(primary, func(k *kernel) { k.disk = diskDiskless })}, stepDemote},
-		{"broken off, secondary", situation{spec: &rest, broken: true, kernel: with(up, func(k *kernel) { k.disk = diskDiskless })}, stepRecycle},
+		{"suspended, handler request in progress", planInput{spec: &serve, kernel: suspended, fencing: true}, stepNone},
+		{"suspended, no handler request", planInput{spec: &serve, kernel: suspended}, stepFencePeer},
+		{"suspended, lease lost", planInput{spec: &force, kernel: suspended}, stepAbortIO},
+		{"suspended, unmounted, lease lost", planInput{spec: &forceDown, kernel: suspended}, stepAbortIO},
+		{"force without suspended I/O does not detach", planInput{spec: &force, kernel: primary}, stepNone},
+		{"aborted, still primary", planInput{spec: &standby, aborted: true, kernel: with(primary, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepDemote},
+		{"aborted, secondary", planInput{spec: &standby, aborted: true, kernel: with(up, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepReattach},
 
-		{"broken off: it is the peer that shall go on", situation{spec: &serve, broken: true, kernel: frozen}, stepNone},
-		{"a failed disk: it is the peer that shall go on", situation{spec: &serve, kernel: with(frozen, func(k *kernel) { k.disk, k.failures = diskFailed, 1 })}, stepNone},
-		{"a primary whose disk failed is not given it back", situation{spec: &serve, kernel: with(primary, func(k *kernel) { k.disk = diskDiskless }), lost: true}, stepNone},
-		{"nor with another configuration", situation{spec: &serve, lost: true, stale: true, kernel: with(primary, func(k *kernel) { k.disk = diskDiskless })}, stepNone},
-		{"nor by becoming primary of what the peer has", situation{spec: &serve, lost: true, kernel: with(up, func(k *kernel) { k.disk = diskDiskless })}, stepNone},
-		{"nor a secondary", situation{spec: &rest, lost: true, kernel: with(up, func(k *kernel) { k.disk = diskDiskless })}, stepNone},
-		{"the peer, without its disk as well, has what this one lacks", situation{spec: &trusting, lost: true, kernel: with(unwritten, func(k *kernel) { k.disk, k.peerDisk = diskDiskless, diskDiskless })}, stepNone},
-		{"broken off: no connection before it has its disk again", situation{spec: &force, broken: true, kernel: with(primary, func(k *kernel) { k.disk, k.connection = diskDiskless, standAlone })}, stepNone},
+		{"aborted: peer is not fenced", planInput{spec: &serve, aborted: true, kernel: suspended}, stepNone},
+		{"failed disk: peer is not fenced", planInput{spec: &serve, kernel: with(suspended, func(k *drbd.State) { k.Disk, k.DiskFailures = drbd.DiskFailed, 1 })}, stepNone},
+		{"lost disk: primary is not reattached", planInput{spec: &serve, kernel: with(primary, func(k *drbd.State) { k.Disk = drbd.DiskDiskless }), diskLost: true}, stepNone},
+		{"lost disk: stale configuration is not applied", planInput{spec: &serve, diskLost: true, staleConfig: true, kernel: with(primary, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepNone},
+		{"lost disk: not promoted on the peer's data", planInput{spec: &serve, diskLost: true, kernel: with(up, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepNone},
+		{"lost disk: secondary is not reattached", planInput{spec: &standby, diskLost: true, kernel: with(up, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepNone},
+		{"lost disk: diskless peer is not fenced", planInput{spec: &trusting, diskLost: true, kernel: with(peerInconsistent, func(k *drbd.State) { k.Disk, k.PeerDisk = drbd.DiskDiskless, drbd.DiskDiskless })}, stepNone},
+		{"aborted: no reconnect before the reattach", planInput{spec: &force, aborted: true, kernel: with(primary, func(k *drbd.State) { k.Disk, k.Connection = drbd.DiskDiskless, drbd.StandAlone })}, stepNone},
 
-		{"half configured", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.disk = diskDiskless })}, stepUp},
-		{"the disk failed: it is not attached again", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.disk, k.failures = diskDiskless, 1 }), lost: true}, stepNone},
-		{"another configuration", situation{spec: &serve, kernel: primary, stale: true}, stepUp},
-		{"another configuration, but I/O is frozen", situation{spec: &serve, kernel: frozen, stale: true, fencing: true}, stepNone},
+		{"half configured", planInput{spec: &standby, kernel: with(up, func(k *drbd.State) { k.Disk = drbd.DiskDiskless })}, stepUp},
+		{"disk failure counted: not reattached", planInput{spec: &standby, kernel: with(up, func(k *drbd.State) { k.Disk, k.DiskFailures = drbd.DiskDiskless, 1 }), diskLost: true}, stepNone},
+		{"stale configuration", planInput{spec: &serve, kernel: primary, staleConfig: true}, stepUp},
+		{"stale configuration, I/O suspended", planInput{spec: &serve, kernel: suspended, staleConfig: true, fencing: true}, stepNone},
 
-		{"standing alone", situation{spec: &serve, kernel: with(primary, func(k *kernel) { k.connection = standAlone })}, stepConnect},
-		{"split brain waits for a person", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.connection, k.splitBrain = standAlone, true })}, stepNone},
-		{"split brain: this side is given up", situation{spec: &discard, kernel: apart}, stepDiscard},
-		{"but not while it is primary", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepDemote},
-		{"nor while it is asked to be", situation{spec: &discardAndServe, failedEpoch: epoch, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepNone},
-		{"nor while the peer is looked for", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.connection = "Connecting" })}, stepNone},
-		{"given up, but there is no split brain (any more)", situation{spec: &discard, kernel: with(apart, func(k *kernel) { k.splitBrain = false })}, stepConnect},
-		{"split brain: the other side is given up", situation{spec: &winner, kernel: with(apart, func(k *kernel) { k.role = resources.RolePrimary })}, stepConnect},
-		{"a cluster of one has nobody to connect to", situation{spec: &alone, kernel: with(primary, func(k *kernel) { k.connection = standAlone })}, stepNone},
-		{"resync", situation{spec: &rest, kernel: with(up, func(k *kernel) { k.replication = "SyncTarget" })}, stepMeasure},
+		{"StandAlone", planInput{spec: &serve, kernel: with(primary, func(k *drbd.State) { k.Connection = drbd.StandAlone })}, stepConnect},
+		{"split brain waits for the operator", planInput{spec: &standby, kernel: with(up, func(k *drbd.State) { k.Connection, k.SplitBrain = drbd.StandAlone, true })}, stepNone},
+		{"split brain: discard this replica", planInput{spec: &discard, kernel: split}, stepDiscard},
+		{"split brain: demote before discarding", planInput{spec: &discard, kernel: with(split, func(k *drbd.State) { k.Role = resources.RolePrimary })}, stepDemote},
+		{"split brain: no discard while primary is requested", planInput{spec: &discardAndServe, failedEpoch: epoch, kernel: with(split, func(k *drbd.State) { k.Role = resources.RolePrimary })}, stepNone},
+		{"split brain: no discard while connecting", planInput{spec: &discard, kernel: with(split, func(k *drbd.State) { k.Connection = "Connecting" })}, stepNone},
+		{"discard requested without a split brain", planInput{spec: &discard, kernel: with(split, func(k *drbd.State) { k.SplitBrain = false })}, stepConnect},
+		{"split brain: the peer discards", planInput{spec: &winner, kernel: with(split, func(k *drbd.State) { k.Role = resources.RolePrimary })}, stepConnect},
+		{"single node does not connect", planInput{spec: &alone, kernel: with(primary, func(k *drbd.State) { k.Connection = drbd.StandAlone })}, stepNone},
+		{"resync", planInput{spec: &standby, kernel: with(up, func(k *drbd.State) { k.Replication = "SyncTarget" })}, stepMeasure},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, next(c.s))
+			assert.Equal(t, c.want, nextStep(c.s))
 		})
 	}
 }
 
-func TestAStepEndsWithItsReason(t *testing.T) {
+func TestStillWanted(t *testing.T) {
 	begun := &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 3}
 
 	assert.True(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 3}))
 	assert.False(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RoleSecondary, Epoch: 3}))
 	assert.False(t, stepPromote.stillWanted(begun, &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: 4}))
-	assert.False(t, stepFence.stillWanted(begun, nil))
+	assert.False(t, stepFencePeer.stillWanted(begun, nil))
 	assert.True(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Discard: true, Epoch: 3}))
-	assert.False(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Discard: true, Epoch: 4}), "a person's word is good for its epoch")
+	assert.False(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Discard: true, Epoch: 4}), "an operator's decision is valid for one epoch")
 	assert.False(t, stepDiscard.stillWanted(begun, &resources.ReplicaSpecSpec{Epoch: 3}))
-	assert.True(t, stepDemote.stillWanted(begun, nil), "a demotion is finished")
+	assert.True(t, stepDemote.stillWanted(begun, nil), "a demotion is never canceled")
 }

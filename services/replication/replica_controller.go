@@ -12,42 +12,41 @@ import (
 	"antler/api/events"
 	"antler/api/resources"
 	"antler/services/host/command"
+	"antler/services/replication/drbd"
 	"antler/services/timing"
 )
 
-// ReplicaController makes the replica what ReplicaSpec says, and reports it.
+// ReplicaController reconciles the local replica with ReplicaSpec, and reports ReplicaStatus.
 type ReplicaController struct {
 	// Node is this node's name.
 	Node   string
 	Runner command.Runner
 	Device Device
 	Fencer Fencer
-	// Saver saves the metadata of a replica that is given up.
+	// Saver saves the metadata of a replica before its changes are discarded.
 	Saver  Saver
 	Events events.Emitter
 	Timing timing.Timing
-	// Config, Marker, BreakMark, LossMark and SoundMark are ConfigPath, MarkerPath,
-	// BreakMarkPath, LossMarkPath and SoundMarkPath but in tests.
-	Config, Marker, BreakMark, LossMark, SoundMark string
-	// Module is the kernel's DRBD.
-	Module *Module
-	// Handler is DRBD's fence-peer handler.
+	// These are drbd.ConfigPath, MarkerPath, AbortFlagPath, DiskLostFlagPath and VerifiedFlagPath, except in tests.
+	Config, Marker, AbortFlag, DiskLostFlag, VerifiedFlag string
+	// Module is the DRBD kernel module.
+	Module *drbd.Module
+	// Handler answers DRBD's fence-peer handler.
 	Handler Handler
-	// Helpers reports whether the kernel waits for that: see Helpers.
-	Helpers func() (bool, error)
-	// Fence resets this node.
-	Fence func(why string) error
+	// HelperRunning reports whether the kernel is waiting for the fence-peer handler. See drbd.HelperThreads.
+	HelperRunning func() (bool, error)
+	// SelfFence resets this node.
+	SelfFence func(reason string) error
 }
 
-// Handler answers DRBD's fence-peer handler; see HandlerServer.
+// Handler answers DRBD's fence-peer handler. HandlerServer implements it.
 type Handler interface {
-	// Fencing reports whether it is being answered.
+	// Fencing reports whether a request is in progress.
 	Fencing() bool
-	// Refuse ends with a no what is being asked and, until it is called with false,
-	// all that is asked.
-	Refuse(refuse bool)
-	// Secondary tells whether this replica is known to be in the secondary role.
-	Secondary(is bool)
+	// SetRefusing with true refuses the requests in progress and all new ones, until it is called with false.
+	SetRefusing(refuse bool)
+	// SetSecondary sets whether the replica is known to be in the secondary role.
+	SetSecondary(secondary bool)
 }
 
 // Name implements controller.Controller.
@@ -67,53 +66,53 @@ func (*ReplicaController) Outputs() []controller.Output {
 func (c *ReplicaController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
 	ctx, cancel := context.WithCancel(ctx)
 
-	k := &keeping{
+	rec := &reconciler{
 		ReplicaController: c,
 		logger:            logger,
-		watch:             newWatch(),
+		watcher:           drbd.NewWatcher(),
 		done:              make(chan outcome, 1),
 		failures:          map[step]int{},
 		notBefore:         map[step]time.Time{},
-		loss:              mark{c.LossMark},
-		comparison:        comparison{sound: mark{c.SoundMark}, after: c.Timing.CompareAfter, every: c.Timing.CompareEvery},
+		diskLostFlag:      flagFile{c.DiskLostFlag},
+		verify:            verifyState{verifiedFlag: flagFile{c.VerifiedFlag}, delay: c.Timing.CompareAfter, interval: c.Timing.CompareEvery},
 	}
-	k.actions = actions{
-		drbd:      DRBD{Runner: c.Runner, Config: c.Config, Node: c.Node, Module: c.Module},
-		inspector: inspector{device: c.Device, runner: c.Runner, marker: markerFile{c.Marker}},
-		mark:      mark{c.BreakMark},
-		sound:     mark{c.SoundMark},
-		fencer:    c.Fencer,
-		saver:     c.Saver,
-		timing:    c.Timing,
-		helpers:   c.Helpers,
+	rec.executor = executor{
+		drbd:          drbd.Driver{Runner: c.Runner, Config: c.Config, Node: c.Node, Module: c.Module},
+		inspector:     inspector{device: c.Device, runner: c.Runner, marker: markerFile{c.Marker}},
+		abortFlag:     flagFile{c.AbortFlag},
+		verifiedFlag:  flagFile{c.VerifiedFlag},
+		fencer:        c.Fencer,
+		saver:         c.Saver,
+		timing:        c.Timing,
+		helperRunning: c.HelperRunning,
 	}
 
-	defer k.running.Wait()
+	defer rec.running.Wait()
 	defer cancel()
 
-	k.running.Go(func() { k.watch.run(ctx, k.drbd, logger) })
+	rec.running.Go(func() { rec.watcher.Run(ctx, rec.drbd, logger) })
 
-	// What an antlerd before this one knew.
-	k.lossMarked = k.loss.there()
-	k.lost = k.lossMarked
+	// Restore the state that a previous antlerd left in the flag files.
+	rec.diskLostFlagged = rec.diskLostFlag.mayBeSet()
+	rec.diskLost = rec.diskLostFlagged
 
-	if k.mark.there() {
-		k.breaksOff()
+	if rec.abortFlag.mayBeSet() {
+		rec.beginAbort()
 	}
 
 	for {
 		var timer <-chan time.Time
-		if k.wait > 0 {
-			timer = time.After(k.wait)
+		if rec.requeueAfter > 0 {
+			timer = time.After(rec.requeueAfter)
 		}
 
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
-		case <-k.watch.changed:
-		case out := <-k.done:
-			k.finish(out)
+		case <-rec.watcher.Changed():
+		case out := <-rec.done:
+			rec.finish(out)
 		case <-timer:
 		}
 
@@ -122,14 +121,14 @@ func (c *ReplicaController) Run(ctx context.Context, r controller.Runtime, logge
 			return err
 		}
 
-		k.spec = nil
+		rec.spec = nil
 		if spec != nil {
-			k.spec = new(spec.TypedSpec().DeepCopy())
+			rec.spec = new(spec.TypedSpec().DeepCopy())
 		}
 
-		k.reconcile(ctx)
+		rec.reconcile(ctx)
 
-		err = k.report(ctx, r)
+		err = rec.writeStatus(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -138,171 +137,170 @@ func (c *ReplicaController) Run(ctx context.Context, r controller.Runtime, logge
 	}
 }
 
-// keeping is the controller at work. It is used by the controller's own
-// goroutine; steps and the watch run beside it and tell it through channels.
-type keeping struct {
+// reconciler is the state of a running ReplicaController. Only the controller's goroutine modifies it. Steps and the
+// watcher run concurrently, and report through channels.
+type reconciler struct {
 	*ReplicaController
-	actions
+	executor
 
 	logger  *zap.Logger
-	watch   *watch
+	watcher *drbd.Watcher
 	running sync.WaitGroup
 
-	spec   *resources.ReplicaSpecSpec
-	kernel kernel
-	found  finding
-	// inspectAt is when the device is looked at again.
+	spec       *resources.ReplicaSpecSpec
+	kernel     drbd.State
+	inspection inspection
+	// inspectAt is the time of the next device inspection.
 	inspectAt time.Time
-	// config is what the kernel was last configured with.
+	// config is the configuration last applied to the kernel.
 	config string
-	// broken: it was broken off at brokenAt. lost: its disk failed.
-	broken, lost bool
-	brokenAt     time.Time
-	// loss is where the latter is remembered, and lossMarked what it says.
-	loss       mark
-	lossMarked bool
-	// reached is the role that was reached in epoch; promoting was given up in
-	// failedEpoch.
-	reached            resources.ReplicaRole
+	// aborted is true from the I/O abort at abortedAt until the disk is reattached. diskLost is true after a disk
+	// failure.
+	aborted, diskLost bool
+	abortedAt         time.Time
+	// diskLostFlag persists diskLost, and diskLostFlagged is the value that it holds.
+	diskLostFlag    flagFile
+	diskLostFlagged bool
+	// reachedRole is the role reached in epoch. failedEpoch is the epoch in which promotion failed.
+	reachedRole        resources.ReplicaRole
 	epoch, failedEpoch uint64
-	// percent in sync, as last measured.
-	percent    float64
-	comparison comparison
+	// syncPercent is the last measured resync progress.
+	syncPercent float64
+	verify      verifyState
 
-	// current is the step under way and stop ends it; done tells its outcome.
-	current step
-	stop    context.CancelFunc
-	begun   resources.ReplicaSpecSpec
-	done    chan outcome
-	// wait is until when nothing is to be done.
-	wait      time.Duration
-	failures  map[step]int
-	notBefore map[step]time.Time
-	// problem is why the last step failed.
-	problem     error
-	problemStep step
+	// current is the running step, and startSpec the spec that it started with. cancelStep cancels it, and done
+	// delivers its outcome.
+	current    step
+	cancelStep context.CancelFunc
+	startSpec  resources.ReplicaSpecSpec
+	done       chan outcome
+	// requeueAfter is the delay until the next reconcile; 0 waits for an event.
+	requeueAfter time.Duration
+	failures     map[step]int
+	notBefore    map[step]time.Time
+	// stepErr is the error of failedStep, the last step that failed.
+	stepErr    error
+	failedStep step
 }
 
-// reconcile takes in what the kernel told and starts the next step.
-func (k *keeping) reconcile(ctx context.Context) {
-	before := k.kernel
-	k.kernel = k.watch.look()
-	k.tell(before, k.kernel)
+// reconcile processes the kernel's latest state and starts the next step.
+func (r *reconciler) reconcile(ctx context.Context) {
+	before := r.kernel
+	r.kernel = r.watcher.State()
+	r.emitChanges(before, r.kernel)
 
-	if before.suspended != "" && k.kernel.suspended == "" {
-		k.drbd.Module.thawed()
+	if before.Suspended != "" && r.kernel.Suspended == "" {
+		r.drbd.Module.NoteResumed()
 	}
 
-	k.beginsAnew()
-	k.notesLoss()
-	k.refuseHandler()
-	k.Handler.Secondary(k.kernel.role == resources.RoleSecondary)
-	k.settle()
+	r.endAbortIfAttached()
+	r.trackDiskLoss()
+	r.updateHandlerRefusal()
+	r.Handler.SetSecondary(r.kernel.Role == resources.RoleSecondary)
+	r.recordProgress()
 
 	now := time.Now()
 
-	k.comparison.note(before, k.kernel, now)
+	r.verify.observe(before, r.kernel, now)
 
-	// What is attached next is another disk.
-	if k.comparison.overwritten(k.kernel) || k.kernel.known && !k.kernel.exists {
-		k.keepSound(k.sound.clear())
+	// If the resource is gone, the next disk to be attached may be a different one.
+	if r.verify.overwritten(r.kernel) || r.kernel.Known && !r.kernel.Exists {
+		r.logVerifiedFlagError(r.verifiedFlag.clear())
 	}
 
-	k.wait = sooner(k.untilLate(), k.comparison.wait(now))
-	k.lookAgain()
-	k.relieve()
+	r.requeueAfter = sooner(r.untilReattachDeadline(), r.verify.untilDue(now))
+	r.scheduleInspection()
+	r.selfFenceIfStuck()
 
-	chosen := next(k.situation())
-	k.forget(chosen)
+	chosen := nextStep(r.planInput())
+	r.clearResolvedError(chosen)
 
-	// From now on: what is under way may hang.
-	if chosen == stepBreak && !k.lost {
-		k.breaksOff()
+	// Begin the abort now, not when its step starts: the running step may hang.
+	if chosen == stepAbortIO && !r.diskLost {
+		r.beginAbort()
 	}
 
-	if k.current != stepNone {
-		if !k.current.stillWanted(&k.begun, k.spec) || (chosen == stepBreak && k.current != stepBreak) {
-			k.stop()
+	if r.current != stepNone {
+		if !r.current.stillWanted(&r.startSpec, r.spec) || (chosen == stepAbortIO && r.current != stepAbortIO) {
+			r.cancelStep()
 		}
 
 		return
 	}
 
 	if chosen == stepNone {
-		// Nothing tells of the end of the handler's question.
-		if k.kernel.alone() && k.Handler.Fencing() {
-			k.wait = sooner(k.wait, stepConnect.pause(0))
+		// No event signals the end of the handler's request, so poll for it.
+		if r.kernel.IsStandAlone() && r.Handler.Fencing() {
+			r.requeueAfter = sooner(r.requeueAfter, stepConnect.retryDelay(0))
 		}
 
-		if k.unusable() {
-			k.wait = sooner(k.wait, max(time.Millisecond, k.inspectAt.Sub(now)))
+		if r.awaitsDevice() {
+			r.requeueAfter = sooner(r.requeueAfter, max(time.Millisecond, r.inspectAt.Sub(now)))
 		}
 
 		return
 	}
 
-	if at := k.notBefore[chosen]; now.Before(at) {
-		k.wait = sooner(k.wait, at.Sub(now))
+	if at := r.notBefore[chosen]; now.Before(at) {
+		r.requeueAfter = sooner(r.requeueAfter, at.Sub(now))
 
 		return
 	}
 
-	k.start(ctx, chosen)
+	r.start(ctx, chosen)
 }
 
-// unusable reports whether the device is one that somebody may yet connect, wipe
-// or fill.
-func (k *keeping) unusable() bool {
-	return k.spec != nil && k.kernel.known && !k.kernel.exists && k.found.phase != resources.ReplicaPhaseUnknown
+// awaitsDevice reports whether the device has been inspected but is not attached. An operator may still connect, wipe
+// or write to it.
+func (r *reconciler) awaitsDevice() bool {
+	return r.spec != nil && r.kernel.Known && !r.kernel.Exists && r.inspection.phase != resources.ReplicaPhaseUnknown
 }
 
-// lookAgain has such a device inspected from time to time.
-func (k *keeping) lookAgain() {
-	if k.unusable() && k.current == stepNone && !time.Now().Before(k.inspectAt) {
-		k.found.again()
+// scheduleInspection makes such a device be inspected periodically.
+func (r *reconciler) scheduleInspection() {
+	if r.awaitsDevice() && r.current == stepNone && !time.Now().Before(r.inspectAt) {
+		r.inspection.invalidate()
 	}
 }
 
-// forget drops a problem that has gone away by itself.
-func (k *keeping) forget(chosen step) {
-	givenUp := k.problemStep == stepPromote && k.spec != nil && k.failedEpoch == k.spec.Epoch
+// clearResolvedError drops the error of a step that is no longer needed.
+func (r *reconciler) clearResolvedError(chosen step) {
+	promotionFailed := r.failedStep == stepPromote && r.spec != nil && r.failedEpoch == r.spec.Epoch
 
-	if chosen != k.problemStep && chosen != stepInspect && !givenUp {
-		k.problem, k.problemStep = nil, stepNone
+	if chosen != r.failedStep && chosen != stepInspect && !promotionFailed {
+		r.stepErr, r.failedStep = nil, stepNone
 	}
 }
 
-// settle notes what has been reached.
-func (k *keeping) settle() {
-	if k.spec == nil {
+// recordProgress records the role, epoch and configuration that the replica has reached.
+func (r *reconciler) recordProgress() {
+	if r.spec == nil {
 		return
 	}
 
-	// DRBD tells of the primary role before it lets anybody write: that is done when
-	// its command ends.
-	promoting := k.current == stepPromote || k.current == stepFirst
+	// DRBD reports the primary role before it allows writes. The promotion is complete only when its command returns.
+	promoting := r.current == stepPromote || r.current == stepForcePrimary
 
-	if k.kernel.exists && k.kernel.role == k.spec.Role && !promoting && !unmirrored(k.spec, k.kernel) {
-		k.reached, k.epoch = k.spec.Role, k.spec.Epoch
+	if r.kernel.Exists && r.kernel.Role == r.spec.Role && !promoting && !unmirrored(r.spec, r.kernel) {
+		r.reachedRole, r.epoch = r.spec.Role, r.spec.Epoch
 	}
 
-	if k.spec.Role == resources.RoleSecondary {
-		k.failedEpoch = 0
+	if r.spec.Role == resources.RoleSecondary {
+		r.failedEpoch = 0
 	}
 
-	if k.kernel.exists && k.config == "" {
-		k.config = k.configOnDisk()
+	if r.kernel.Exists && r.config == "" {
+		r.config = r.configOnDisk()
 	}
 
-	if !k.kernel.exists {
-		k.config = ""
+	if !r.kernel.Exists {
+		r.config = ""
 	}
 }
 
-// configOnDisk is what the running resource was configured with by an antlerd
-// before this one.
-func (k *keeping) configOnDisk() string {
-	content, err := os.ReadFile(k.Config)
+// configOnDisk returns the configuration last applied, possibly by a previous antlerd, or "" if it cannot be read.
+func (r *reconciler) configOnDisk() string {
+	content, err := os.ReadFile(r.Config)
 	if err != nil {
 		return ""
 	}
@@ -310,33 +308,33 @@ func (k *keeping) configOnDisk() string {
 	return string(content)
 }
 
-func (k *keeping) situation() situation {
-	s := situation{
-		spec: k.spec, kernel: k.kernel, found: k.found,
-		broken: k.broken, lost: k.lost, failedEpoch: k.failedEpoch, fencing: k.Handler.Fencing(),
+func (r *reconciler) planInput() planInput {
+	in := planInput{
+		spec: r.spec, kernel: r.kernel, inspection: r.inspection,
+		aborted: r.aborted, diskLost: r.diskLost, failedEpoch: r.failedEpoch, fencing: r.Handler.Fencing(),
 	}
 
-	if k.spec == nil {
-		return s
+	if r.spec == nil {
+		return in
 	}
 
-	s.compare = k.comparison.isDue(time.Now()) && !k.drbd.nine()
-	s.judge = k.kernel.compared > k.comparison.judged && !k.drbd.nine()
+	in.verifyDue = r.verify.isDue(time.Now()) && !r.drbd.IsDRBD9()
+	in.verifyFinished = r.kernel.Verifies > r.verify.handled && !r.drbd.IsDRBD9()
 
-	content, err := k.drbd.renderConfig(*k.spec, k.Timing)
-	s.stale = err == nil && k.kernel.exists && content != k.config
+	content, err := r.drbd.RenderConfig(*r.spec, r.Timing)
+	in.staleConfig = err == nil && r.kernel.Exists && content != r.config
 
-	return s
+	return in
 }
 
-func (k *keeping) start(ctx context.Context, chosen step) {
-	ctx, k.stop = context.WithCancel(ctx)
-	k.current, k.begun = chosen, *k.spec
+func (r *reconciler) start(ctx context.Context, chosen step) {
+	ctx, r.cancelStep = context.WithCancel(ctx)
+	r.current, r.startSpec = chosen, *r.spec
 
-	k.comparison.reading = k.kernel.compared
+	r.verify.reading = r.kernel.Verifies
 
-	spec := *k.spec
+	spec := *r.spec
 
-	k.logger.Log(chosen.level(), "replica: step", zap.String("step", string(chosen)))
-	k.running.Go(func() { k.done <- k.take(ctx, chosen, spec, k.watch.look) })
+	r.logger.Log(chosen.logLevel(), "replica: starting step", zap.String("step", string(chosen)))
+	r.running.Go(func() { r.done <- r.runStep(ctx, chosen, spec, r.watcher.State) })
 }

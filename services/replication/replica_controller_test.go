@@ -3,540 +3,332 @@ package replication
 import (
 	"context"
 	"errors"
-	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cosi-project/runtime/pkg/controller/runtime"
-	"github.com/cosi-project/runtime/pkg/resource"
-	"github.com/cosi-project/runtime/pkg/resource/rtestutils"
-	"github.com/cosi-project/runtime/pkg/safe"
-	"github.com/cosi-project/runtime/pkg/state"
-	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
-	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap/zaptest"
 
-	"antler/api/config"
 	"antler/api/resources"
+	"antler/services/replication/drbd"
 	"antler/services/timing"
 )
 
-// bench is a controller at work on a fake DRBD.
-type bench struct {
-	t          *testing.T
-	ctx        context.Context
-	state      state.State
-	rt         *runtime.Runtime
-	module     *Module
-	drbd       *fakeDRBD
-	device     *fakeDevice
-	fencer     fencer
-	handler    *fakeHandler
-	saver      *saver
-	events     *eventLog
-	marker     markerFile
-	mark, loss mark
-	sound      mark
-	// compareAfter is the table's, if there is one, and deadline its PromoteDeadline.
-	compareAfter, deadline time.Duration
-	// fenced is why the node was reset.
-	fenced chan string
-}
-
-func newBench(t *testing.T, existing ...string) *bench {
-	t.Helper()
-
-	return newBenchOf(t, resources.DRBD84, existing...)
-}
-
-// moduleOf is a module of the version.
-func moduleOf(version resources.DRBDVersion) *Module {
-	m := NewModule("")
-	m.version.Store(&version)
-
-	return m
-}
-
-func newBenchOf(t *testing.T, version resources.DRBDVersion, existing ...string) *bench {
-	t.Helper()
-
-	return newBenchAfter(t, func(*bench) {}, version, existing...)
-}
-
-// newBenchAfter is for what an antlerd before this one has left.
-func newBenchAfter(t *testing.T, before func(*bench), version resources.DRBDVersion, existing ...string) *bench {
-	t.Helper()
-
-	dir := t.TempDir()
-	b := &bench{
-		module: moduleOf(version),
-		t:      t, state: state.WrapCore(namespaced.NewState(inmem.Build)),
-		drbd: newFakeDRBD(t, existing...), device: &fakeDevice{size: 1 << 30}, fencer: fencer{make(chan error, 1)}, handler: &fakeHandler{}, saver: &saver{},
-		events: &eventLog{}, marker: markerFile{filepath.Join(dir, "replica.json")}, mark: mark{filepath.Join(dir, "run", "broken-off")}, loss: mark{filepath.Join(dir, "run", "disk-lost")},
-		sound: mark{filepath.Join(dir, "run", "replica-sound")}, compareAfter: time.Hour, deadline: 2 * time.Second, fenced: make(chan string, 1),
-	}
-	before(b)
-
-	timing := timing.Default()
-	timing.ReplicaPingInterval, timing.ReplicaPingTimeout = 5*time.Millisecond, 5*time.Millisecond
-	timing.PromoteDeadline, timing.CompareAfter = b.deadline, b.compareAfter
-
-	config := filepath.Join(dir, "drbd", "meta.res")
-
-	// What runs was configured by an antlerd before this one.
-	if len(existing) > 0 {
-		drbd := DRBD{Node: "n1", Module: moduleOf(version)}
-		content, err := drbd.renderConfig(wanted(func(*resources.ReplicaSpecSpec) {}), timing)
-		require.NoError(t, err)
-		require.NoError(t, writeConfig(config, content))
-		// While the kernel has nothing to tell of it, it is recognised as ours.
-		require.NoError(t, b.marker.write(marker{ConsentID: "consent", Device: "/dev/vdb", Created: true}))
-		b.drbd.wipefs = drbdSignature
-	}
-
-	rt, err := runtime.NewRuntime(b.state, zaptest.NewLogger(t))
-	require.NoError(t, err)
-
-	b.rt = rt
-
-	require.NoError(t, rt.RegisterController(&ReplicaController{
-		Node: "n1", Runner: b.drbd, Device: b.device, Fencer: b.fencer, Saver: b.saver, Events: b.events, Timing: timing,
-		Config: config, Marker: b.marker.path, BreakMark: b.mark.path, LossMark: b.loss.path, SoundMark: b.sound.path, Handler: b.handler, Helpers: b.drbd.helpers,
-		Module: b.module,
-		Fence: func(why string) error {
-			select {
-			case b.fenced <- why:
-			default:
-			}
-
-			return nil
-		},
-	}))
-
-	var cancel context.CancelFunc
-
-	b.ctx, cancel = context.WithTimeout(t.Context(), 30*time.Second)
-	done := make(chan error, 1)
-
-	go func() { done <- rt.Run(b.ctx) }()
-
-	t.Cleanup(func() {
-		cancel()
-		require.NoError(t, <-done)
-	})
-
-	return b
-}
-
-func wanted(change func(*resources.ReplicaSpecSpec)) resources.ReplicaSpecSpec {
-	spec := resources.ReplicaSpecSpec{
-		Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.0.0.1", PeerAddress: "10.0.0.2",
-		ConsentID: "consent", Role: resources.RoleSecondary,
-	}
-	change(&spec)
-
-	return spec
-}
-
-func (b *bench) want(change func(*resources.ReplicaSpecSpec)) {
-	b.t.Helper()
-
-	_, err := safe.StateUpdateWithConflicts(b.ctx, b.state, resources.NewReplicaSpec().Metadata(), func(r *resources.ReplicaSpec) error {
-		*r.TypedSpec() = wanted(change)
-
-		return nil
-	})
-	if state.IsNotFoundError(err) {
-		r := resources.NewReplicaSpec()
-		*r.TypedSpec() = wanted(change)
-		err = b.state.Create(b.ctx, r)
-	}
-
-	require.NoError(b.t, err)
-}
-
-// decide has a SpecController say what is wanted, by the record and the use.
-func (b *bench) decide(record resources.AuthorityStatusSpec, use resources.DeviceUseSpec) {
-	b.t.Helper()
-
-	status, uses := resources.NewAuthorityStatus(), resources.NewDeviceUse()
-	*status.TypedSpec(), *uses.TypedSpec() = record, use
-
-	for _, r := range []resource.Resource{status, uses, resources.NewNodeConfig(&config.Config{
-		Cluster: config.Cluster{Nodes: []config.Member{
-			{Name: "n1", Address: netip.MustParseAddr("10.0.0.1"), Roles: []config.Role{config.RoleMetadata}},
-			{Name: "n2", Address: netip.MustParseAddr("10.0.0.2"), Roles: []config.Role{config.RoleMetadata}},
-		}},
-		Node: config.Node{Name: "n1", Replica: config.Replica{Device: "/dev/vdb"}},
-	})} {
-		require.NoError(b.t, b.state.Create(b.ctx, r))
-	}
-
-	require.NoError(b.t, b.rt.RegisterController(&SpecController{}))
-}
-
-// update what SpecController decides by.
-func update[R resource.Resource](b *bench, which R, how func(R)) {
-	b.t.Helper()
-
-	_, err := safe.StateUpdateWithConflicts(b.ctx, b.state, which.Metadata(), func(r R) error {
-		how(r)
-
-		return nil
-	})
-	require.NoError(b.t, err)
-}
-
-func (b *bench) await(check func(resources.ReplicaStatusSpec, *assert.Assertions)) {
-	b.t.Helper()
-
-	rtestutils.AssertResource(b.ctx, b.t, b.state, resources.ReplicaStatusID, func(r *resources.ReplicaStatus, a *assert.Assertions) {
-		check(*r.TypedSpec(), a)
-	})
-}
-
-// running is what events2 lists of a healthy pair, of which this one is role.
-func running(role resources.ReplicaRole) []string {
-	return []string{
-		"exists resource name:meta role:" + string(role) + " suspended:no",
-		"exists connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Secondary",
-		"exists device name:meta volume:0 minor:0 disk:UpToDate",
-		"exists peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:UpToDate",
-	}
-}
-
 func TestFirstBoot(t *testing.T) {
-	b := newBench(t)
+	f := newFixture(t)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.ConsentID, s.Role = "", "" })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.ConsentID, s.Role = "", "" })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.ReplicaPhaseBlank, s.Phase)
 	})
-	assert.Empty(t, b.drbd.commands(), "nothing is written without consent")
+	assert.Empty(t, f.drbd.commands(), "nothing is written without consent")
 
-	b.want(func(s *resources.ReplicaSpecSpec) {})
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) {})
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.ReplicaPhaseUp, s.Phase)
 		a.Equal("Inconsistent", s.Disk)
 	})
-	assert.True(t, b.device.zeroed)
+	assert.True(t, f.device.zeroed)
 
-	mark, err := b.marker.read()
+	record, err := f.marker.read()
 	require.NoError(t, err)
-	assert.Equal(t, marker{ConsentID: "consent", Device: "/dev/vdb", Created: true}, mark)
+	assert.Equal(t, marker{ConsentID: "consent", Device: "/dev/vdb", Created: true}, record)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.First = resources.RolePrimary, 1, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.First = resources.RolePrimary, 1, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.True(s.ReadyFor(1))
 		a.Empty(s.Error)
 	})
-	assert.Equal(t, []string{"create-md --force meta", "adjust meta", "new-current-uuid 0 --clear-bitmap", "disconnect meta", "connect meta", "primary 0"}, b.drbd.commands())
-	assert.Contains(t, b.events.all(), "replication.created")
-	assert.Contains(t, b.events.all(), "replication.promoted")
+	assert.Equal(t, []string{"create-md --force meta", "adjust meta", "new-current-uuid 0 --clear-bitmap", "disconnect meta", "connect meta", "primary 0"}, f.drbd.commands())
+	assert.Contains(t, f.events.all(), "replication.created")
+	assert.Contains(t, f.events.all(), "replication.promoted")
 }
 
-func TestAReplicaThatWasCreatedJustBeforeAPowerCutIsNotedAsCreated(t *testing.T) {
-	b := newBench(t)
-	b.drbd.wipefs = drbdSignature
-	require.NoError(t, b.marker.write(marker{ConsentID: "consent", Device: "/dev/vdb"}))
+func TestUpCompletesMarkerAfterPowerCut(t *testing.T) {
+	f := newFixture(t)
+	f.drbd.wipefs = drbdSignature
+	require.NoError(t, f.marker.write(marker{ConsentID: "consent", Device: "/dev/vdb"}))
 
-	b.want(func(*resources.ReplicaSpecSpec) {})
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(resources.ReplicaPhaseUp, s.Phase) })
+	f.setSpec(func(*resources.ReplicaSpecSpec) {})
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(resources.ReplicaPhaseUp, s.Phase) })
 
-	mark, err := b.marker.read()
+	record, err := f.marker.read()
 	require.NoError(t, err)
-	assert.True(t, mark.Created)
-	assert.False(t, b.device.zeroed)
+	assert.True(t, record.Created)
+	assert.False(t, f.device.zeroed)
 }
 
-func TestAPeerThatIsNotWrittenToIsOutdatedFirst(t *testing.T) {
-	peer := running(resources.RolePrimary)
+func TestUnmirroredPeerIsOutdatedBeforeReady(t *testing.T) {
+	peer := healthyPair(resources.RolePrimary)
 	peer[3] = strings.Replace(peer[3], "peer-disk:UpToDate", "peer-disk:Inconsistent", 1)
-	b := newBench(t, peer...)
+	f := newFixture(t, peer...)
 
 	serve := func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true }
 
-	b.want(func(s *resources.ReplicaSpecSpec) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) {
 		serve(s)
 		s.PeerTrusted = true
 	})
-	// The second is taken once the first was.
-	b.fencer.answers <- errors.New("no leader")
-	b.fencer.answers <- nil
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	// The second send completes only after the first answer has been received.
+	f.fencer.answers <- errors.New("no leader")
+	f.fencer.answers <- nil
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.RolePrimary, s.Role)
-		a.False(s.ReadyFor(3), "the quorum may still grant to the peer")
+		a.False(s.ReadyFor(3), "the quorum may still grant the next epoch to the peer")
 	})
 
-	b.want(serve)
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(3)) })
+	f.setSpec(serve)
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(3)) })
 }
 
-func TestAPrimaryIsReadyOnceItsCommandEnds(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
-	b.drbd.linger = make(chan struct{})
+func TestPrimaryIsReadyAfterCommandReturns(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
+	f.drbd.linger = make(chan struct{})
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RoleSecondary, 2, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
-		a.Equal(uint64(2), s.Epoch, "granted, and the lease is on its way")
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RoleSecondary, 2, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.Equal(uint64(2), s.Epoch, "the epoch is granted, and the lease is pending")
 	})
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.RolePrimary, s.Role)
 		a.False(s.ReadyFor(2), "the device may still be read-only")
 	})
 
-	close(b.drbd.linger)
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
+	close(f.drbd.linger)
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
 }
 
-func TestAReplacementIsNotZeroed(t *testing.T) {
-	b := newBench(t)
+func TestReplacementIsNotZeroed(t *testing.T) {
+	f := newFixture(t)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(resources.ReplicaPhaseUp, s.Phase) })
-	assert.False(t, b.device.zeroed)
-	assert.Equal(t, []string{"create-md --force meta", "adjust meta"}, b.drbd.commands())
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(resources.ReplicaPhaseUp, s.Phase) })
+	assert.False(t, f.device.zeroed)
+	assert.Equal(t, []string{"create-md --force meta", "adjust meta"}, f.drbd.commands())
 }
 
-func TestARefusedDeviceIsLeftAlone(t *testing.T) {
-	b := newBench(t)
-	b.drbd.mu.Lock()
-	b.drbd.wipefs = ext4Signature
-	b.drbd.mu.Unlock()
+func TestRefusedDeviceIsNotWritten(t *testing.T) {
+	f := newFixture(t)
+	f.drbd.mu.Lock()
+	f.drbd.wipefs = ext4Signature
+	f.drbd.mu.Unlock()
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.First = resources.RolePrimary, 1, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.First = resources.RolePrimary, 1, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.ReplicaPhaseRefused, s.Phase)
 		a.Contains(s.Error, "wipefs -a /dev/vdb")
 	})
-	assert.Empty(t, b.drbd.commands())
+	assert.Empty(t, f.drbd.commands())
 }
 
-func TestARunningPrimaryIsAdopted(t *testing.T) {
-	b := newBench(t, running(resources.RolePrimary)...)
+func TestRunningPrimaryIsAdopted(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RolePrimary)...)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Formatted = "", true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Formatted = "", true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.RolePrimary, s.Role)
-		a.Zero(s.Epoch, "whose epoch it is, is not known yet")
+		a.Zero(s.Epoch, "the epoch is not known yet")
 	})
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 4, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(4)) })
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 4, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(4)) })
 
-	assert.Empty(t, b.drbd.commands(), "it is left alone")
+	assert.Empty(t, f.drbd.commands(), "an adopted primary needs no commands")
 }
 
-func TestAnotherConfigurationReachesARunningPrimary(t *testing.T) {
-	b := newBench(t, running(resources.RolePrimary)...)
+func TestConfigChangeAdjustsRunningPrimary(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RolePrimary)...)
 
-	b.want(func(s *resources.ReplicaSpecSpec) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) {
 		s.Role, s.Epoch, s.Formatted, s.PeerAddress = resources.RolePrimary, 4, true, "10.0.0.9"
 	})
-	require.Eventually(t, func() bool { return len(b.drbd.commands()) > 0 }, 10*time.Second, time.Millisecond)
-	assert.Equal(t, []string{"adjust meta"}, b.drbd.commands())
+	require.Eventually(t, func() bool { return len(f.drbd.commands()) > 0 }, 10*time.Second, time.Millisecond)
+	assert.Equal(t, []string{"adjust meta"}, f.drbd.commands())
 }
 
-func TestPromotePartsFromAPeerThatHangs(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
-	b.drbd.refuse["primary 0"] = []error{refusal("(-1) Multiple primaries not allowed by config"), refusal("(-1) Multiple primaries not allowed by config")}
+func TestPromoteDisconnectsHungPeer(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
+	f.drbd.refuse["primary 0"] = []error{refusal("(-1) Multiple primaries not allowed by config"), refusal("(-1) Multiple primaries not allowed by config")}
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
-	assert.Contains(t, b.drbd.commands(), "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force")
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
+	assert.Contains(t, f.drbd.commands(), "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force")
 }
 
-func TestPromoteWaitsForAPeerThatUnmounts(t *testing.T) {
-	drbd := newFakeDRBD(t)
-	a := actions{drbd: DRBD{Runner: drbd, Node: "n1", Module: moduleOf(resources.DRBD84)}, timing: timing.Default()}
-	looks := 0
+func TestPromoteWaitsForPeerDemotion(t *testing.T) {
+	fake := newFakeDRBD(t)
+	e := executor{drbd: drbd.Driver{Runner: fake, Node: "n1", Module: moduleOf(t, resources.DRBD84)}, timing: timing.Default()}
+	calls := 0
 
-	err := a.promote(t.Context(), wanted(func(s *resources.ReplicaSpecSpec) { s.PeerYields = true }), func() kernel {
-		assert.Empty(t, drbd.commands(), "the peer is still primary")
+	err := e.promote(t.Context(), specWith(func(s *resources.ReplicaSpecSpec) { s.PeerYields = true }), func() drbd.State {
+		assert.Empty(t, fake.commands(), "the peer is still primary")
 
-		looks++
-		if looks > 5 {
-			return kernel{connection: connected, peerRole: resources.RoleSecondary}
+		calls++
+		if calls > 5 {
+			return drbd.State{Connection: drbd.Connected, PeerRole: resources.RoleSecondary}
 		}
 
-		return kernel{connection: connected, peerRole: resources.RolePrimary}
+		return drbd.State{Connection: drbd.Connected, PeerRole: resources.RolePrimary}
 	})
 	require.NoError(t, err)
-	assert.Equal(t, []string{"primary 0"}, drbd.commands())
-	assert.Greater(t, looks, 5)
+	assert.Equal(t, []string{"primary 0"}, fake.commands())
+	assert.Greater(t, calls, 5)
 }
 
-func TestPromoteIsGivenUpAtItsDeadline(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
+func TestPromoteFailsAtDeadline(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
 
 	for range 1000 {
-		b.drbd.refuse["primary 0"] = append(b.drbd.refuse["primary 0"], refusal("(-2) Need access to UpToDate data"))
+		f.drbd.refuse["primary 0"] = append(f.drbd.refuse["primary 0"], refusal("(-2) Need access to UpToDate data"))
 	}
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(uint64(2), s.FailedEpoch)
 		a.Contains(s.Error, "not up to date")
 	})
 }
 
-func TestALostLeaseEndsPromoting(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
-	b.drbd.hang = true
+func TestLostLeaseCancelsPromotion(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
+	f.drbd.hang = true
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
-	require.Eventually(t, func() bool { return len(b.drbd.commands()) > 0 }, 10*time.Second, time.Millisecond)
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 2, true })
+	require.Eventually(t, func() bool { return len(f.drbd.commands()) > 0 }, 10*time.Second, time.Millisecond)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RoleSecondary, 3, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RoleSecondary, 3, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(uint64(3), s.Epoch)
 		a.Zero(s.FailedEpoch)
 		a.Empty(s.Error)
 	})
 }
 
-func TestDemoteWaitsUntilNobodyHasItOpen(t *testing.T) {
-	b := newBench(t, running(resources.RolePrimary)...)
-	b.drbd.refuse["secondary 0"] = []error{refusal("(-12) Device is held open by someone"), refusal("(-12) Device is held open by someone")}
+func TestDemoteRetriesWhileDeviceIsOpen(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RolePrimary)...)
+	f.drbd.refuse["secondary 0"] = []error{refusal("(-12) Device is held open by someone"), refusal("(-12) Device is held open by someone")}
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Epoch, s.Formatted = 3, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Epoch, s.Formatted = 3, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.RoleSecondary, s.Role)
 		a.Equal(uint64(3), s.Epoch)
 	})
 }
 
-func frozenPrimary() []string {
-	return []string{
-		"exists resource name:meta role:Primary suspended:fencing",
-		"exists connection name:meta peer-node-id:0 conn-name:peer connection:Connecting role:Unknown",
-		"exists device name:meta volume:0 minor:0 disk:UpToDate",
-		"exists peer-device name:meta peer-node-id:0 conn-name:peer volume:0 replication:Off peer-disk:DUnknown",
-	}
-}
+func TestSuspendedIOResumesAfterOutdate(t *testing.T) {
+	f := newSuspendedFixture(t, func(*fixture) {})
 
-// frozenBench is of such a node.
-func frozenBench(t *testing.T, change func(*bench)) *bench {
-	t.Helper()
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal("fencing", s.Suspended) })
+	assert.NotContains(t, f.drbd.commands(), "resume-io 0")
 
-	return newBenchAfter(t, func(b *bench) {
-		b.drbd.frozen = frozenPrimary()
-		change(b)
-	}, resources.DRBD84, frozenPrimary()...)
-}
+	// From now on every Outdate succeeds.
+	close(f.fencer.answers)
 
-func TestFrozenIOGoesOnWithTheQuorumsWord(t *testing.T) {
-	b := frozenBench(t, func(*bench) {})
-
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal("fencing", s.Suspended) })
-	assert.NotContains(t, b.drbd.commands(), "resume-io 0")
-
-	// From now on it agrees to all.
-	close(b.fencer.answers)
-
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.RolePrimary, s.Role)
 		a.Empty(s.Suspended)
 	})
 
-	commands := b.drbd.commands()
+	commands := f.drbd.commands()
 	assert.Contains(t, commands, "resume-io 0")
-	assert.Less(t, slices.Index(commands, "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force"), slices.Index(commands, "resume-io 0"), "the peer could be back, and lack what goes on")
+	assert.Less(t, slices.Index(commands, "disconnect ipv4:10.0.0.1:7789 ipv4:10.0.0.2:7789 --force"), slices.Index(commands, "resume-io 0"), "the peer must be disconnected first, or it could reconnect and miss the resumed writes")
 	assert.NotContains(t, commands, "detach 0 --force")
 }
 
-// Both would begin a generation of the data, which is a split brain.
-func TestAFreezeThatIsLeftToTheKernelIsNotEndedTwice(t *testing.T) {
-	b := frozenBench(t, func(b *bench) {
-		b.drbd.helper.Store(true)
-		b.module.answered = true
-		close(b.fencer.answers)
+// antlerd and the kernel would each start a data generation, which causes a split brain.
+func TestDeferredResumeIsNotRepeated(t *testing.T) {
+	f := newSuspendedFixture(t, func(f *fixture) {
+		f.drbd.helper.Store(true)
+		deferResume(t, f.module)
+		close(f.fencer.answers)
 	})
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
-	require.Eventually(t, func() bool { return b.drbd.looked.Load() > 1 }, 10*time.Second, time.Millisecond)
-	assert.Empty(t, b.drbd.commands())
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
+	require.Eventually(t, func() bool { return f.drbd.helperChecks.Load() > 1 }, 10*time.Second, time.Millisecond)
+	assert.Empty(t, f.drbd.commands())
 
-	// Its handler has ended without a yes.
-	b.drbd.helper.Store(false)
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Empty(s.Suspended) })
-	assert.Contains(t, b.drbd.commands(), "resume-io 0")
+	// The handler has exited without success.
+	f.drbd.helper.Store(false)
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Empty(s.Suspended) })
+	assert.Contains(t, f.drbd.commands(), "resume-io 0")
 }
 
-// The next one is another question.
-func TestWhatWasLeftToAYesEndsWithTheFreeze(t *testing.T) {
-	b := frozenBench(t, func(b *bench) { b.module.answered = true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal("fencing", s.Suspended) })
+// A deferred resume must not carry over to the next suspension.
+func TestResumeEventClearsDeferredResume(t *testing.T) {
+	f := newSuspendedFixture(t, func(f *fixture) { deferResume(t, f.module) })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal("fencing", s.Suspended) })
 
-	b.drbd.tell("change resource name:meta suspended:no")
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Empty(s.Suspended) })
+	f.drbd.emit("change resource name:meta suspended:no")
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Empty(s.Suspended) })
 
-	require.NoError(t, b.module.frozen.Acquire(b.ctx, 1))
-	assert.False(t, b.module.answered)
-	b.module.frozen.Release(1)
+	resumed := suspendedPrimary()
+	resumed[0] = strings.Replace(resumed[0], "fencing", "no", 1)
+	runner := newFakeDRBD(t)
+	runner.suspended = resumed
+
+	deferred, err := drbd.Driver{Runner: runner, Module: f.module}.FencePeerAndResume(f.ctx, func(context.Context) error { return nil })
+	require.NoError(t, err)
+	assert.False(t, deferred)
 }
 
-func TestAFailedDiskIsTold(t *testing.T) {
-	b := newBench(t, running(resources.RolePrimary)...)
+func TestDiskFailureIsReported(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RolePrimary)...)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(3)) })
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.Formatted = resources.RolePrimary, 3, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(3)) })
 
-	b.drbd.tell("change device name:meta volume:0 minor:0 disk:Failed", "change device name:meta volume:0 minor:0 disk:Diskless")
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.drbd.emit("change device name:meta volume:0 minor:0 disk:Failed", "change device name:meta volume:0 minor:0 disk:Diskless")
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(1, s.IOErrors)
 		a.Contains(s.Error, "replace it")
 		a.False(s.ReadyFor(3))
 	})
-	assert.Empty(t, b.drbd.commands(), "a failed disk is not attached again")
+	assert.Empty(t, f.drbd.commands(), "a failed disk must not be reattached")
 }
 
-func TestSplitBrainIsLeftToAPerson(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
+func TestSplitBrainWaitsForOperator(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
-	b.drbd.tell("call helper name:meta peer-node-id:0 conn-name:peer helper:split-brain",
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
+	f.drbd.emit("call helper name:meta peer-node-id:0 conn-name:peer helper:split-brain",
 		"destroy connection name:meta peer-node-id:0 conn-name:peer")
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal("StandAlone", s.Connection)
 		a.Contains(s.Error, "split brain")
 	})
-	assert.NotContains(t, b.drbd.commands(), "connect meta")
+	assert.NotContains(t, f.drbd.commands(), "connect meta")
 }
 
-func TestASplitBrainEndsByAPersonsWord(t *testing.T) {
-	b := newBench(t, running(resources.RoleSecondary)...)
-	b.saver.fails = 1
+func TestSplitBrainDiscardsOnlyAfterSave(t *testing.T) {
+	f := newFixture(t, healthyPair(resources.RoleSecondary)...)
+	f.saver.fails = 1
 
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
-	b.drbd.tell("call helper name:meta peer-node-id:0 conn-name:peer helper:split-brain",
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Formatted = true })
+	f.drbd.emit("call helper name:meta peer-node-id:0 conn-name:peer helper:split-brain",
 		"destroy connection name:meta peer-node-id:0 conn-name:peer")
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.True(s.SplitBrain)
 		a.Contains(s.Error, "antlerctl replication resolve")
 	})
-	require.Zero(t, b.saver.asked)
+	require.Zero(t, f.saver.calls)
 
-	// Nothing is discarded that could not be saved.
-	b.want(func(s *resources.ReplicaSpecSpec) { s.Formatted, s.Discard = true, true })
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	// Nothing is discarded while saving fails.
+	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Formatted, s.Discard = true, true })
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Contains(s.Error, "nothing was discarded")
 	})
-	assert.NotContains(t, b.drbd.commands(), "connect --discard-my-data meta")
+	assert.NotContains(t, f.drbd.commands(), "connect --discard-my-data meta")
 
-	require.Eventually(t, func() bool { return slices.Contains(b.drbd.commands(), "connect --discard-my-data meta") }, 10*time.Second, 10*time.Millisecond)
-	b.drbd.tell("create connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Primary")
-	b.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+	require.Eventually(t, func() bool { return slices.Contains(f.drbd.commands(), "connect --discard-my-data meta") }, 10*time.Second, 10*time.Millisecond)
+	f.drbd.emit("create connection name:meta peer-node-id:0 conn-name:peer connection:Connected role:Primary")
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.False(s.SplitBrain)
 		a.Empty(s.Error)
 	})
-	assert.NotContains(t, b.drbd.commands(), "connect meta", "never without giving up its own")
+	assert.NotContains(t, f.drbd.commands(), "connect meta", "it must reconnect only with --discard-my-data")
 }

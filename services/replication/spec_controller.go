@@ -13,7 +13,7 @@ import (
 	"antler/api/resources"
 )
 
-// SpecController decides what the replica of this node should be.
+// SpecController computes the desired state of this node's replica.
 type SpecController struct{}
 
 // Name implements controller.Controller.
@@ -57,29 +57,29 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 		return err
 	}
 
-	facts := facts{}
+	in := specInput{}
 
-	facts.use, err = resources.Spec[*resources.DeviceUse](ctx, r, resources.DeviceUseID)
+	in.use, err = resources.Spec[*resources.DeviceUse](ctx, r, resources.DeviceUseID)
 	if err != nil {
 		return err
 	}
 
-	facts.record, err = resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
+	in.record, err = resources.Spec[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
 	if err != nil {
 		return err
 	}
 
-	facts.replica, err = resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
+	in.replica, err = resources.Spec[*resources.ReplicaStatus](ctx, r, resources.ReplicaStatusID)
 	if err != nil {
 		return err
 	}
 
-	facts.before, err = resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
+	in.previous, err = resources.Spec[*resources.ReplicaSpec](ctx, r, resources.ReplicaSpecID)
 	if err != nil {
 		return err
 	}
 
-	wanted := decide(cfg.TypedSpec().Config, facts)
+	wanted := desiredSpec(cfg.TypedSpec().Config, in)
 
 	err = safe.WriterModify(ctx, r, resources.NewReplicaSpec(), func(res *resources.ReplicaSpec) error {
 		*res.TypedSpec() = wanted
@@ -87,117 +87,118 @@ func (c *SpecController) reconcile(ctx context.Context, r controller.Runtime) er
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("write what the replica should be: %w", err)
+		return fmt.Errorf("write replica spec: %w", err)
 	}
 
 	return nil
 }
 
-// facts are what the decision is made from; nil is what isn't known.
-type facts struct {
-	record  *resources.AuthorityStatusSpec
-	replica *resources.ReplicaStatusSpec
-	before  *resources.ReplicaSpecSpec
-	use     *resources.DeviceUseSpec
+// specInput holds the inputs of desiredSpec. A nil field is unknown.
+type specInput struct {
+	record   *resources.AuthorityStatusSpec
+	replica  *resources.ReplicaStatusSpec
+	previous *resources.ReplicaSpecSpec
+	use      *resources.DeviceUseSpec
 }
 
-// decide is the whole decision.
-func decide(cfg *config.Config, f facts) resources.ReplicaSpecSpec {
+// desiredSpec computes the spec. It is a pure function.
+func desiredSpec(cfg *config.Config, in specInput) resources.ReplicaSpecSpec {
 	out := resources.ReplicaSpecSpec{
 		Device:      cfg.Node.Replica.Device,
 		SelfAddress: cfg.Self().Address.String(),
 	}
 
-	if peer, ok := f.peer(cfg); ok {
+	if peer, ok := in.peer(cfg); ok {
 		out.Peer, out.PeerAddress = peer.Name, peer.Address.String()
 	}
 
-	// antlerd has just started: what is there may be serving.
-	if f.record == nil {
+	// antlerd has just started. Request no role, because the replica may be serving.
+	if in.record == nil {
 		return out
 	}
 
-	out.ConsentID, out.Formatted = f.record.OwnConsent, f.record.Formatted
-	out.Away, out.Moves = f.record.Away, f.record.Moves
+	out.ConsentID, out.Formatted = in.record.OwnConsent, in.record.Formatted
+	out.Away, out.Moves = in.record.Away, in.record.Moves
 
-	// Both are a person's word, and good for this epoch.
-	out.Discard = f.record.Discard == f.record.Self && !f.record.IsHolder && f.record.Discard != ""
-	out.PeerDiscards = f.record.Discard == out.Peer && f.record.Discard != ""
+	// Both come from an operator's decision, which is valid for this epoch only.
+	out.Discard = in.record.Discard == in.record.Self && !in.record.IsHolder && in.record.Discard != ""
+	out.PeerDiscards = in.record.Discard == out.Peer && in.record.Discard != ""
 
-	if f.record.Starting || f.use == nil {
-		if f.before != nil {
-			out.Role, out.Epoch = f.before.Role, f.before.Epoch
+	if in.record.Starting || in.use == nil {
+		if in.previous != nil {
+			out.Role, out.Epoch = in.previous.Role, in.previous.Epoch
 		}
 
 		return out
 	}
 
-	// The lease may come back, for the same epoch, while the way out of the primary
-	// role is under way: what has been begun is ended first. And one without its disk
-	// gives the epoch up: see the duty's failed.
-	mine := f.record.IsHolder && f.record.LeaseValid && !f.brokenOff() && !f.diskLost()
-	// Also while it hands over: clients go on until the end.
-	out.PeerTrusted = mine && slices.Contains(f.record.UpToDate, out.Peer)
-	out.HandsOver = f.record.HandsOver()
+	// The lease may return, for the same epoch, during an I/O abort; the abort is completed first. A node that has
+	// lost its disk steps down (see the holder controller in services/authority).
+	entitled := in.record.IsHolder && in.record.LeaseValid && !in.aborted() && !in.diskLost()
+	// This also holds during a switchover, because clients keep writing until it ends.
+	out.PeerTrusted = entitled && slices.Contains(in.record.UpToDate, out.Peer)
+	out.HandsOver = in.record.HandsOver()
 
 	switch {
-	case mine && !f.record.HandsOver():
-		out.Role, out.Epoch, out.First = resources.RolePrimary, f.record.Epoch, !f.record.Formatted
-		out.Restored = out.First && f.record.MetaVersion > 0
-		out.PeerYields = f.yields(out.Peer)
-	case f.unknown():
-		// What there is, is left as it is.
-		out.Epoch = f.record.Epoch
-	case f.use.Mounted && f.primary():
-		// It can't be secondary before it is unmounted.
-		out.Role, out.Epoch = resources.RolePrimary, f.lastEpoch()
+	case entitled && !in.record.HandsOver():
+		out.Role, out.Epoch, out.First = resources.RolePrimary, in.record.Epoch, !in.record.Formatted
+		out.Restored = out.First && in.record.MetaVersion > 0
+		out.PeerYields = in.steppedDown(out.Peer)
+	case in.roleUnknown():
+		// Leave the role unchanged.
+		out.Epoch = in.record.Epoch
+	case in.use.Mounted && in.primary():
+		// The replica cannot be demoted until it is unmounted.
+		out.Role, out.Epoch = resources.RolePrimary, in.lastEpoch()
 	default:
-		out.Role, out.Epoch = resources.RoleSecondary, f.record.Epoch
+		out.Role, out.Epoch = resources.RoleSecondary, in.record.Epoch
 	}
 
-	// The lease is lost and the process that could tell a client so is dead: what
-	// is frozen may end with an error.
-	out.Force = !mine && f.primary() && f.replica.Suspended != "" && !f.use.Alive
+	// Suspended I/O may be aborted once the lease is lost and mfsmaster, which could acknowledge it to a client, has
+	// been killed.
+	out.Force = !entitled && in.primary() && in.replica.Suspended != "" && !in.use.Alive
 
 	return out
 }
 
-// peer is the other node with a replica. The quorum knows which, and a changed
-// configuration changes nothing in that; before there is a record the configuration says.
-func (f facts) peer(cfg *config.Config) (config.Member, bool) {
-	if f.record == nil || len(f.record.Replicas) == 0 {
+// peer returns the other node with a replica. The quorum's record decides, even if the configuration has changed. The
+// configuration applies only until there is a record.
+func (in specInput) peer(cfg *config.Config) (config.Member, bool) {
+	if in.record == nil || len(in.record.Replicas) == 0 {
 		return cfg.Peer()
 	}
 
-	name := f.record.OtherReplica()
-	// Where the configuration has no such node, its address is the zero one: see endpoint.
+	name := in.record.OtherReplica()
+	// A node that is not in the configuration gets the zero address, which drbd.Driver.RenderConfig rejects.
 	member, _ := cfg.Cluster.Member(name)
 	member.Name = name
 
 	return member, name != ""
 }
 
-// yields reports whether the peer served last and gave up in order.
-func (f facts) yields(peer string) bool {
-	release, gave := f.record.GiveUps[peer]
+// steppedDown reports whether the peer held the previous epoch and stepped down cleanly.
+func (in specInput) steppedDown(peer string) bool {
+	release, found := in.record.GiveUps[peer]
 
-	return gave && !release.Failed && release.Epoch+1 == f.record.Epoch
+	return found && !release.Failed && release.Epoch+1 == in.record.Epoch
 }
 
-func (f facts) brokenOff() bool { return f.replica != nil && f.replica.BrokenOff }
+func (in specInput) aborted() bool { return in.replica != nil && in.replica.BrokenOff }
 
-func (f facts) diskLost() bool { return f.replica != nil && f.replica.IOErrors > 0 }
+func (in specInput) diskLost() bool { return in.replica != nil && in.replica.IOErrors > 0 }
 
-func (f facts) primary() bool { return f.replica != nil && f.replica.Role == resources.RolePrimary }
+func (in specInput) primary() bool {
+	return in.replica != nil && in.replica.Role == resources.RolePrimary
+}
 
-// unknown: the kernel has not told the role yet.
-func (f facts) unknown() bool { return f.replica == nil || f.replica.Role == "" }
+// roleUnknown reports whether the kernel has not reported the role yet.
+func (in specInput) roleUnknown() bool { return in.replica == nil || in.replica.Role == "" }
 
-// lastEpoch is the epoch in which this node was primary.
-func (f facts) lastEpoch() uint64 {
-	if f.before != nil && f.before.Epoch != 0 {
-		return f.before.Epoch
+// lastEpoch returns the epoch in which this node was primary.
+func (in specInput) lastEpoch() uint64 {
+	if in.previous != nil && in.previous.Epoch != 0 {
+		return in.previous.Epoch
 	}
 
-	return f.record.Epoch
+	return in.record.Epoch
 }

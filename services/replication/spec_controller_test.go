@@ -8,10 +8,11 @@ import (
 
 	"antler/api/config"
 	"antler/api/resources"
+	"antler/services/replication/drbd"
 	"antler/services/timing"
 )
 
-func TestDecide(t *testing.T) {
+func TestDesiredSpec(t *testing.T) {
 	cfg := &config.Config{
 		Cluster: config.Cluster{Nodes: []config.Member{
 			{Name: "n1", Address: netip.MustParseAddr("10.0.0.1"), Roles: []config.Role{config.RoleMetadata}},
@@ -49,11 +50,11 @@ func TestDecide(t *testing.T) {
 	leaving := record(func(r *resources.AuthorityStatusSpec) { r.Leaving = true })
 
 	primary := &resources.ReplicaStatusSpec{Role: resources.RolePrimary}
-	frozen := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, Suspended: resources.SuspendedFencing}
+	suspended := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, Suspended: resources.SuspendedFencing}
 	secondary := &resources.ReplicaStatusSpec{Role: resources.RoleSecondary}
-	broken := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, BrokenOff: true}
+	aborted := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, BrokenOff: true}
 	lostDisk := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, IOErrors: 1}
-	breaking := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, Suspended: resources.SuspendedFencing, BrokenOff: true}
+	aborting := &resources.ReplicaStatusSpec{Role: resources.RolePrimary, Suspended: resources.SuspendedFencing, BrokenOff: true}
 	before := &resources.ReplicaSpecSpec{Role: resources.RolePrimary, Epoch: epoch}
 
 	unused := &resources.DeviceUseSpec{}
@@ -68,42 +69,42 @@ func TestDecide(t *testing.T) {
 
 	for _, c := range []struct {
 		name  string
-		facts facts
+		facts specInput
 		want  want
 	}{
-		{"nothing is known", facts{}, want{}},
-		{"antlerd starts on a serving node", facts{record: starting, replica: primary, use: serving}, want{}},
-		{"its quorum's answers are late", facts{record: starting, replica: primary, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"the use of the device is not known", facts{record: others, replica: primary}, want{}},
-		{"granted", facts{record: mine, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"granted, the first", facts{record: forming, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, first: true}},
-		{"granted by a peer that unmounts", facts{record: yielded, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, yields: true}},
-		{"granted after the peer failed", facts{record: failed, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"granted by nobody, the peer gave up once", facts{record: longAgo, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"granted, and the peer may be next", facts{record: both, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, trusted: true}},
-		{"lease lost: the peer is not its business", facts{record: bothLost, replica: primary, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"not granted", facts{record: others, replica: secondary, use: unused}, want{role: resources.RoleSecondary, epoch: epoch + 1}},
-		{"lease lost: primary until it is unmounted", facts{record: lost, replica: primary, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"lease lost with frozen I/O: not before the kill", facts{record: lost, replica: frozen, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"lease lost with frozen I/O, killed", facts{record: lost, replica: frozen, use: killed, before: before}, want{role: resources.RolePrimary, epoch: epoch, force: true}},
-		{"another holds while this one is frozen", facts{record: others, replica: frozen, use: killed, before: before}, want{role: resources.RolePrimary, epoch: epoch, force: true}},
-		{"broken off, and the lease is back: secondary first", facts{record: mine, replica: broken, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
-		{"broken off, the lease is back, and it is still mounted", facts{record: mine, replica: broken, use: killed, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"breaking off when the lease comes back is ended", facts{record: mine, replica: breaking, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch, force: true}},
-		{"lease lost, mounted, and the kernel has not told yet", facts{record: lost, use: serving, before: before}, want{epoch: epoch}},
-		{"not granted, and the kernel has not told yet", facts{record: others, replica: &resources.ReplicaStatusSpec{}, use: unused}, want{epoch: epoch + 1}},
-		{"its disk is lost: given up", facts{record: both, replica: lostDisk, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
-		{"its disk is lost, given up, still mounted", facts{record: both, replica: lostDisk, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"its disk is lost, and nobody else has everything: given up as well", facts{record: mine, replica: lostDisk, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
-		{"unmounted", facts{record: lost, replica: primary, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
-		{"frozen with a valid lease is the handler's", facts{record: mine, replica: frozen, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"switchover: primary while it stops", facts{record: handover, replica: primary, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"going down: primary while it stops", facts{record: leaving, replica: primary, use: serving, before: before}, want{role: resources.RolePrimary, epoch: epoch}},
-		{"going down: then secondary", facts{record: leaving, replica: primary, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
-		{"switchover: then secondary", facts{record: handover, replica: primary, use: unused, before: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"nothing is known", specInput{}, want{}},
+		{"antlerd starts on the active node", specInput{record: starting, replica: primary, use: serving}, want{}},
+		{"starting keeps the previous role", specInput{record: starting, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"device use unknown", specInput{record: others, replica: primary}, want{}},
+		{"granted", specInput{record: mine, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"granted the first epoch", specInput{record: forming, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, first: true}},
+		{"granted after the peer stepped down", specInput{record: yielded, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, yields: true}},
+		{"granted after the peer failed", specInput{record: failed, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"granted, the peer stepped down in an earlier epoch", specInput{record: longAgo, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"granted, the peer is up to date", specInput{record: both, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, trusted: true}},
+		{"lease lost: the peer is not trusted", specInput{record: bothLost, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"not granted", specInput{record: others, replica: secondary, use: unused}, want{role: resources.RoleSecondary, epoch: epoch + 1}},
+		{"lease lost: primary until it is unmounted", specInput{record: lost, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"lease lost, suspended: no force before the kill", specInput{record: lost, replica: suspended, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"lease lost, suspended, killed", specInput{record: lost, replica: suspended, use: killed, previous: before}, want{role: resources.RolePrimary, epoch: epoch, force: true}},
+		{"another holder, suspended, killed", specInput{record: others, replica: suspended, use: killed, previous: before}, want{role: resources.RolePrimary, epoch: epoch, force: true}},
+		{"aborted, lease returned: demote first", specInput{record: mine, replica: aborted, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"aborted, lease returned, still mounted", specInput{record: mine, replica: aborted, use: killed, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"abort continues when the lease returns", specInput{record: mine, replica: aborting, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch, force: true}},
+		{"lease lost, mounted, role unknown", specInput{record: lost, use: serving, previous: before}, want{epoch: epoch}},
+		{"not granted, role unknown", specInput{record: others, replica: &resources.ReplicaStatusSpec{}, use: unused}, want{epoch: epoch + 1}},
+		{"disk lost: demote", specInput{record: both, replica: lostDisk, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"disk lost, still mounted", specInput{record: both, replica: lostDisk, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"disk lost, no up-to-date peer: demote", specInput{record: mine, replica: lostDisk, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"unmounted", specInput{record: lost, replica: primary, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"suspended with a valid lease: no force", specInput{record: mine, replica: suspended, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"switchover: primary while mounted", specInput{record: handover, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"shutdown: primary while mounted", specInput{record: leaving, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"shutdown: secondary once unmounted", specInput{record: leaving, replica: primary, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
+		{"switchover: secondary once unmounted", specInput{record: handover, replica: primary, use: unused, previous: before}, want{role: resources.RoleSecondary, epoch: epoch}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := decide(cfg, c.facts)
+			got := desiredSpec(cfg, c.facts)
 
 			assert.Equal(t, c.want, want{got.Role, got.Epoch, got.First, got.Force, got.PeerYields, got.PeerTrusted})
 			assert.Equal(t, "n2", got.Peer)
@@ -114,12 +115,12 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestTheOtherReplicaIsWhereTheQuorumHasIt(t *testing.T) {
+func TestPeerComesFromQuorumRecord(t *testing.T) {
 	member := func(name, address string, role config.Role) config.Member {
 		return config.Member{Name: name, Address: netip.MustParseAddr(address), Roles: []config.Role{role}}
 	}
 
-	// n3 is to have the replica that n2 has.
+	// The configuration assigns n2's replica to n3.
 	cfg := &config.Config{
 		Cluster: config.Cluster{Nodes: []config.Member{
 			member("n1", "10.0.0.1", config.RoleMetadata), member("n2", "10.0.0.2", config.RoleWitness), member("n3", "10.0.0.3", config.RoleMetadata),
@@ -129,27 +130,29 @@ func TestTheOtherReplicaIsWhereTheQuorumHasIt(t *testing.T) {
 
 	record := resources.AuthorityStatusSpec{Self: "n1", ConsentID: "c", OwnConsent: "c", Replicas: []string{"n1", "n2"}}
 
-	got := decide(cfg, facts{record: &record})
-	assert.Equal(t, "n2", got.Peer, "before a person has it moved")
+	got := desiredSpec(cfg, specInput{record: &record})
+	assert.Equal(t, "n2", got.Peer, "the operator has not moved the replica yet")
 	assert.Equal(t, "10.0.0.2", got.PeerAddress)
 
 	record.Replicas = []string{"n1", "n3"}
 	record.Moves = 1
-	moved := decide(cfg, facts{record: &record})
+	moved := desiredSpec(cfg, specInput{record: &record})
 	assert.Equal(t, "n3", moved.Peer)
 
-	content, err := renderConfig("n1", moved, timing.Default())
+	driver := drbd.Driver{Node: "n1", Module: moduleOf(t, resources.DRBD84)}
+
+	content, err := driver.RenderConfig(moved, timing.Default())
 	assert.NoError(t, err)
-	assert.Equal(t, []string{"ipv4:10.0.0.1:7790", "ipv4:10.0.0.3:7790"}, endpointsIn(content), "where n2 doesn't call")
-	assert.Equal(t, "n3", peerIn(content, "n1"))
+	assert.Regexp(t, `(?s)address ipv4 10\.0\.0\.1:7790;.*address ipv4 10\.0\.0\.3:7790;`, content, "the port must differ from the one that n2 connects to")
+	assert.Equal(t, "n3", drbd.ConfiguredPeer(content, "n1"))
 
 	record.Replicas = []string{"n1", "n9"}
-	_, err = renderConfig("n1", decide(cfg, facts{record: &record}), timing.Default())
-	assert.ErrorContains(t, err, "n9: the quorum counts on its replica, and the configuration has no such node")
+	_, err = driver.RenderConfig(desiredSpec(cfg, specInput{record: &record}), timing.Default())
+	assert.ErrorContains(t, err, "n9: the quorum records a replica on this node, but the node is not in the configuration")
 
 	away := record
 	away.OwnConsent, away.Away, away.Replicas = "", true, []string{"n2", "n3"}
-	got = decide(cfg, facts{record: &away})
+	got = desiredSpec(cfg, specInput{record: &away})
 	assert.True(t, got.Away)
 	assert.Empty(t, got.ConsentID)
 }

@@ -14,19 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Host is the Device that looks at real ones.
+// Host accesses the block devices of this machine.
 type Host struct {
-	// Taken says what else on this machine a device belongs to, "" for nothing. It is
-	// for what can't be seen on the device; nil where nobody says that.
+	// Taken describes another owner of the device, such as "is Talos's system disk", or returns "" if there is none.
+	// It covers ownership that cannot be detected on the device itself, and may be nil.
 	Taken func(path string) string
 }
 
-// TakenError says what else on this machine a device belongs to.
+// TakenError reports that a device belongs to something else on this machine. By is the result of Host.Taken.
 type TakenError struct{ By string }
 
-func (e *TakenError) Error() string { return "it " + e.By }
+func (e *TakenError) Error() string { return "the device " + e.By }
 
-// Size implements Device.
+// Size returns the device's size in bytes. The error is fs.ErrNotExist if the device is missing, EBUSY if it is in
+// use, and a *TakenError if it belongs to something else.
 func (d Host) Size(path string) (int64, error) {
 	if d.Taken != nil {
 		if by := d.Taken(path); by != "" {
@@ -34,8 +35,7 @@ func (d Host) Size(path string) (int64, error) {
 		}
 	}
 
-	// O_EXCL without O_CREAT fails on a block device that somebody has claimed:
-	// a mount, swap, device mapper, MD, or DRBD.
+	// O_EXCL without O_CREAT fails on a block device that is claimed by a mount, swap, device mapper, MD or DRBD.
 	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_EXCL, 0)
 	if err != nil {
 		return 0, err
@@ -48,13 +48,13 @@ func (d Host) Size(path string) (int64, error) {
 	}
 
 	if info.Mode()&os.ModeDevice == 0 || info.Mode()&os.ModeCharDevice != 0 {
-		return 0, errors.New("it is no block device")
+		return 0, errors.New("not a block device")
 	}
 
 	return file.Seek(0, io.SeekEnd)
 }
 
-// Blank implements Device.
+// Blank reports whether the device's first and last mebibyte are all zero.
 func (Host) Blank(path string) (bool, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -92,10 +92,10 @@ func blankEnds(device io.ReaderAt, size int64) (bool, error) {
 	return true, nil
 }
 
-// zeroStep is looked at and zeroed at a time.
+// zeroStep is the number of bytes that zeroWhereNeeded reads and zeroes at a time.
 const zeroStep = 4 << 20
 
-// Zero implements Device.
+// Zero makes the whole device read as zeros, and syncs it.
 func (Host) Zero(ctx context.Context, path string) error {
 	file, err := os.OpenFile(path, os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {
@@ -108,7 +108,7 @@ func (Host) Zero(ctx context.Context, path string) error {
 		return err
 	}
 
-	if zeroesBySelf(file) {
+	if supportsWriteZeroes(file) {
 		return errors.Join(zeroAll(ctx, file, size), file.Sync())
 	}
 
@@ -120,9 +120,9 @@ func (Host) Zero(ctx context.Context, path string) error {
 	return file.Sync()
 }
 
-// zeroesBySelf reports whether the device zeroes on command: then there is no
-// faster way, and no need to look first.
-func zeroesBySelf(file *os.File) bool {
+// supportsWriteZeroes reports whether the device has a write-zeroes command. That is the fastest method, and makes
+// reading first unnecessary.
+func supportsWriteZeroes(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil {
 		return false
@@ -133,7 +133,7 @@ func zeroesBySelf(file *os.File) bool {
 		return false
 	}
 
-	// A partition has its queue's settings one directory up.
+	// The queue attributes of a partition are in its parent's directory.
 	device := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(stat.Rdev), unix.Minor(stat.Rdev))
 
 	for _, queue := range []string{device + "/queue", device + "/../queue"} {
@@ -146,7 +146,7 @@ func zeroesBySelf(file *os.File) bool {
 	return false
 }
 
-// zeroSpan is zeroed at a time by a device that does so by itself.
+// zeroSpan is the number of bytes that zeroAll zeroes at a time.
 const zeroSpan = 256 << 20
 
 func zeroAll(ctx context.Context, file *os.File, size int64) error {
@@ -164,8 +164,8 @@ func zeroAll(ctx context.Context, file *os.File, size int64) error {
 	return nil
 }
 
-// zeroWhereNeeded leaves alone what reads as zeros already: on a new disk that is
-// all of it, and reading is faster than writing and wears nothing out.
+// zeroWhereNeeded skips ranges that already read as zeros, which on a new disk is all of them. Reading is faster than
+// writing, and causes no wear.
 func zeroWhereNeeded(ctx context.Context, device io.ReaderAt, size int64, zero func(offset, length int64) error) error {
 	zeros, content := make([]byte, zeroStep), make([]byte, zeroStep)
 
@@ -181,7 +181,7 @@ func zeroWhereNeeded(ctx context.Context, device io.ReaderAt, size int64, zero f
 			continue
 		}
 
-		// What can't be read can be written, or else is an error now.
+		// An unreadable range is zeroed too: the write either succeeds or reports the error.
 		err = zero(offset, length)
 		if err != nil {
 			return fmt.Errorf("at %d MiB of %d: %w", offset>>20, size>>20, err)
@@ -191,8 +191,8 @@ func zeroWhereNeeded(ctx context.Context, device io.ReaderAt, size int64, zero f
 	return nil
 }
 
-// zeroOut has the kernel zero a range: by discarding where the device promises
-// zeros afterwards, by writing them where not.
+// zeroOut makes the kernel zero a range. It discards the range if the device guarantees zeros afterwards, and writes
+// zeros otherwise.
 func zeroOut(file *os.File, offset, length int64) error {
 	span := [2]uint64{uint64(offset), uint64(length)}
 

@@ -2,6 +2,8 @@ package blockdev
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,8 +19,8 @@ func TestBlankEnds(t *testing.T) {
 		blank bool
 	}{
 		{"the first byte", 0, false},
-		{"the last of the first mebibyte", 1<<20 - 1, false},
-		{"the middle is not looked at", 2 << 20, true},
+		{"the last byte of the first mebibyte", 1<<20 - 1, false},
+		{"the middle is not read", 2 << 20, true},
 		{"the last byte", 4<<20 - 1, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -48,4 +50,23 @@ func TestZeroWhereNeeded(t *testing.T) {
 	})
 	require.NoError(t, err)
 	assert.Equal(t, [][2]int64{{zeroStep, zeroStep}, {3 * zeroStep, 512}}, zeroed)
+}
+
+func TestSizeDoesNotOpenTakenDevice(t *testing.T) {
+	device := Host{Taken: func(path string) string {
+		return map[string]string{"/dev/vda": "is Talos's system disk"}[path]
+	}}
+
+	_, err := device.Size("/dev/vda")
+
+	var taken *TakenError
+
+	require.ErrorAs(t, err, &taken)
+	require.Equal(t, "is Talos's system disk", taken.By)
+
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+
+	_, err = device.Size(file)
+	require.ErrorContains(t, err, "not a block device", "a device that is not taken must be opened")
 }

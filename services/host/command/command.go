@@ -14,22 +14,20 @@ import (
 	"syscall"
 )
 
-// Runner executes the system's programs.
+// Runner runs external programs.
 type Runner interface {
-	// Run returns what the program printed on its standard output. If it failed,
-	// the error is a *CommandError.
+	// Run returns the program's standard output. If the program fails, the error is an *Error.
 	Run(ctx context.Context, command ...string) (string, error)
-	// Follow calls line with each line the program prints, until it ends or ctx
-	// does.
+	// Follow calls line for each line of standard output, until the program exits or ctx is done.
 	Follow(ctx context.Context, line func(string), command ...string) error
 }
 
-// Error is a program that ran and failed.
+// Error describes a program that failed.
 type Error struct {
 	Command []string
-	// Code is the exit code, or -1 if it was killed or could not be started.
+	// Code is the exit code, or -1 if the program was killed or could not be started.
 	Code int
-	// Output is what it said on its standard error.
+	// Output is the program's standard error.
 	Output string
 }
 
@@ -37,10 +35,10 @@ type Error struct {
 func (e *Error) Error() string {
 	output := strings.Join(strings.Fields(e.Output), " ")
 	if output == "" {
-		output = "it said nothing"
+		output = "no error output"
 	}
 
-	return fmt.Sprintf("%s: code %d: %s", strings.Join(e.Command, " "), e.Code, output)
+	return fmt.Sprintf("%s: exit code %d: %s", strings.Join(e.Command, " "), e.Code, output)
 }
 
 // Exec is the Runner that executes real programs.
@@ -50,7 +48,7 @@ type Exec struct{}
 func (Exec) Run(ctx context.Context, command ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 
-	cmd := program(ctx, command)
+	cmd := newCmd(ctx, command)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 
 	err := cmd.Run()
@@ -60,14 +58,14 @@ func (Exec) Run(ctx context.Context, command ...string) (string, error) {
 
 // Follow implements Runner.
 func (Exec) Follow(ctx context.Context, line func(string), command ...string) error {
-	// The program has to end with antlerd, however that ends; the kernel does it
-	// when the thread that started the program ends, so it is kept.
+	// The program must exit with antlerd, even if antlerd is killed. The kernel sends Pdeathsig when the thread that
+	// started the program exits, so stay on that thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
 	var stderr bytes.Buffer
 
-	cmd := program(ctx, command)
+	cmd := newCmd(ctx, command)
 	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 
@@ -89,8 +87,8 @@ func (Exec) Follow(ctx context.Context, line func(string), command ...string) er
 	return commandError(command, stderr.String(), cmd.Wait())
 }
 
-// program gives every command the same surroundings: messages are matched.
-func program(ctx context.Context, command []string) *exec.Cmd {
+// newCmd sets a fixed PATH and locale, because callers match the programs' messages.
+func newCmd(ctx context.Context, command []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin")
 

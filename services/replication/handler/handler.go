@@ -1,6 +1,5 @@
-// Package handler is the program that the kernel runs as DRBD's handler: the module
-// parameter usermode_helper names it. It is a program of its own, and a small one,
-// because writes are frozen while it starts.
+// Package handler implements DRBD's fence-peer handler, the program that the kernel runs through the module parameter
+// usermode_helper. It is a separate, small program because I/O is suspended while it starts.
 package handler
 
 import (
@@ -14,50 +13,48 @@ import (
 	"time"
 )
 
-// Socket is where antlerd answers (replication.HandlerServer).
+// Socket is the unix socket on which antlerd answers (replication.HandlerServer).
 const Socket = "/run/antler/drbd.sock"
 
-// FencePeer is the one handler whose answer matters. All others of drbd.conf(5) only
-// tell, and `drbdsetup events2` tells the same.
+// FencePeer is the only handler whose exit code matters. The other handlers of drbd.conf(5) are notifications, which
+// `drbdsetup events2` reports too.
 const FencePeer = "fence-peer"
 
 // Exit codes of fence-peer, from drbd_nl.c of DRBD 8.4.
 const (
-	// Outdated: the peer is outdated, I/O goes on.
+	// Outdated means that the peer is outdated. DRBD resumes I/O.
 	Outdated = 4
-	// Refused is none that DRBD knows ("fence-peer helper broken"): I/O stays
-	// frozen. 5 (unreachable) would not do: DRBD then takes the peer for outdated
-	// if its own disk is UpToDate.
+	// Refused is a code that DRBD does not know ("fence-peer helper broken"), so I/O stays suspended. 5 (unreachable)
+	// would be unsafe: DRBD then assumes that the peer is outdated if the local disk is UpToDate.
 	Refused = 1
 )
 
-// deadline is how long the handler tries to get an answer: antlerd may be
-// restarting, or the quorum be electing. I/O stays frozen meanwhile and also
-// afterwards; then ReplicaController asks, unless a command of its own hangs.
-const deadline = 60 * time.Second
+// timeout is how long the handler tries to get an answer: antlerd may be restarting, or Raft may be electing a leader.
+// I/O stays suspended during and after the timeout. ReplicaController then asks the quorum itself, unless one of its
+// commands hangs.
+const timeout = 60 * time.Second
 
-// retry is the pause before the next try to reach antlerd.
-const retry = 50 * time.Millisecond
+// retryInterval is the delay between attempts to reach antlerd.
+const retryInterval = 50 * time.Millisecond
 
-// Main is the whole program: args are the process's without its own name, getenv is
-// os.Getenv. It returns the exit code. There is no PATH, no terminal, and a kernel
-// that waits.
+// Main runs the handler and returns its exit code. args excludes the program name, and getenv is os.Getenv. The
+// handler runs without a PATH or a terminal, while the kernel waits for it.
 func Main(args []string, getenv func(string) string, socket string) int {
 	if len(args) < 2 || args[0] != FencePeer {
 		return 0
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), deadline)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
 	return ask(ctx, socket, fmt.Sprintf("%s %s %s %s\n",
 		args[0], args[1], getenv("DRBD_PEER_AF"), getenv("DRBD_PEER_ADDRESS")))
 }
 
-// ask antlerd until there is an answer or ctx ends.
-func ask(ctx context.Context, socket, question string) int {
+// ask sends the request to antlerd, and retries until it gets an answer. It returns Refused when ctx is done.
+func ask(ctx context.Context, socket, request string) int {
 	for {
-		code, err := askOnce(ctx, socket, question)
+		code, err := askOnce(ctx, socket, request)
 		if err == nil {
 			return code
 		}
@@ -65,12 +62,12 @@ func ask(ctx context.Context, socket, question string) int {
 		select {
 		case <-ctx.Done():
 			return Refused
-		case <-time.After(retry):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
-func askOnce(ctx context.Context, socket, question string) (int, error) {
+func askOnce(ctx context.Context, socket, request string) (int, error) {
 	var dialer net.Dialer
 
 	conn, err := dialer.DialContext(ctx, "unix", socket)
@@ -82,7 +79,7 @@ func askOnce(ctx context.Context, socket, question string) (int, error) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 
-	_, err = conn.Write([]byte(question))
+	_, err = conn.Write([]byte(request))
 	if err != nil {
 		return 0, err
 	}
@@ -95,7 +92,7 @@ func askOnce(ctx context.Context, socket, question string) (int, error) {
 	return parseAnswer(line)
 }
 
-// parseAnswer lets nothing pass as "outdated" but the very word for it.
+// parseAnswer returns the exit code for antlerd's answer. Every code other than Outdated becomes Refused.
 func parseAnswer(line string) (int, error) {
 	words := strings.Fields(line)
 	if len(words) == 0 {
@@ -104,7 +101,7 @@ func parseAnswer(line string) (int, error) {
 
 	code, err := strconv.Atoi(words[0])
 	if err != nil {
-		return 0, fmt.Errorf("read the answer: %w", err)
+		return 0, fmt.Errorf("parse the answer: %w", err)
 	}
 
 	if code != Outdated {

@@ -13,27 +13,27 @@ import (
 	"antler/api/constants"
 )
 
-func TestItGivesUpRefusing(t *testing.T) {
+func TestAskRefusesOnTimeout(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 
 	assert.Equal(t, Refused, ask(ctx, filepath.Join(t.TempDir(), "none"), "fence-peer meta ipv4 10.0.0.2\n"))
 }
 
-func TestOtherHandlersOnlyTell(t *testing.T) {
+func TestOtherHandlersSucceedWithoutAsking(t *testing.T) {
 	nothing := func(string) string { return "" }
 
-	for _, name := range []string{"split-brain", "before-resync-target", "pri-on-incon-degr", "one of a later DRBD"} {
+	for _, name := range []string{"split-brain", "before-resync-target", "pri-on-incon-degr", "future-handler"} {
 		assert.Zero(t, Main([]string{name, "minor-0"}, nothing, "/nowhere"))
 	}
 }
 
-// The constant is written out: the package that knows the directory is a large one.
-func TestTheSocketIsInOurDirectory(t *testing.T) {
+// Socket is a literal, so that the handler imports no other package of Antler.
+func TestSocketIsInRunDir(t *testing.T) {
 	assert.Equal(t, constants.RunDir, filepath.Dir(Socket))
 }
 
-// Whatever comes over the socket, only 4 lets writes go on.
+// For any input, only the answer 4 resumes writes.
 func FuzzParseAnswer(f *testing.F) {
 	for _, line := range []string{"4\n", "1 not the holder\n", "7\n", "5\n", "44\n", "", "4x"} {
 		f.Add(line)
@@ -42,11 +42,11 @@ func FuzzParseAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		code, err := parseAnswer(line)
 		if err == nil && code != Outdated && code != Refused {
-			t.Errorf("%q gave %d", line, code)
+			t.Errorf("%q returned %d", line, code)
 		}
 
 		if number, _ := strconv.Atoi(strings.Fields(line + " none")[0]); err == nil && code == Outdated && number != Outdated {
-			t.Errorf("%q let writes go on", line)
+			t.Errorf("%q resumed writes", line)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package replication
+package drbd
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 
 func TestHelperThreads(t *testing.T) {
 	dir := t.TempDir()
-	h := Helpers{Proc: dir}
+	h := HelperThreads{Proc: dir}
 
 	_, err := h.Running()
 	require.Error(t, err, "there is no /proc without processes")
@@ -34,7 +34,7 @@ func TestHelperThreads(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, running)
 
-	running, err = Helpers{Proc: "/proc"}.Running()
+	running, err = HelperThreads{Proc: "/proc"}.Running()
 	require.NoError(t, err)
 	require.False(t, running)
 }
