@@ -13,11 +13,10 @@ import (
 	"time"
 )
 
-// up starts the process in the background and shows its log until the demo is
-// over. Ctrl-C ends both.
+// up starts `demo serve` in the background and shows its log until the demo has finished. Ctrl-C stops both processes.
 func up(ctx context.Context) error {
 	if pid := running(); pid != 0 {
-		return fmt.Errorf("a demo already runs (process %d): end it with `make demo-stop`", pid)
+		return fmt.Errorf("a demo is already running (process %d): stop it with `make demo-stop`", pid)
 	}
 
 	err := os.MkdirAll(dir, 0o755)
@@ -54,7 +53,7 @@ func up(ctx context.Context) error {
 	return follow(ctx, background.Process, ended)
 }
 
-// follow copies the log to the terminal until the demo says that it is done.
+// follow copies the log to the terminal until the background process signals that the demo has finished.
 func follow(ctx context.Context, background *os.Process, ended <-chan error) error {
 	log, err := os.Open(path("log"))
 	if err != nil {
@@ -79,7 +78,7 @@ func follow(ctx context.Context, background *os.Process, ended <-chan error) err
 		case <-ended:
 			_, _ = io.Copy(os.Stdout, log)
 
-			return fmt.Errorf("the demo failed, and its machines were ended; consoles and logs are in %s", dir)
+			return fmt.Errorf("the demo failed and its machines were stopped; consoles and logs are in %s", dir)
 		case <-ticker.C:
 		}
 
@@ -91,8 +90,8 @@ func follow(ctx context.Context, background *os.Process, ended <-chan error) err
 	}
 }
 
-// running returns the process of a demo that was left running, or 0. The pid
-// may be somebody else's by now, so its command line is looked at.
+// runningPID returns the process ID of a running demo, or 0. It checks the command line, because the ID may have been
+// reused.
 func running() int {
 	content, err := os.ReadFile(path("pid"))
 	if err != nil {
@@ -115,14 +114,14 @@ func running() int {
 func down() error {
 	pid := running()
 	if pid == 0 {
-		fmt.Println("no demo runs")
+		fmt.Println("no demo is running")
 
 		return nil
 	}
 
 	err := syscall.Kill(pid, syscall.SIGTERM)
 	if err != nil {
-		return fmt.Errorf("end the demo: %w", err)
+		return fmt.Errorf("stop the demo: %w", err)
 	}
 
 	ticker := time.NewTicker(100 * time.Millisecond)
@@ -130,7 +129,7 @@ func down() error {
 
 	for range 100 {
 		if running() == 0 {
-			fmt.Println("the demo's machines are ended; its disks and logs are in", dir)
+			fmt.Println("the demo's machines are stopped; its disks and logs are in", dir)
 
 			return nil
 		}
@@ -138,5 +137,5 @@ func down() error {
 		<-ticker.C
 	}
 
-	return fmt.Errorf("process %d doesn't end: kill it, its machines end with it", pid)
+	return fmt.Errorf("process %d did not exit: kill it, which also stops its machines", pid)
 }

@@ -1,9 +1,7 @@
-// Command demo shows what Antler is for: `demo up` boots three nodes of the
-// image in QEMU, cuts the power of the serving one under a writing client, and
-// leaves the cluster up; `demo down` ends it.
+// Command demo demonstrates a failover. `demo up` boots three nodes in QEMU, cuts the power of the active node while a
+// client writes, and leaves the cluster running. `demo down` stops it.
 //
-// The machines and the switch between them belong to a process in the
-// background (`demo serve`), which outlives `demo up`.
+// The machines and their switch belong to a background process, `demo serve`, which outlives `demo up`.
 package main
 
 import (

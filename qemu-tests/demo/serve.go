@@ -13,8 +13,7 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// serve boots the cluster, shows what it can do, and keeps it up until told to
-// stop.
+// serve boots the cluster, runs the demo, and keeps the cluster running until ctx is done.
 func serve(ctx context.Context) error {
 	err := os.WriteFile(path("pid"), fmt.Appendf(nil, "%d\n", os.Getpid()), 0o644)
 	if err != nil {
@@ -61,7 +60,7 @@ func serve(ctx context.Context) error {
 	return nil
 }
 
-// demo is what is shown, and measured on the way.
+// demo holds the state of the demo and its measurements.
 type demo struct {
 	cluster *lab.Cluster
 	seed    uint64
@@ -98,21 +97,21 @@ func (d *demo) show(ctx context.Context) error {
 		return err
 	}
 
-	d.cluster.Say("the cluster stays up; the figures are in %s/reports/demo.json", build)
+	d.cluster.Say("the cluster keeps running; the figures are in %s/reports/demo.json", build)
 	fmt.Printf(`
   export ANTLERCONFIG=%s
   build/bin/antlerctl status
   build/bin/antlerctl switchover
-  make demo-stop               # when you have seen enough
+  make demo-stop               # stops the cluster
 `, path("admin.yaml"))
 
 	return nil
 }
 
-// silence is for how long a step says nothing.
+// progressInterval is the time between two progress lines of a step.
 const silence = 10 * time.Second
 
-// waits says now and then what for, until stop is called.
+// logProgress logs the result of what every progressInterval, until stop is called.
 func (d *demo) waits(what func() string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 
@@ -137,7 +136,7 @@ func (d *demo) boot(ctx context.Context) error {
 	c := d.cluster
 	begin := time.Now()
 
-	served := d.waits(func() string { return "still waiting for a cluster that serves, which takes a minute or three" })
+	served := d.waits(func() string { return "waiting for an active master, which takes a few minutes" })
 	defer served()
 
 	c.Say("booting n1 and n2 (replicas) and n3 (witness) with blank disks, emulating arm64")
@@ -154,9 +153,9 @@ func (d *demo) boot(ctx context.Context) error {
 
 	d.figures["boot_to_serving_s"] = time.Since(begin).Round(100 * time.Millisecond).Seconds()
 	served()
-	c.Say("%s serves, with no hand on it", d.serving.Name)
+	c.Say("%s is active; the cluster formed automatically", d.serving.Name)
 
-	defer d.waits(func() string { return "still waiting for both replicas and all three chunkservers" })()
+	defer d.waits(func() string { return "waiting for both replicas and all three chunkservers" })()
 
 	err = c.AwaitHealthy(ctx)
 	if err != nil {
@@ -192,12 +191,12 @@ func (d *demo) cut(ctx context.Context) error {
 	c := d.cluster
 	marks := c.Marks()
 
-	c.Say("%d operations acknowledged so far; cutting the power of %s, which serves", acknowledged(d.workload.Ops()), d.serving.Name)
+	c.Say("%d operations acknowledged so far; cutting the power of the active node %s", acknowledged(d.workload.Ops()), d.serving.Name)
 
 	at := c.PowerCut(d.serving)
 	d.cutAt = at
 
-	stop := d.waits(func() string { return "still waiting for another node to serve and for the client to go on" })
+	stop := d.waits(func() string { return "waiting for the failover and for the client to resume" })
 	defer stop()
 
 	serving, err := c.AwaitServing(ctx, d.serving.Name)
@@ -218,7 +217,7 @@ func (d *demo) cut(ctx context.Context) error {
 	events := append(c.EventsSince(marks, at), lab.Event{Time: first, Node: "n3", Kind: "client: first acknowledged write"})
 	timeline := lab.Timeline(at, events)
 
-	c.Say("%s serves now; what happened, from the power cut on:", serving.Name)
+	c.Say("%s is now active; timeline since the power cut:", serving.Name)
 	lab.PrintTimeline(os.Stdout, timeline)
 	c.Say("the client's longest gap: %.1f s (on this machine, under emulation)", gap.Seconds())
 
@@ -231,9 +230,9 @@ func (d *demo) cut(ctx context.Context) error {
 func (d *demo) recover(ctx context.Context) error {
 	c := d.cluster
 
-	c.Say("giving %s its power back", d.serving.Name)
+	c.Say("powering %s on again", d.serving.Name)
 
-	defer d.waits(func() string { return fmt.Sprintf("still waiting for %s to boot and to catch up", d.serving.Name) })()
+	defer d.waits(func() string { return fmt.Sprintf("waiting for %s to boot and resync", d.serving.Name) })()
 
 	err := c.PowerOn(ctx, d.serving)
 	if err != nil {
@@ -245,7 +244,7 @@ func (d *demo) recover(ctx context.Context) error {
 		return err
 	}
 
-	c.Say("%s is resynchronised: both replicas are up to date again", d.serving.Name)
+	c.Say("%s has resynced: both replicas are up to date again", d.serving.Name)
 
 	return nil
 }
@@ -260,7 +259,7 @@ func (d *demo) check(ctx context.Context) error {
 
 	c.Say("reading everything back")
 
-	// Not n3, which has in its memory what it wrote.
+	// Not n3, which has cached the data that it wrote.
 	reader := c.Machine("n1")
 
 	err = reader.ReadyAgent(ctx)
@@ -283,10 +282,10 @@ func (d *demo) check(ctx context.Context) error {
 	lost := len(result.Lost) + len(result.Altered) + len(result.Undone)
 	d.figures["acknowledged"], d.figures["lost"], d.figures["errors"] = result.Acknowledged, lost, result.Errors
 	d.figures["interrupted"] = result.Interrupted
-	c.Say("%d operations acknowledged, %d lost, %d errors at the client", result.Acknowledged, lost, result.Errors)
+	c.Say("%d operations acknowledged, %d lost, %d client errors", result.Acknowledged, lost, result.Errors)
 
 	if result.Interrupted > 0 {
-		c.Say("%d that had not been acknowledged when the power went failed", result.Interrupted)
+		c.Say("%d unacknowledged operations that were in flight during the power cut failed", result.Interrupted)
 	}
 
 	if !result.OK() {
@@ -298,16 +297,16 @@ func (d *demo) check(ctx context.Context) error {
 	}
 
 	if faults := c.KernelFaults(); len(faults) > 0 {
-		return fmt.Errorf("a kernel died: %v", faults)
+		return fmt.Errorf("kernel faults: %v", faults)
 	}
 
 	return nil
 }
 
-// report leaves the figures, and why it ended early if it did.
+// report writes build/reports/demo.json with the figures and, if the demo failed, the error.
 func (d *demo) report(failed error) error {
 	shown := lab.Case{
-		Name: "Demo", Promise: "nothing acknowledged is lost when the serving node's power is cut", Passed: failed == nil, Figures: d.figures,
+		Name: "Demo", Promise: "no acknowledged operation is lost in a power cut of the active node", Passed: failed == nil, Figures: d.figures,
 	}
 
 	if failed != nil {

@@ -17,12 +17,12 @@ import (
 	"antler/api/config"
 )
 
-// Dial connects to the API of the machine, over the network that is never cut.
+// Dial connects to the machine's API over the access network, which is never partitioned.
 func (c *Cluster) Dial(m *Machine) (*grpc.ClientConn, error) {
 	return Dial(c.Admin, m.Name)
 }
 
-// Dial connects to the API of the node with the client configuration.
+// Dial connects to the node's API with the given client configuration.
 func Dial(client *config.Client, node string) (*grpc.ClientConn, error) {
 	pair, pool, err := client.TLSCertificate()
 	if err != nil {
@@ -39,17 +39,17 @@ func Dial(client *config.Client, node string) (*grpc.ClientConn, error) {
 	})))
 }
 
-// answerWithin is how long one node may take to answer before the next is
-// asked; a TLS handshake alone takes 100 ms under emulation.
+// statusTimeout is how long one node may take to return the status before the next node is asked. A TLS handshake
+// alone takes 100 ms under emulation.
 const answerWithin = 5 * time.Second
 
 // callTimeout bounds a call to one particular node, which may be busy.
 const callTimeout = time.Minute
 
-// Status asks the machines that are on, in order, until one answers that hears
-// from the quorum; one that does not will do if there is no other.
+// Status returns the status from the first powered-on machine that can reach a Raft leader. If none can, it returns a
+// possibly stale status from a node without a leader.
 func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {
-	errs := []error{errors.New("no node answers")}
+	errs := []error{errors.New("no node responded")}
 
 	var stale *antlerv1.ClusterStatus
 
@@ -79,11 +79,12 @@ func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {
 	return nil, errors.Join(errs...)
 }
 
-// statusOf asks over the connection of the last answer: a handshake each second takes much of an emulated processor
-// from a node that is waited for. That connection may be one of the machine's last boot.
+// statusOf reuses the connection of the last successful call, because a handshake every second takes much of the
+// emulated processor of a node that the test is waiting for. That connection may date from the machine's previous
+// boot.
 func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterStatus, error) {
 	if conn := m.answered.Swap(nil); conn != nil {
-		// A machine that stands still is waited for once.
+		// Reconnect only if the connection is broken, so that a paused machine costs one timeout and not two.
 		if answer, err := m.statusOver(ctx, conn); status.Code(err) != codes.Unavailable {
 			return answer, err
 		}
@@ -97,7 +98,7 @@ func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterSt
 	return m.statusOver(ctx, conn)
 }
 
-// statusOver keeps the connection for the next question, or closes it.
+// statusOver gets the status over conn. It keeps the connection for the next call on success, and closes it otherwise.
 func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antlerv1.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -110,7 +111,7 @@ func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antle
 	return response.GetCluster(), err
 }
 
-// HangUp has the next Status connect anew.
+// CloseConnections closes the cached connections, so that the next Status reconnects.
 func (c *Cluster) HangUp() {
 	for _, m := range c.Machines {
 		m.hangUp()
@@ -123,12 +124,12 @@ func (m *Machine) hangUp() {
 	}
 }
 
-// Switchover asks for a planned move to target and waits for its end.
+// Switchover requests a switchover to target and waits until it has completed.
 func (c *Cluster) Switchover(ctx context.Context, via *Machine, target string) error {
 	return c.switchover(ctx, via, &antlerv1.SwitchoverRequest{Target: target})
 }
 
-// SwitchoverNow doesn't wait until the replicas are compared.
+// SwitchoverNow is Switchover without waiting for the online verify of the replicas.
 func (c *Cluster) SwitchoverNow(ctx context.Context, via *Machine, target string) error {
 	return c.switchover(ctx, via, &antlerv1.SwitchoverRequest{Target: target, Now: true})
 }
@@ -157,7 +158,7 @@ func (c *Cluster) switchover(ctx context.Context, via *Machine, request *antlerv
 	}
 }
 
-// CreateVolume creates a volume and returns where the machines see its data.
+// CreateVolume creates a volume and returns the path of its data on the machines.
 func (c *Cluster) CreateVolume(ctx context.Context, via *Machine, name string, size uint64) (string, error) {
 	conn, err := c.Dial(via)
 	if err != nil {
@@ -176,7 +177,7 @@ func (c *Cluster) CreateVolume(ctx context.Context, via *Machine, name string, s
 			return MountPath + response.GetVolume().GetPath(), nil
 		}
 
-		// A node that has just begun to serve mounts MooseFS for itself first.
+		// Retry while unavailable: a node that has just become active must mount MooseFS first.
 		if status.Code(err) != codes.Unavailable || ctx.Err() != nil {
 			return "", fmt.Errorf("create volume %s: %w", name, err)
 		}

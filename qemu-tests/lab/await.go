@@ -11,19 +11,19 @@ import (
 	"antler/services/health"
 )
 
-// AwaitServing waits until a master serves, other than on the node not. The status names one whose
-// power was cut until it is missed: that one does not count.
-func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error) {
+// AwaitServing waits until a master serves on a node other than except, and returns that node. A node whose power was
+// cut does not count, although the status lists it as active until its loss is detected.
+func (c *Cluster) AwaitServing(ctx context.Context, except string) (*Machine, error) {
 	var serving *Machine
 
 	err := c.await(ctx, "a serving master", func(status *antlerv1.ClusterStatus) string {
 		node := status.GetServing().GetNode()
-		if node == "" || node == not || status.GetServing().GetPhase() != "serving" || len(status.GetServing().GetAddresses()) < len(c.file.Floating) {
-			return fmt.Sprintf("served by %q, phase %q", node, status.GetServing().GetPhase())
+		if node == "" || node == except || status.GetServing().GetPhase() != "serving" || len(status.GetServing().GetAddresses()) < len(c.file.Floating) {
+			return fmt.Sprintf("active node %q, phase %q", node, status.GetServing().GetPhase())
 		}
 
 		if !c.Machine(node).On() {
-			return node + " is said to serve, and is off"
+			return node + " is reported as active, but is powered off"
 		}
 
 		serving = c.Machine(node)
@@ -34,32 +34,32 @@ func (c *Cluster) AwaitServing(ctx context.Context, not string) (*Machine, error
 	return serving, err
 }
 
-// AwaitLeader waits until the node leads the quorum.
+// AwaitLeader waits until the node is the Raft leader.
 func (c *Cluster) AwaitLeader(ctx context.Context, name string) error {
-	return c.await(ctx, name+" to lead the quorum", func(status *antlerv1.ClusterStatus) string {
+	return c.await(ctx, name+" to become the Raft leader", func(status *antlerv1.ClusterStatus) string {
 		if leader := status.GetAuthority().GetLeader(); leader != name {
-			return fmt.Sprintf("%q leads", leader)
+			return fmt.Sprintf("the leader is %q", leader)
 		}
 
 		return ""
 	})
 }
 
-// AwaitHeard waits until the others hear of the node.
+// AwaitAlive waits until the status reports the node as alive.
 func (c *Cluster) AwaitHeard(ctx context.Context, name string) error {
-	return c.await(ctx, name+" to be heard of", func(status *antlerv1.ClusterStatus) string {
+	return c.await(ctx, name+" to be reachable", func(status *antlerv1.ClusterStatus) string {
 		for _, node := range status.GetNodes() {
 			if node.GetName() == name && node.GetAlive() {
 				return ""
 			}
 		}
 
-		return "no word from it"
+		return "it is unreachable"
 	})
 }
 
-// AwaitHealthy waits until everything is as it should be: both replicas up to
-// date, every node alive, every chunkserver there.
+// AwaitHealthy waits until the status has no problem: both replicas are up to date, every node is alive, and every
+// chunkserver is connected.
 func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	return c.await(ctx, "a healthy cluster", func(status *antlerv1.ClusterStatus) string {
 		if status.GetHealth() == antlerv1.Health_HEALTH_OK {
@@ -78,27 +78,27 @@ const (
 	chunksEndangered  = "CHUNKS_ENDANGERED"
 )
 
-// AwaitSettled waits until all nodes, services and replicas are as they should
-// be. Chunks that MooseFS has yet to look after don't count.
+// AwaitSettled waits until all nodes, services and replicas are healthy. It ignores chunks that MooseFS has yet to
+// repair or re-replicate.
 func (c *Cluster) AwaitSettled(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "a cluster that has healed", chunksWithoutCopy, chunksEndangered)
+	return c.awaitAllBut(ctx, "the cluster to recover", chunksWithoutCopy, chunksEndangered)
 }
 
-// AwaitCopies waits until every chunk that was ever made has all its copies, too.
+// AwaitCopies is AwaitSettled, and also waits until every chunk that was created has all its copies.
 func (c *Cluster) AwaitCopies(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "all copies of all chunks", chunksWithoutCopy)
+	return c.awaitAllBut(ctx, "all chunks to be fully replicated", chunksWithoutCopy)
 }
 
-// AwaitMember waits until the node is healthy in the cluster's eyes, whatever is wrong with others.
+// AwaitNodeHealthy waits until the cluster reports the node as healthy, regardless of other nodes' problems.
 func (c *Cluster) AwaitMember(ctx context.Context, name string) error {
-	return c.await(ctx, name+" to take part again", func(status *antlerv1.ClusterStatus) string {
+	return c.await(ctx, name+" to become healthy", func(status *antlerv1.ClusterStatus) string {
 		return health.NodeProblem(status, name)
 	})
 }
 
-// AwaitUpgradable waits until the node would be upgraded if it were asked to.
+// AwaitUpgradable waits until the node would accept an upgrade.
 func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
-	return c.await(ctx, name+" to be one that may restart", func(status *antlerv1.ClusterStatus) string {
+	return c.await(ctx, name+" to be allowed to restart", func(status *antlerv1.ClusterStatus) string {
 		return health.RestartBlocker(status, name)
 	})
 }
@@ -112,7 +112,7 @@ func (c *Cluster) awaitAllBut(ctx context.Context, what string, ignored ...strin
 		}
 
 		if status.GetServing().GetNode() == "" {
-			return "nobody serves"
+			return "no active master"
 		}
 
 		return ""
@@ -128,22 +128,21 @@ func problems(status *antlerv1.ClusterStatus) string {
 	return text
 }
 
-// pollInterval: each question takes an emulated node's time from what is waited for.
+// pollInterval is long because each status call takes processor time from the emulated node that is being waited for.
 const pollInterval = time.Second
 
-// Late reports whether clients were told nothing for longer than a slow machine explains, where so
-// much is promised.
+// GapTooLong reports whether a gap in client service exceeds the promised time by more than a slow host explains.
 func Late(gap, promised time.Duration) bool { return gap > max(4*promised, time.Minute) }
 
-// sayEvery is how often a wait that goes on says what for.
+// logInterval is how often a long wait logs what it is waiting for.
 const sayEvery = 20 * time.Second
 
-// await asks whichever node answers until unmet returns "".
+// await polls the status until unmet returns "".
 func (c *Cluster) await(ctx context.Context, what string, unmet func(*antlerv1.ClusterStatus) string) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 
-	last, said := "no node answered", time.Now()
+	last, said := "no node responded", time.Now()
 
 	for {
 		status, err := c.Status(ctx)

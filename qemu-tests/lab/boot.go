@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// Booted is a cluster that serves, with a volume for workloads.
+// Booted is a serving cluster with a volume for workloads.
 type Booted struct {
 	*Cluster
 
-	// Volume is where the machines see the volume's data.
+	// Volume is the path of the volume's data on the machines.
 	Volume string
-	// ToServing is how long it took from power to a serving master.
+	// ToServing is the time from the creation of the cluster to a serving master.
 	ToServing time.Duration
 }
 
-// volumeSize of the workloads' volume.
+// volumeSize is the quota of the workloads' volume.
 const volumeSize = 2 << 30
 
-// Boot makes a cluster from blank disks and waits until all of it is healthy. The
-// cluster is also returned with an error, for its consoles; the caller closes it.
+// Boot creates a cluster on blank disks and waits until it is healthy. If the boot fails, Boot returns the cluster as
+// well as the error, so that the caller can print its consoles. The caller closes it.
 func Boot(ctx context.Context, options Options) (*Booted, error) {
 	c, err := New(ctx, options)
 	if err != nil {
@@ -30,8 +30,7 @@ func Boot(ctx context.Context, options Options) (*Booted, error) {
 	return c.Boot(ctx)
 }
 
-// Boot is the second half of it, of a cluster whose disks are made and may be more than
-// blank.
+// Boot powers on a cluster from New, whose disks may have been changed since, and waits until it is healthy.
 func (c *Cluster) Boot(ctx context.Context) (*Booted, error) {
 	begin, booted := c.start, &Booted{Cluster: c}
 
@@ -46,7 +45,7 @@ func (c *Cluster) Boot(ctx context.Context) (*Booted, error) {
 	}
 
 	booted.ToServing = time.Since(begin)
-	c.Say("%s serves", serving.Name)
+	c.Say("%s is active", serving.Name)
 
 	if err = c.AwaitHealthy(ctx); err != nil {
 		return booted, err

@@ -15,33 +15,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cachedDisk is a disk with a cache of its own, as real ones have: what it was told to write it may have forgotten
-// after a power cut, unless it was told to flush. Of each 4 KiB that were not, chance decides. QEMU's own disks keep
-// all that they were told, flushed or not.
+// cachedDisk is a disk with a volatile write cache, like a real one: a power cut may lose any write that was not
+// flushed. The loss is random for each block of 4 KiB. QEMU's own disks keep every write, flushed or not.
 //
-// QEMU reaches it as a network block device (NBD, https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md),
-// of which this is the older and simpler kind.
+// QEMU connects to it as a network block device (NBD,
+// https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), with the simpler oldstyle negotiation.
 type cachedDisk struct {
 	file     *os.File
 	size     int64
 	listener net.Listener
 	chance   *rand.Rand
-	// flushTime is what a flush takes, in ns.
+	// flushTime is the duration of a flush, in nanoseconds.
 	flushTime *atomic.Int64
 
 	mu sync.Mutex
-	// cache has the blocks that were written and not flushed, by their number.
+	// cache holds the unflushed blocks, by block number.
 	cache map[int64][]byte
 }
 
-// cacheBlock is what a disk writes whole or not at all, in bytes.
+// cacheBlock is the size in bytes of the disk's atomic writes.
 const cacheBlock = 4096
 
-// SlowFlushes has the machine's disks that have a cache take so long for each flush, and for each request that goes
-// through it, as cards do at times. What comes after that waits for it.
+// SlowFlushes sets the duration of each flush and each write-through request on the machine's cached disks, to emulate
+// a slow SD card. Later requests queue behind them.
 func (m *Machine) SlowFlushes(each time.Duration) { m.flushTime.Store(int64(each)) }
 
-// openCached serves the disk in a file at a unix socket.
+// openCached serves the disk image at path on a Unix socket.
 func openCached(path, socket string, chance *rand.Rand, flushTime *atomic.Int64) (*cachedDisk, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -65,7 +64,7 @@ func openCached(path, socket string, chance *rand.Rand, flushTime *atomic.Int64)
 	return nil, errors.Join(fmt.Errorf("serve the disk %s: %w", path, err), file.Close())
 }
 
-// accept QEMU, which connects a second time for a snapshot.
+// accept serves every connection, because QEMU connects a second time for a snapshot.
 func (d *cachedDisk) accept() {
 	for {
 		conn, err := d.listener.Accept()
@@ -81,7 +80,7 @@ func (d *cachedDisk) accept() {
 	}
 }
 
-// cut is the end of its power: what is in the cache is written down, or isn't.
+// powerCut writes back a random half of the cached blocks, drops the others, and closes the disk.
 func (d *cachedDisk) cut() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,17 +96,17 @@ func (d *cachedDisk) cut() error {
 	return errors.Join(err, d.flush(), d.file.Close())
 }
 
-// What is said before the first request: NBDMAGIC, the magic of this kind, the size, what it can do, and room.
+// The greeting consists of NBDMAGIC, the oldstyle magic, the size, the flags and reserved bytes.
 const (
 	nbdGreeting = "NBDMAGIC\x00\x00\x42\x02\x81\x86\x12\x53"
 	nbdRoom     = 124
-	// It has flags, and can flush, write through its cache, discard and write zeros.
+	// NBD_FLAG_HAS_FLAGS, SEND_FLUSH, SEND_FUA, SEND_TRIM and SEND_WRITE_ZEROES.
 	nbdFlags = 1 | 1<<2 | 1<<3 | 1<<5 | 1<<6
 
 	nbdRequestMagic, nbdReplyMagic = 0x25609513, 0x67446698
 )
 
-// Requests, and the flag of one that is to write through the cache.
+// Request types, and the flag of a write-through (FUA) request.
 const (
 	nbdRead = iota
 	nbdWrite
@@ -120,7 +119,7 @@ const (
 	nbdThrough = 1
 )
 
-// nbdRequest is one as it is on the wire.
+// nbdRequest is a request header in its wire format.
 type nbdRequest struct {
 	Magic       uint32
 	Flags, Type uint16
@@ -181,7 +180,7 @@ func (d *cachedDisk) serve(conn net.Conn) error {
 	return err
 }
 
-// do what is asked, with the data to be written, or to be filled.
+// handle executes a request. data is the payload of a write, or the buffer of a read.
 func (d *cachedDisk) do(request nbdRequest, data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -217,8 +216,8 @@ func (d *cachedDisk) read(data []byte, at int64) error {
 	return err
 }
 
-// each calls back with every block that the range touches, where in the block it begins, and which part of the
-// range that is.
+// forEachBlock calls block for every block that the range touches, with the offset in that block and the corresponding
+// part of the range.
 func (*cachedDisk) each(at, length int64, block func(number, in, from, to int64)) {
 	for from := int64(0); from < length; {
 		in := (at + from) % cacheBlock
@@ -250,7 +249,7 @@ func (d *cachedDisk) write(data []byte, at int64) error {
 	return failed
 }
 
-// through writes the blocks of the range down.
+// flushRange writes back the cached blocks of the range.
 func (d *cachedDisk) through(at, length int64) error {
 	var failed error
 
@@ -266,7 +265,7 @@ func (d *cachedDisk) through(at, length int64) error {
 	return failed
 }
 
-// flush writes all down.
+// flush writes back all cached blocks.
 func (d *cachedDisk) flush() error {
 	for number, block := range d.cache {
 		_, err := d.file.WriteAt(block, number*cacheBlock)
@@ -280,7 +279,7 @@ func (d *cachedDisk) flush() error {
 	return nil
 }
 
-// zero has the range read as zeros from now on, through the cache.
+// zero zeroes the range durably, bypassing the cache.
 func (d *cachedDisk) zero(at, length int64) error {
 	err := d.through(at, length)
 	if err != nil {

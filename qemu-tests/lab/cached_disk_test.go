@@ -14,9 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// After a power cut a disk has all that it was told to flush or to write through its cache, and of the rest what
-// chance has left: each block whole, or as it was before.
-func TestCachedDiskForgetsOnlyWhatWasNotFlushed(t *testing.T) {
+// A power cut keeps all flushed and write-through data. Each other block is either written completely or unchanged.
+func TestCachedDiskLosesOnlyUnflushedWrites(t *testing.T) {
 	const blocks = 64
 
 	path, socket := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "socket")
@@ -45,12 +44,13 @@ func TestCachedDiskForgetsOnlyWhatWasNotFlushed(t *testing.T) {
 
 		_, err = io.ReadFull(conn, reply)
 		require.NoError(t, err)
-		require.Zero(t, binary.BigEndian.Uint32(reply[4:]), "an error")
+		require.Zero(t, binary.BigEndian.Uint32(reply[4:]), "NBD error code")
 
 		return string(reply[16:])
 	}
 
-	// The first half is flushed, then half of the second written through, and the rest only written.
+	// The first half is flushed. In the second half, every other block is written through, and the rest stay in the
+	// cache.
 	for n := range int64(blocks) {
 		flags := uint16(0)
 

@@ -19,56 +19,55 @@ import (
 	"antler/api/constants"
 )
 
-// Options of a cluster.
+// Options configure a cluster.
 type Options struct {
-	// Dir is where everything of the cluster lies; what is there is replaced.
+	// Dir holds all files of the cluster. New deletes its previous contents.
 	Dir string
-	// Image to boot, Agent the guest's client program.
+	// Image is the image to boot. Agent is the path of the guest's client program.
 	Image Image
 	Agent string
-	// Nodes is the number of machines, 1 or 3; 3 if it is 0.
+	// Nodes is the number of machines, 1 or 3. The default is 3.
 	Nodes int
-	// Antlerctl is the program that writes the image to the machines' disks; if it
-	// is empty they are copied, which is quicker.
+	// Antlerctl is the binary that flashes the image to the machines' disks. If it is empty, the image is copied,
+	// which is faster.
 	Antlerctl string
 	// ConfigGenerator is the antlerctl binary that generates the first configuration, such as an older version. If it is
 	// empty, the lab generates the configuration in process.
 	ConfigGenerator string
-	// Loader is the boot loader that starts what it finds on the machines' disks
-	// (Loader); if it is empty QEMU starts the image's kernel itself, which is quicker.
+	// Loader is the boot loader that boots from the machines' disks, usually the constant Loader. If it is empty, QEMU
+	// loads the image's kernel directly, which is faster.
 	Loader string
-	// Programs are carried into the machines beside the agent, to ProgramDir.
+	// Programs are made available in the machines next to the agent, in ProgramDir.
 	Programs []string
-	// Durability of the cluster's metadata; the default if it is empty.
+	// Durability is the cluster's metadata durability. Empty selects the product's default.
 	Durability config.Durability
-	// Backup of the cluster's metadata; off if it is empty.
+	// Backup schedules metadata backups. The zero value disables them.
 	Backup config.Backup
-	// Kubernetes is the cluster's setting; off if it is empty.
+	// Kubernetes is the cluster's Kubernetes setting. The zero value disables it.
 	Kubernetes config.Kubernetes
 	// ReachHost lets the machines connect to this host's loopback addresses, at
 	// controlplane.Gateway.
 	ReachHost bool
-	// OnePort is for one machine: it has a single network card, as a board does, and its
-	// configuration doesn't name it. The Switch can't cut it.
+	// OnePort gives a single machine only one network interface, as on a board, and leaves it out of the
+	// configuration. The Switch cannot cut it.
 	OnePort bool
-	// Forwards are TCP ports of the machines that lead in from this host: see
-	// Machine.Forwarded.
+	// Forwards are guest TCP ports that are forwarded from this host: see Machine.Forwarded.
 	Forwards []int
-	// MemoryMiB of each machine; 0 is 1536, and 2048 with Talos.
+	// MemoryMiB is the memory of each machine. The default is 1536, or 2048 with Talos.
 	MemoryMiB int
-	// ReplicaSize of the disks for the metadata in bytes; 0 is ReplicaSize.
+	// ReplicaSize is the size of each replica disk in bytes. The default is the constant ReplicaSize.
 	ReplicaSize int64
-	// Caches gives the disks of replicas caches that a power cut empties: see cachedDisk. CACHES=1 in
-	// the environment does so everywhere.
+	// Caches gives the replica disks a volatile write cache: see cachedDisk. CACHES=1 in the environment enables it
+	// for every cluster.
 	Caches bool
-	// Seed of the workloads, of the switch's losses and of what is left of caches.
+	// Seed determines the workloads, the switch's packet loss, and which cached blocks survive a power cut.
 	Seed uint64
-	// Progress is told what happens.
+	// Progress receives the progress log.
 	Progress io.Writer
 }
 
-// Cluster is three machines: n1 and n2 with replicas, n3 the witness; all store
-// chunks and mount. Or it is n1 alone.
+// Cluster is three machines: n1 and n2 hold the replicas, and n3 is the witness. All of them store chunks and mount
+// MooseFS. A cluster of one machine is n1 alone.
 type Cluster struct {
 	Options
 
@@ -76,23 +75,23 @@ type Cluster struct {
 	Switch   *Switch
 	// Admin is a client configuration that reaches the nodes from this host.
 	Admin *config.Client
-	// file is what the machines' configuration was last made from.
+	// file is the cluster file from which the machines' configuration was last generated.
 	file *gen.ClusterFile
 
 	start time.Time
-	// reformed is when the cluster's life began anew, and its epochs: see Reform.
+	// reinstalled is when the cluster was last reinstalled, which restarts its epochs: see Reinstall.
 	reformed time.Time
-	// cuts are the lab's own events, by machine.
+	// labEvents are the lab's own events, by machine.
 	cuts map[string][]Event
 }
 
-// Floating is the address of the cluster's master.
+// FloatingAddress is the floating IPv4 address of the cluster's master.
 const Floating = "10.77.0.10"
 
 // MountPath is the node-wide mount on every machine.
 const MountPath = constants.MountPath
 
-// New makes the machines and their blank disks, and doesn't start them.
+// New creates the machines and their disks. It does not start them.
 func New(ctx context.Context, options Options) (*Cluster, error) {
 	c := &Cluster{Options: options, Switch: NewSwitch(options.Seed), start: time.Now(), cuts: map[string][]Event{}}
 
@@ -107,7 +106,7 @@ func New(ctx context.Context, options Options) (*Cluster, error) {
 		return nil, err
 	}
 
-	// The path goes into socket names, which must be short, and into QEMU.
+	// The path is passed to QEMU, and is part of socket names, whose length is limited.
 	c.Dir, err = filepath.Abs(options.Dir)
 	if err != nil {
 		return nil, err
@@ -125,7 +124,7 @@ func New(ctx context.Context, options Options) (*Cluster, error) {
 
 	output, err := exec.CommandContext(ctx, "mksquashfs", arguments...).CombinedOutput()
 	if err != nil {
-		return nil, fmt.Errorf("make the disk with the agent: %w: %s", err, output)
+		return nil, fmt.Errorf("create the agent's disk: %w: %s", err, output)
 	}
 
 	for i := range c.Nodes {
@@ -182,7 +181,7 @@ func (c *Cluster) addMachine(index int, tools string) error {
 	return c.Switch.Plug(m.Name, filepath.Join(m.Dir, "network.sock"))
 }
 
-// freePort asks the kernel for a port nobody uses.
+// freePort returns a TCP port on the loopback address that is not in use.
 func freePort() (int, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -193,7 +192,7 @@ func freePort() (int, error) {
 	return listener.Addr().(*net.TCPAddr).Port, nil
 }
 
-// Say prints progress with the time since the cluster was made.
+// Logf prints a progress line, prefixed with the time since the cluster was created.
 func (c *Cluster) Say(format string, args ...any) {
 	fmt.Fprintf(c.Progress, "%7.1f s  %s\n", time.Since(c.start).Seconds(), fmt.Sprintf(format, args...))
 }
@@ -222,7 +221,7 @@ func (c *Cluster) Others(m *Machine) []string {
 	return names
 }
 
-// Close ends every machine.
+// Close powers off every machine and closes the switch.
 func (c *Cluster) Close() {
 	for _, m := range c.Machines {
 		m.PowerCut()
@@ -231,7 +230,7 @@ func (c *Cluster) Close() {
 	c.Switch.Close()
 }
 
-// PowerCut pulls the plug of a machine, and notes it among its events.
+// PowerCut cuts the machine's power, records that as an event, and returns the time of the cut.
 func (c *Cluster) PowerCut(m *Machine) time.Time {
 	at := m.PowerCut()
 	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: at, Node: m.Name, Kind: powerCutKind, Message: "power cut"})
@@ -240,7 +239,7 @@ func (c *Cluster) PowerCut(m *Machine) time.Time {
 	return at
 }
 
-// PowerOn starts a machine and makes its agent ready.
+// PowerOn starts the machines, waits until antlerd runs on each, and mounts the agent.
 func (c *Cluster) PowerOn(ctx context.Context, machines ...*Machine) error {
 	marks := map[string]int{}
 
@@ -254,13 +253,13 @@ func (c *Cluster) PowerOn(ctx context.Context, machines ...*Machine) error {
 	}
 
 	for _, m := range machines {
-		// The first event comes from an antlerd that runs: by then the shell does.
+		// The first event shows that antlerd runs, and the console shell starts before it.
 		_, err := m.console.Wait(ctx, marks[m.Name], func(line string) bool { return strings.Contains(line, eventPrefix) })
 		if err != nil {
 			return fmt.Errorf("wait for antlerd on %s: %w\n%s", m.Name, err, tail(m))
 		}
 
-		// Talos has no shell to type at.
+		// Talos has no console shell.
 		if !c.Image.talos {
 			err = m.ReadyAgent(ctx)
 		}
@@ -269,18 +268,17 @@ func (c *Cluster) PowerOn(ctx context.Context, machines ...*Machine) error {
 			return fmt.Errorf("%w\n%s", err, tail(m))
 		}
 
-		c.Say("%s: antlerd runs", m.Name)
+		c.Say("%s: antlerd is running", m.Name)
 	}
 
 	return nil
 }
 
-// ReadyAgent puts the agent in place, if it isn't there: a machine that has reset
-// itself has it no more.
+// MountAgent mounts the disk with the agent, unless it is already mounted. A reboot unmounts it.
 func (m *Machine) ReadyAgent(ctx context.Context) error {
 	_, err := m.console.Run(ctx, "[ -x "+Agent+" ] || { mkdir -p "+ProgramDir+" && mount -t squashfs -o ro /dev/disk/by-id/virtio-lab "+ProgramDir+"; }")
 	if err != nil {
-		return fmt.Errorf("make the agent ready on %s: %w", m.Name, err)
+		return fmt.Errorf("mount the agent on %s: %w", m.Name, err)
 	}
 
 	return nil
@@ -296,7 +294,7 @@ func tail(m *Machine) string {
 	return b.String()
 }
 
-// Tails returns the last lines of every console.
+// ConsoleTails returns the last lines of every console.
 func (c *Cluster) Tails() string {
 	var b strings.Builder
 
@@ -307,7 +305,7 @@ func (c *Cluster) Tails() string {
 	return b.String()
 }
 
-// Marks remembers where each console is now.
+// Marks returns the current position of each console, by machine name.
 func (c *Cluster) Marks() map[string]int {
 	marks := map[string]int{}
 	for _, m := range c.Machines {
@@ -317,7 +315,7 @@ func (c *Cluster) Marks() map[string]int {
 	return marks
 }
 
-// EventsSince returns the events of all nodes since the marks, and the lab's.
+// EventsSince returns the events of all nodes after the marks, and the lab's own events from since on.
 func (c *Cluster) EventsSince(marks map[string]int, since time.Time) []Event {
 	var events []Event
 
@@ -335,16 +333,14 @@ func (c *Cluster) EventsSince(marks map[string]int, since time.Time) []Event {
 	return events
 }
 
-// TwoMasters returns what speaks against "never two masters at a time", over
-// the whole life of the cluster.
+// MasterOverlaps returns the violations of "never two masters at a time" in the cluster's lifetime.
 func (c *Cluster) TwoMasters() []string {
 	_, intervals := c.servingIntervals()
 
 	return Overlaps(intervals)
 }
 
-// LastServed is the last interval in which the machine's master could accept writes; false if it never
-// could.
+// LastServed returns the last interval in which the machine's master could accept writes, and false if there is none.
 func (c *Cluster) LastServed(m *Machine) (Serving, bool) {
 	intervals := ServingIntervals(c.eventsOf(m))
 	if len(intervals) == 0 {
@@ -354,8 +350,8 @@ func (c *Cluster) LastServed(m *Machine) (Serving, bool) {
 	return intervals[len(intervals)-1], true
 }
 
-// TwoOwners returns what speaks against one mount and one owner of the floating address at a
-// time, over the whole life of the cluster.
+// OwnerOverlaps returns the cases in the cluster's lifetime in which two nodes had the metadata mounted, or held the
+// floating address, at the same time.
 func (c *Cluster) TwoOwners() []string {
 	var events [][]Event
 	for _, m := range c.Machines {
@@ -365,8 +361,8 @@ func (c *Cluster) TwoOwners() []string {
 	return Owners(events...)
 }
 
-// KernelFaults returns where a kernel died, or nearly, over the whole life of the
-// cluster. A machine that reboots by itself then looks healthy again a minute later.
+// KernelFaults returns the console lines of all kernel panics, oopses and warnings in the cluster's lifetime. Without
+// this check they would go unnoticed: a machine that reboots looks healthy again a minute later.
 func (c *Cluster) KernelFaults() []string {
 	var out []string
 
@@ -381,8 +377,7 @@ func (c *Cluster) KernelFaults() []string {
 	return out
 }
 
-// LateStops returns masters that outlived their epoch, over the whole life of the
-// cluster.
+// LateStops returns the masters in the cluster's lifetime that outlived their epoch.
 func (c *Cluster) LateStops() []string { return LateStops(c.servingIntervals()) }
 
 func (c *Cluster) servingIntervals() (all []Event, intervals []Serving) {
@@ -395,7 +390,7 @@ func (c *Cluster) servingIntervals() (all []Event, intervals []Serving) {
 	return all, intervals
 }
 
-// eventsOf a machine in the cluster's life, the lab's among them, in order.
+// eventsOf returns a machine's events since the last reinstall, including the lab's own, in order.
 func (c *Cluster) eventsOf(m *Machine) []Event {
 	events := slices.Concat(undelayed(m.console.Events(0)), m.console.resets(0, m.Name), c.cuts[m.Name])
 	sortEvents(events)

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Hurry is the command that has DRBD compare the replicas at 8 MiB/s, not within ten minutes. It lasts until they are
-// connected anew.
+// FastVerifyCommand makes DRBD run the online verify at 8 MiB/s, instead of spreading it over ten minutes. The setting
+// lasts until the replicas reconnect.
 const Hurry = "drbdsetup disk-options 0 --resync-rate=8M"
 
-// AwaitCompared waits until the replicas, as they are connected now, were found to be the same, which may have been
-// before this. It hurries DRBD on the machine that serves.
+// AwaitVerified waits until an online verify on the replicas' current connection has found them equal, which may
+// already have happened. It speeds up the verify on the active machine.
 func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
 	for !c.compared() {
-		// While DRBD is busy it takes no options; the next try comes soon.
+		// A busy DRBD rejects new options; the next iteration retries.
 		_, _ = serving.Console().Run(ctx, Hurry)
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait until the replicas were compared: %w", ctx.Err())
+			return fmt.Errorf("wait for the online verify of the replicas: %w", ctx.Err())
 		case <-time.After(time.Second):
 		}
 	}
@@ -27,7 +27,7 @@ func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
 	return nil
 }
 
-// compared reports whether they were, on the connection that there is.
+// verified reports whether an online verify has succeeded on the current connection.
 func (c *Cluster) compared() bool {
 	events := c.EventsSince(nil, time.Time{})
 	sortEvents(events)

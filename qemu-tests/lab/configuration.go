@@ -14,7 +14,7 @@ import (
 	"antler/api/config/gen"
 )
 
-// flash makes the configuration as `antlerctl gen config` does, and the disks.
+// flash generates the configuration as `antlerctl gen config` does, and creates the disks.
 func (c *Cluster) flash(ctx context.Context) error {
 	err := c.generateConfig(ctx)
 	if err != nil {
@@ -110,12 +110,12 @@ func (c *Cluster) configure(file *gen.ClusterFile, secrets *gen.Secrets) (*gen.F
 	return files, err
 }
 
-// ConfigFile is the path of a node's configuration, or of admin's.
+// ConfigFile returns the path of a node's configuration, or of the client configuration for the name "admin".
 func (c *Cluster) ConfigFile(name string) string {
 	return filepath.Join(c.Dir, "config", name+".yaml")
 }
 
-// replicaDevice is what udev calls Machine.replicaDisk.
+// replicaDevice returns the udev path of Machine.replicaDisk.
 func replicaDevice(options Options) string {
 	switch {
 	case options.Image.talos:
@@ -148,7 +148,7 @@ func clusterFile(options Options) *gen.ClusterFile {
 			Chunks:  []config.ChunkStore{{Device: "/dev/disk/by-id/virtio-chunks"}},
 		}
 
-		// On Talos both are Talos's.
+		// On Talos, the console and the network belong to Talos.
 		if !options.Image.talos {
 			node.Debug = config.Debug{ConsoleShell: true}
 			node.Network = config.Network{MAC: mac(i), Addresses: []netip.Prefix{

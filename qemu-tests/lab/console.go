@@ -12,20 +12,19 @@ import (
 	"time"
 )
 
-// Console is a machine's serial console: what it printed since it was made,
-// across power cuts, and a root shell to type at.
+// Console is a machine's serial console. It keeps all output across power cuts, and runs commands in the root shell.
 type Console struct {
 	mu      sync.Mutex
 	changed chan struct{}
 	lines   []ConsoleLine
 	partial string
 	conn    net.Conn
-	// read is closed when all that conn had to say was read.
+	// read is closed when conn has been read to its end.
 	read   chan struct{}
 	serial int
 }
 
-// ConsoleLine is a line with the host's time at which it was complete.
+// ConsoleLine is a line of output, with the host's time at which it was complete.
 type ConsoleLine struct {
 	At   time.Time
 	Text string
@@ -56,8 +55,7 @@ func (c *Console) attach(conn net.Conn) {
 	}()
 }
 
-// drain returns when the last words of a machine that has ended were read: after that
-// nothing is taken for those of its next boot.
+// drain waits until all output of an exited machine has been read, so that none of it is attributed to the next boot.
 func (c *Console) drain() {
 	c.mu.Lock()
 	read := c.read
@@ -82,12 +80,12 @@ func (c *Console) add(text string) {
 	c.changed = make(chan struct{})
 }
 
-// kernelFault reports whether the kernel says on the line that it found itself broken.
+// kernelFault reports whether the line is the kernel's report of a panic, an oops, a bug or a warning.
 func kernelFault(line string) bool {
 	return kernelFaults.MatchString(line)
 }
 
-// From 7 on a warning begins with the file that it is of.
+// From Linux 7 on, a warning starts with its source file instead of the CPU.
 var kernelFaults = regexp.MustCompile(`Internal error: Oops|Kernel panic - |kernel BUG at |WARNING: (CPU:|\S+:\d+ at )|BUG: (KASAN|kernel NULL pointer|unable to handle|scheduling while atomic)`)
 
 // Lines returns everything printed from line number from on.
@@ -105,7 +103,7 @@ func (c *Console) Tail(n int) []ConsoleLine {
 	return lines[max(0, len(lines)-n):]
 }
 
-// Len is the number of lines so far: a place to wait from.
+// Len returns the number of lines so far, which is a position to wait from.
 func (c *Console) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,7 +135,7 @@ func (c *Console) Wait(ctx context.Context, from int, match func(string) bool) (
 	}
 }
 
-// key types one, without an end of line.
+// key types one character without a newline.
 func (c *Console) key(key rune) error {
 	c.mu.Lock()
 	conn := c.conn
@@ -148,11 +146,11 @@ func (c *Console) key(key rune) error {
 	return err
 }
 
-// CommandBegins is in the line that Run has printed right before a command.
+// CommandBeginMarker is part of the line that Run makes the shell print just before a command.
 const CommandBegins = "lab-begin-"
 
-// Run types a command at the root shell, waits for its end and returns what
-// was printed meanwhile and the exit status as an error.
+// Run runs a command in the root shell and returns everything that the console printed meanwhile. A nonzero exit
+// status is an error.
 func (c *Console) Run(ctx context.Context, command string) (string, error) {
 	c.mu.Lock()
 	c.serial++
@@ -160,14 +158,13 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 	c.mu.Unlock()
 
 	if conn == nil {
-		return "", errors.New("the machine was never on")
+		return "", errors.New("the machine has never been powered on")
 	}
 
 	marks := newMarks(serial)
 
-	// The shell must join the marks, so that the echo isn't taken for them. The second
-	// line is typed when the terminal echoes no more: its echo would stand anywhere in
-	// the output.
+	// The markers are typed in two pieces that the shell joins, so that the terminal's echo does not match them. The
+	// second line is typed only after echo is off, because its echo could appear anywhere in the output.
 	_, err := fmt.Fprintf(conn, "stty -echo; for i in 1 2 3; do echo lab-''begin-%d.; done; %s\n", serial, command)
 	if err == nil {
 		_, err = c.Wait(ctx, from, marks.begin.MatchString)
@@ -183,7 +180,7 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 
 	last, err := c.Wait(ctx, from, marks.end.MatchString)
 	if err != nil {
-		return "", fmt.Errorf("console: %q did not end: %w", command, err)
+		return "", fmt.Errorf("console: %q did not finish: %w", command, err)
 	}
 
 	output := marks.between(c.Lines(from))
@@ -195,9 +192,9 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 	return output, nil
 }
 
-// marks stand around what a command prints. The kernel prints whenever it likes, also in
-// the middle of a mark: it says something when antlerd is killed, whose watchdog nobody
-// closed. So each stands there three times, and one that is whole is enough.
+// markers delimit the output of a command. The kernel may print in the middle of a marker: for example, it warns of
+// the unclosed watchdog when antlerd is killed. Each marker is therefore printed three times, and one intact copy is
+// enough.
 type marks struct{ begin, end *regexp.Regexp }
 
 func newMarks(serial int) marks {
@@ -207,7 +204,7 @@ func newMarks(serial int) marks {
 	}
 }
 
-// between returns what was printed between the marks.
+// between returns the output between the markers.
 func (m marks) between(lines []ConsoleLine) string {
 	var b strings.Builder
 
@@ -244,7 +241,7 @@ func dialUntil(path string, deadline time.Time, gone <-chan struct{}) (net.Conn,
 
 		select {
 		case <-gone:
-			return nil, fmt.Errorf("QEMU ended: %w", os.ErrProcessDone)
+			return nil, fmt.Errorf("QEMU exited: %w", os.ErrProcessDone)
 		case <-ticker.C:
 		}
 	}

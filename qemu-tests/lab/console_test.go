@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatIsBetweenTheMarks(t *testing.T) {
+func TestOutputBetweenMarkers(t *testing.T) {
 	for name, seen := range map[string][]string{
-		"in order":                          {"stty -echo; echo lab-''begin-2; pidof x", "lab-begin-2.", "lab-begin-2.", "answer: 7", "# lab-end-2 0.", "lab-end-2 0."},
-		"the prompt stands before the mark": {"# lab-begin-2.", "answer: 7", "# lab-end-2 0."},
-		"something before the marks":        {"answer: 6", "# lab-begin-2.", "answer: 7", "# lab-end-2 0."},
-		"another command's":                 {"lab-begin-21.", "answer: 6", "lab-end-21 0.", "lab-begin-2.", "answer: 7", "lab-end-2 0."},
+		"in order":                   {"stty -echo; echo lab-''begin-2; pidof x", "lab-begin-2.", "lab-begin-2.", "answer: 7", "# lab-end-2 0.", "lab-end-2 0."},
+		"prompt before the marker":   {"# lab-begin-2.", "answer: 7", "# lab-end-2 0."},
+		"output before the markers":  {"answer: 6", "# lab-begin-2.", "answer: 7", "# lab-end-2 0."},
+		"markers of another command": {"lab-begin-21.", "answer: 6", "lab-end-21 0.", "lab-begin-2.", "answer: 7", "lab-end-2 0."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var lines []ConsoleLine
@@ -28,17 +28,17 @@ func TestWhatIsBetweenTheMarks(t *testing.T) {
 	}
 }
 
-// The kernel says this at the moment in which antlerd is killed.
-func TestACommandEndsThoughTheKernelPrintsInItsMarks(t *testing.T) {
+// The kernel prints the watchdog warning at the moment when antlerd is killed.
+func TestRunToleratesKernelOutputInMarkers(t *testing.T) {
 	const watchdog = "[   79.082108] watchdog: watchdog0: watchdog did not stop!\n"
 
 	for name, seen := range map[string]struct {
 		begin, end string
 		fails      bool
 	}{
-		"behind a mark":   {"lab-begin-1" + watchdog + ".\nlab-begin-1.\n", "lab-end-1 0" + watchdog + ".\nlab-end-1 0.\n", false},
-		"within a mark":   {"lab-be" + watchdog + "gin-1.\nlab-begin-1.\n", "lab-end" + watchdog + "-1 0.\nlab-end-1 0.\n", false},
-		"within a status": {"lab-begin-1.\n", "lab-end-1 1" + watchdog + "27.\nlab-end-1 127.\n", true},
+		"at the end of a marker": {"lab-begin-1" + watchdog + ".\nlab-begin-1.\n", "lab-end-1 0" + watchdog + ".\nlab-end-1 0.\n", false},
+		"inside a marker":        {"lab-be" + watchdog + "gin-1.\nlab-begin-1.\n", "lab-end" + watchdog + "-1 0.\nlab-end-1 0.\n", false},
+		"inside the exit status": {"lab-begin-1.\n", "lab-end-1 1" + watchdog + "27.\nlab-end-1 127.\n", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			host, guest := net.Pipe()
@@ -82,7 +82,7 @@ func TestKernelFault(t *testing.T) {
 	}
 }
 
-func TestLastWordsAreReadBeforeTheNextBoot(t *testing.T) {
+func TestDrainReadsRemainingOutput(t *testing.T) {
 	host, guest := net.Pipe()
 	c := newConsole()
 	c.attach(host)

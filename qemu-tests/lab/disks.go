@@ -15,39 +15,39 @@ import (
 // disk is one drive of a machine.
 type disk struct {
 	file, serial, cache string
-	// name is the serial number that the machine sees, if it is another.
+	// name is the serial number that the guest sees, if it differs from serial.
 	name     string
 	readOnly bool
-	// on is the device that it is, virtio if it is empty.
+	// device is the QEMU device type. The default is virtio.
 	on string
-	// cached: it has a cache that a power cut empties.
+	// cached gives the disk a volatile write cache.
 	cached bool
 }
 
-// Devices that a disk can be. On virtio it can't write through its cache. QEMU's NVMe says that it can, and doesn't, which
-// is all the same where a power cut leaves the cache as it is.
+// QEMU device types of disks. virtio does not support FUA (write-through) requests. QEMU's NVMe advertises FUA but
+// ignores it, which does not matter unless a power cut loses the cache.
 const (
 	virtio = "virtio-blk-pci"
 	nvme   = "nvme"
 	scsi   = "scsi-hd,bus=scsi.0,dpofua=on"
 )
 
-// Sizes of a machine. Two of three guests are mostly idle, so one virtual
-// processor each is quicker on two real ones than two.
+// Sizes of a machine. Each has one virtual processor: two of three guests are mostly idle, so that is faster on a host
+// with two processors than two each.
 const (
 	memoryMiB = 1536
 	// The image's state partition grows to the disk on the first boot.
 	systemSize = 3 << 30
-	// ReplicaSize is that of the disks for replicas, in bytes: the least that is accepted, since all of
-	// them is compared each time that they were connected, and a switchover waits for that.
+	// ReplicaSize is the default size of a replica disk in bytes. It is the minimum that Antler accepts, because every
+	// reconnect triggers an online verify of the whole disk, and a switchover waits for that.
 	ReplicaSize = config.MinReplicaSize
 	chunks      = 4 << 30
-	// bootOffset is where the image's FAT partition begins, see image/disk.go.
+	// bootOffset is the start of the image's FAT partition: see image/disk.go.
 	bootOffset = 1 << 20
 )
 
-// flash makes the machine's disks: the image with its configuration, and blank
-// ones. With antlerctl the image is written as a person does it.
+// flash creates the machine's disks: the system disk with the image and the configuration, and blank data disks. If
+// antlerctl is set, it writes the image with `antlerctl flash`, as an operator does.
 func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withReplica bool) error {
 	system := m.system()
 	commands := [][]string{
@@ -76,9 +76,9 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 		}
 	}
 
-	// Unsafe means that a flush isn't passed on to the host's disk. A power cut
-	// here takes the guest's memory and leaves what reached the virtual disk,
-	// flushed or not: so a flush would show nothing, and cost the host's time. See Options.Caches.
+	// With cache=unsafe, QEMU does not pass flushes on to the host's disk. A power cut in the lab loses the guest's
+	// memory and keeps every write that reached the virtual disk, flushed or not, so a flush would prove nothing and
+	// only cost time. See Options.Caches.
 	m.disks = []disk{
 		{file: system, serial: "system", cache: "unsafe"},
 		{file: filepath.Join(m.Dir, "chunks.img"), serial: "chunks", cache: "unsafe"},
@@ -93,7 +93,7 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 	for name, size := range sizes {
 		err := blank(filepath.Join(m.Dir, name), size)
 		if err != nil {
-			return fmt.Errorf("make disk of %s: %w", m.Name, err)
+			return fmt.Errorf("create a disk of %s: %w", m.Name, err)
 		}
 	}
 

@@ -13,7 +13,7 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// Event is what antlerd prints of an event on the console.
+// Event is an event as antlerd prints it on the console.
 type Event struct {
 	Time    time.Time `json:"time"`
 	Node    string    `json:"node"`
@@ -21,13 +21,13 @@ type Event struct {
 	Epoch   uint64    `json:"epoch"`
 	Message string    `json:"message"`
 
-	// lag is the host's time of the line less the guest's time of the event.
+	// lag is the host's time of the console line minus the guest's time of the event.
 	lag time.Duration
 }
 
 const eventPrefix = "antler-event: "
 
-// ParseEvent finds an event in a line of the console.
+// ParseEvent parses the event in a console line, and reports whether there is one.
 func ParseEvent(line string) (Event, bool) {
 	_, text, found := strings.Cut(line, eventPrefix)
 	if !found {
@@ -41,8 +41,8 @@ func ParseEvent(line string) (Event, bool) {
 	return event, err == nil
 }
 
-// Events returns the events on the machine's console from line from on, in the
-// host's time: that of the line, since guests' clocks differ.
+// Events returns the events on the console from line number from on. Each carries the host's time of its line, because
+// the guests' clocks differ.
 func (c *Console) Events(from int) []Event {
 	var events []Event
 
@@ -57,7 +57,7 @@ func (c *Console) Events(from int) []Event {
 	return events
 }
 
-// AwaitEvent waits until the machine tells of it, from line from of its console on.
+// AwaitEvent waits until the machine's console shows an event of the kind, from line number from on.
 func AwaitEvent(ctx context.Context, m *Machine, from int, kind string) error {
 	_, err := m.console.Wait(ctx, from, func(line string) bool {
 		event, ok := ParseEvent(line)
@@ -65,22 +65,20 @@ func AwaitEvent(ctx context.Context, m *Machine, from int, kind string) error {
 		return ok && event.Kind == kind
 	})
 	if err != nil {
-		return fmt.Errorf("wait for %s of %s: %w", kind, m.Name, err)
+		return fmt.Errorf("wait for event %s on %s: %w", kind, m.Name, err)
 	}
 
 	return nil
 }
 
-// stamped is a line of the kernel's, or of a service on its console: seconds since the
-// start.
+// uptimeStamp matches the seconds since boot in a console line of the kernel or of a service.
 var stamped = regexp.MustCompile(`\[ *(\d+\.\d+)\] `)
 
-// consoleLag is by how much a busy host may be late in reading a line.
+// consoleLag is how late a busy host may read a console line.
 const consoleLag = 10 * time.Second
 
-// resets are the moments at which the machine has started anew, with or without a word:
-// the stamps of its kernel begin again. antlerd's own event, node.fence, may not get out
-// before it, and a watchdog says nothing.
+// resets returns an event for each reboot of the machine, detected by the uptime stamps starting over. The reboot may
+// be silent: antlerd's node.fence event may not reach the console in time, and a watchdog reset prints nothing.
 func (c *Console) resets(from int, node string) []Event {
 	var (
 		events []Event
@@ -88,7 +86,7 @@ func (c *Console) resets(from int, node string) []Event {
 		lastAt time.Time
 	)
 
-	// What came last before the mark may be all that there was since the last start.
+	// Start at the last stamped line before the mark, which may be the only one of the previous boot.
 	lines, begin := c.Lines(0), from
 	for begin > 0 && (begin == from || !stamped.MatchString(lines[begin].Text)) {
 		begin--
@@ -105,10 +103,11 @@ func (c *Console) resets(from int, node string) []Event {
 			continue
 		}
 
-		// Lines change places: the journal's may come seconds after their stamps. Such a one tells of a start long before the last line.
+		// Lines can be reordered: the journal's may arrive seconds after their stamps. Such a line implies a boot long
+		// before the previous line, and is not a reset.
 		started := line.At.Add(-stamp)
 		if begin+i >= from && stamp+time.Second < last && started.After(lastAt.Add(-consoleLag)) {
-			events = append(events, Event{Time: started, Node: node, Kind: resetKind, Message: "the machine starts anew"})
+			events = append(events, Event{Time: started, Node: node, Kind: resetKind, Message: "the machine rebooted"})
 		}
 
 		last, lastAt = stamp, line.At
@@ -117,26 +116,26 @@ func (c *Console) resets(from int, node string) []Event {
 	return events
 }
 
-// Serving is an interval in which a node's master could accept writes.
+// Interval is a period in which a node's master could accept writes, or in which the node held another exclusive
+// resource.
 type Serving struct {
 	Node     string
 	Epoch    uint64
 	From, To time.Time
 }
 
-// ServingIntervals finds in the events of one node, in order, when its master
-// could accept writes: from its start until it was stopped or killed, or its
-// replica lost the primary role, or the machine lost its power, or nobody is there any
-// more who could tell (a zero To means that it still serves).
+// ServingIntervals returns the intervals in which a node's master could accept writes, given that node's events in
+// order. An interval lasts from the master's start until it is stopped or killed, its replica is demoted, or one of
+// nodeLost occurs. A zero To means that the master still serves.
 func ServingIntervals(events []Event) []Serving {
-	// The kernel may write into one of the first two on the console.
+	// Either of two events starts an interval, because kernel output may corrupt one of them on the console.
 	return intervals(events, []string{"metadata.master-started", "metadata.master-answering"}, "metadata.master-stopped", "metadata.master-killed", "replication.demoted")
 }
 
-// gone are the ends of whatever a node has.
+// nodeLost are the event kinds that end every interval of a node.
 var gone = []string{"node.fence", powerCutKind, resetKind, silentKind}
 
-// intervals between the first event of kinds that begin one and any of those that end it.
+// intervals returns the periods from an event with a kind in begins to the next with a kind in ends or nodeLost.
 func intervals(events []Event, begins []string, ends ...string) []Serving {
 	var (
 		found []Serving
@@ -161,17 +160,17 @@ func intervals(events []Event, begins []string, ends ...string) []Serving {
 	return found
 }
 
-// The lab's own events.
+// Kinds of the lab's own events.
 const (
 	powerCutKind = "lab.power-cut"
 	resetKind    = "lab.reset"
 	silentKind   = "lab.antlerd-stopped"
-	// unmindedKind: see Unminded.
+	// antlerdStoppedKind is recorded by MarkAntlerdStopped, suspendedKind by MarkSuspended.
 	unmindedKind = "lab.antlerd-stands-still"
 )
 
-// Overlaps returns what is wrong with the intervals of all nodes: two of
-// different nodes at the same time, or an epoch served by two.
+// Overlaps returns the safety violations in the serving intervals of all nodes: two nodes at the same time, or two
+// nodes in the same epoch.
 func Overlaps(intervals []Serving) []string {
 	var problems []string
 
@@ -197,8 +196,9 @@ func Overlaps(intervals []Serving) []string {
 	return problems
 }
 
-// only are what one node at a time may have besides a master, with the events that begin and
-// end it. An antlerd that was started removes an address that it finds, or says that it has it.
+// exclusiveResources are the resources besides the master that only one node may hold at a time, with the event kinds
+// that acquire and release each. A restarted antlerd either removes a floating address that it finds, or emits
+// address.added again.
 var only = []struct {
 	what, begins string
 	ends         []string
@@ -207,8 +207,8 @@ var only = []struct {
 	{"had the floating address", "address.added", []string{"address.removed", "node.started"}},
 }
 
-// Owners returns where two nodes had what only one may have; events are those of one node
-// each, in order.
+// OwnerOverlaps returns the cases in which two nodes held one of exclusiveResources at the same time. Each argument is
+// the events of one node, in order.
 func Owners(events ...[]Event) []string {
 	var problems []string
 
@@ -230,14 +230,13 @@ func Owners(events ...[]Event) []string {
 	return problems
 }
 
-// LateStops returns the masters that still ran when another node was granted the
-// next epoch. The table of times promises that there are none as long as antlerd
-// runs; writes are safe all the same, since DRBD freezes them.
+// LateStops returns the masters that were still running when another node was granted a later epoch. The timing table
+// guarantees that there are none while antlerd runs. Writes are safe even if there are, because DRBD suspends them.
 func LateStops(events []Event, intervals []Serving) []string {
 	grants := map[uint64]Event{}
 
 	for _, event := range events {
-		// A node tells again of a grant when it is started.
+		// Use the first event: a node emits the grant again after a restart.
 		if first, known := grants[event.Epoch]; event.Kind == "authority.granted" && (!known || event.Time.Before(first.Time)) {
 			grants[event.Epoch] = event
 		}
@@ -274,12 +273,12 @@ func sortEvents(events []Event) {
 	sort.SliceStable(events, func(i, j int) bool { return events[i].Time.Before(events[j].Time) })
 }
 
-// masterDied are the events of a master that ended without a hand-over. A node
-// whose master wouldn't die in time resets itself, and tells of nothing more.
+// masterExitKinds are the event kinds that mark the exit of a master. They include a reset, because a node that cannot
+// kill its master in time self-fences and emits no further event.
 var masterDied = []string{"metadata.master-killed", "metadata.master-stopped", resetKind}
 
-// MasterDeaths returns when masters died since the marks, for whatever reason: a
-// machine that gets too little time loses its lease without a fault of ours.
+// MasterExits returns the times at which a master exited since the marks, for any reason: a machine that is starved of
+// processor time loses its lease without an injected fault.
 func (c *Cluster) MasterDeaths(marks map[string]int) []history.Window {
 	var deaths []history.Window
 

@@ -29,7 +29,7 @@ func TestLateStops(t *testing.T) {
 	for name, test := range map[string]struct {
 		stopped int64
 		late    int
-	}{"in time": {9, 0}, "late": {12, 1}, "later than the second telling": {31, 1}} {
+	}{"in time": {9, 0}, "late": {12, 1}, "after the repeated grant event": {31, 1}} {
 		t.Run(name, func(t *testing.T) {
 			n1 := []Event{at(1, "n1", "authority.granted", 1), at(2, "n1", "metadata.master-started", 1), at(test.stopped, "n1", "metadata.master-killed", 1)}
 			intervals := append(ServingIntervals(n1), ServingIntervals(n2)...)
@@ -53,12 +53,12 @@ func TestServingIntervalsAndOverlaps(t *testing.T) {
 		n2       []Event
 		problems int
 	}{
-		"one after the other":    {n2: []Event{at(11, "n2", "metadata.master-started", 2)}},
-		"at the same time":       {n2: []Event{at(9, "n2", "metadata.master-started", 2)}, problems: 1},
-		"in the same epoch":      {n2: []Event{at(11, "n2", "metadata.master-started", 1)}, problems: 2},
-		"between two of n1's":    {n2: []Event{at(2, "n2", "metadata.master-started", 2), at(3, "n2", "metadata.master-stopped", 2)}},
-		"all the time, demoted":  {n2: []Event{at(0, "n2", "metadata.master-started", 0), at(1, "n2", "replication.demoted", 0)}},
-		"all the time, never on": {n2: []Event{at(0, "n2", "metadata.master-started", 0)}, problems: 2},
+		"sequential":                   {n2: []Event{at(11, "n2", "metadata.master-started", 2)}},
+		"concurrent":                   {n2: []Event{at(9, "n2", "metadata.master-started", 2)}, problems: 1},
+		"in the same epoch":            {n2: []Event{at(11, "n2", "metadata.master-started", 1)}, problems: 2},
+		"between two intervals of n1":  {n2: []Event{at(2, "n2", "metadata.master-started", 2), at(3, "n2", "metadata.master-stopped", 2)}},
+		"earlier master was demoted":   {n2: []Event{at(0, "n2", "metadata.master-started", 0), at(1, "n2", "replication.demoted", 0)}},
+		"earlier master never stopped": {n2: []Event{at(0, "n2", "metadata.master-started", 0)}, problems: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			intervals := append(ServingIntervals(n1), ServingIntervals(test.n2)...)
@@ -68,8 +68,8 @@ func TestServingIntervalsAndOverlaps(t *testing.T) {
 	}
 }
 
-// Two nodes must not have the address or the mount at the same time, whether a master runs or not.
-func TestOwners(t *testing.T) {
+// Two nodes must not hold the address or the mount at the same time, whether or not a master runs.
+func TestOwnerOverlaps(t *testing.T) {
 	at := func(seconds int64, node, kind string) Event {
 		return Event{Time: time.Unix(seconds, 0), Node: node, Kind: kind}
 	}
@@ -79,18 +79,18 @@ func TestOwners(t *testing.T) {
 		n2       []Event
 		problems int
 	}{
-		"one after the other":      {n2: []Event{at(13, "n2", "metadata.mounted"), at(14, "n2", "address.added")}},
-		"two mounts":               {n2: []Event{at(11, "n2", "metadata.mounted"), at(14, "n2", "address.added")}, problems: 1},
-		"both twice":               {n2: []Event{at(8, "n2", "metadata.mounted"), at(9, "n2", "address.added")}, problems: 2},
-		"one that lost its power":  {n2: []Event{at(0, "n2", "metadata.mounted"), at(0, "n2", "address.added"), at(1, "n2", powerCutKind)}},
-		"one that never gave back": {n2: []Event{at(0, "n2", "address.added")}, problems: 1},
+		"sequential":                   {n2: []Event{at(13, "n2", "metadata.mounted"), at(14, "n2", "address.added")}},
+		"two mounts":                   {n2: []Event{at(11, "n2", "metadata.mounted"), at(14, "n2", "address.added")}, problems: 1},
+		"two mounts and two addresses": {n2: []Event{at(8, "n2", "metadata.mounted"), at(9, "n2", "address.added")}, problems: 2},
+		"earlier owner lost power":     {n2: []Event{at(0, "n2", "metadata.mounted"), at(0, "n2", "address.added"), at(1, "n2", powerCutKind)}},
+		"earlier owner never released": {n2: []Event{at(0, "n2", "address.added")}, problems: 1},
 	} {
 		t.Run(name, func(t *testing.T) { require.Len(t, Owners(n1, test.n2), test.problems) })
 	}
 }
 
-// A machine that resets itself, or that its watchdog does, has no time left to tell of it.
-func TestAResetEndsServing(t *testing.T) {
+// A machine that self-fences, or is reset by its watchdog, has no time to emit an event.
+func TestResetEndsServingInterval(t *testing.T) {
 	c := newConsole()
 	c.add("[  161.5] antlerd[184]: antler-event: {\"node\":\"n1\",\"kind\":\"metadata.master-started\",\"epoch\":7}\n" +
 		"[  192.549571] one\n[  192.549570] the other\nlab-begin-9\nx y # [    0.5] Booting Linux\n[    0.6] more\n")
@@ -103,8 +103,8 @@ func TestAResetEndsServing(t *testing.T) {
 	require.Equal(t, events[1].Time, intervals[0].To)
 }
 
-// A reset that wasn't one would excuse errors of clients, and hide a second master.
-func TestALineThatComesLateIsNoReset(t *testing.T) {
+// A false reset would excuse client errors and hide a second master.
+func TestDelayedLineIsNotReset(t *testing.T) {
 	line := func(seconds int64, text string) ConsoleLine {
 		return ConsoleLine{At: time.Unix(seconds, 0), Text: text}
 	}
@@ -113,7 +113,7 @@ func TestALineThatComesLateIsNoReset(t *testing.T) {
 	c.lines = []ConsoleLine{line(1270, "[  270.070951] drbd meta: error receiving Data"), line(1270, "[  269.051447] antlerd[188]: lost the peer")}
 	require.Empty(t, c.resets(0, "n2"))
 
-	// A kernel that is told to be quiet says nothing of its start.
+	// A kernel booted with "quiet" prints nothing at the start of its boot.
 	c.lines = append(c.lines, line(1335, "[   60.0] antlerd[144]: the first word"))
 
 	resets := c.resets(0, "n2")

@@ -12,13 +12,13 @@ import (
 	"antler/api/constants"
 )
 
-// evidence of a machine: what it has printed, and what its clients were told.
+// artifacts are the files kept of each machine after a failure: its console output and its clients' records.
 var evidence = []string{"console.log", "records.jsonl"}
 
-// lastWords is how long a machine may take to tell its logs.
+// logsTimeout is how long a machine may take to print its logs.
 const lastWords = 20 * time.Second
 
-// Logs is what the services have logged last on the machines that are on: it is gone with them.
+// Logs returns the last log lines of the services on all powered-on machines. The logs do not survive a power cut.
 func (c *Cluster) Logs(ctx context.Context) string {
 	var b strings.Builder
 
@@ -28,11 +28,11 @@ func (c *Cluster) Logs(ctx context.Context) string {
 		}
 
 		ctx, cancel := context.WithTimeout(ctx, lastWords)
-		said, err := m.console.Run(ctx, "tail -n 30 "+constants.RunDir+"/log/*.log")
-		fmt.Fprintf(&b, "--- logs of %s\n%s\n", m.Name, said)
+		output, err := m.console.Run(ctx, "tail -n 30 "+constants.RunDir+"/log/*.log")
+		fmt.Fprintf(&b, "--- logs of %s\n%s\n", m.Name, output)
 
 		if err != nil {
-			fmt.Fprintln(&b, "not all:", err)
+			fmt.Fprintln(&b, "incomplete:", err)
 		}
 
 		cancel()
@@ -41,18 +41,18 @@ func (c *Cluster) Logs(ctx context.Context) string {
 	return b.String()
 }
 
-// KeepEvidence copies it of all machines into dir: the next cluster takes their place.
+// SaveArtifacts copies the artifacts of all machines into dir, before the next cluster overwrites them.
 func (c *Cluster) KeepEvidence(dir string) error {
 	err := os.MkdirAll(dir, 0o755)
 	if err != nil {
-		return fmt.Errorf("keep the evidence: %w", err)
+		return fmt.Errorf("save artifacts: %w", err)
 	}
 
 	for _, m := range c.Machines {
 		for _, name := range evidence {
 			err = copyFile(filepath.Join(m.Dir, name), filepath.Join(dir, m.Name+"-"+name))
 			if err != nil {
-				return fmt.Errorf("keep the evidence: %w", err)
+				return fmt.Errorf("save artifacts: %w", err)
 			}
 		}
 	}

@@ -14,29 +14,28 @@ import (
 	"antler/api/config/gen"
 )
 
-// Replace puts a new machine in the place of one that is off: the same name and
-// configuration, all disks blank but for the image.
+// ReplaceMachine replaces a powered-off machine with a new one. It has the same name and configuration, a freshly
+// flashed system disk and blank data disks.
 func (c *Cluster) Replace(ctx context.Context, m *Machine) error {
 	i := slices.Index(c.Machines, m)
-	c.Say("%s: a new machine with blank disks is put in its place", m.Name)
+	c.Say("%s: replaced by a new machine with blank disks", m.Name)
 
 	return m.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, i < 2)
 }
 
-// ReplaceDisk puts a blank disk in the place of the one with the serial, in a
-// machine that is off.
+// ReplaceDisk replaces the disk with the serial in a powered-off machine with a blank one.
 func (c *Cluster) ReplaceDisk(m *Machine, serial string, size int64) error {
 	if !slices.ContainsFunc(m.disks, func(d disk) bool { return d.serial == serial }) {
-		return fmt.Errorf("replace a disk of %s: it has none called %s", m.Name, serial)
+		return fmt.Errorf("replace a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
-	c.Say("%s: a blank disk is put in the place of %s", m.Name, serial)
+	c.Say("%s: disk %s replaced by a blank one", m.Name, serial)
 
 	return blank(filepath.Join(m.Dir, serial+".img"), size)
 }
 
-// NewReplicaDisk puts another disk in the place of the machine's replica, which is off: a blank one, and as each disk
-// has its own serial number the configuration has to name it.
+// NewReplicaDisk replaces the replica disk of a powered-off machine with a blank one that has a new serial number, as
+// a real disk would. It regenerates the configuration, which must name the new device.
 func (c *Cluster) NewReplicaDisk(m *Machine, serial string) error {
 	err := c.ReplaceDisk(m, "replica", m.replica)
 	if err != nil {
@@ -51,20 +50,20 @@ func (c *Cluster) NewReplicaDisk(m *Machine, serial string) error {
 	return c.configureAnew(c.file)
 }
 
-// Swap puts another disk, the image file at path, in the place of the one with the
-// serial, in a machine that is off; path holds the old one afterwards.
+// SwapDisk exchanges the disk with the serial in a powered-off machine for the image file at path. Afterwards path
+// holds the old disk.
 func (c *Cluster) Swap(m *Machine, serial, path string) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
-		return fmt.Errorf("swap a disk of %s: it has none called %s", m.Name, serial)
+		return fmt.Errorf("swap a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
-	c.Say("%s: %s is swapped for another disk", m.Name, serial)
+	c.Say("%s: disk %s swapped for another one", m.Name, serial)
 
 	return unix.Renameat2(unix.AT_FDCWD, path, unix.AT_FDCWD, m.disks[i].file, unix.RENAME_EXCHANGE)
 }
 
-// configureAnew is configure for a cluster that has its secrets.
+// reconfigure regenerates the configuration with the cluster's existing secrets.
 func (c *Cluster) configureAnew(file *gen.ClusterFile) error {
 	secrets, err := gen.LoadSecrets(filepath.Join(c.Dir, "config", gen.SecretsFile))
 	if err != nil {
@@ -76,10 +75,10 @@ func (c *Cluster) configureAnew(file *gen.ClusterFile) error {
 	return err
 }
 
-// Reform writes all machines, which are off, anew: a cluster of the same identity
-// that waits for a restore. Of the old one only the disks with chunks are left.
+// Reinstall reflashes all machines, which must be powered off, as a cluster with the same identity that waits for a
+// restore. Only the chunk disks of the old cluster are kept.
 func (c *Cluster) Reform(ctx context.Context) error {
-	c.Say("all machines are written anew, but for their disks with chunks")
+	c.Say("reinstalling all machines, and keeping their chunk disks")
 
 	c.reformed = time.Now()
 

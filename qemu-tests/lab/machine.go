@@ -21,19 +21,18 @@ import (
 	"antler/api/constants"
 )
 
-// Machine is a virtual machine: a QEMU process and what survives it.
+// Machine is a virtual machine: a QEMU process and the state that outlives it.
 type Machine struct {
 	Name string
 	// Dir holds its disks, sockets and console log.
 	Dir string
-	// APIPort on 127.0.0.1 is forwarded to the guest's API, by a network of its
-	// own that the Switch can't cut.
+	// APIPort on 127.0.0.1 is forwarded to the guest's API over the access network, which the Switch cannot cut.
 	APIPort int
-	// TalosPort is forwarded to Talos's API in the same way; 0 where there is none.
+	// TalosPort is forwarded to the Talos API in the same way. It is 0 without Talos.
 	TalosPort int
-	// Forwarded are the ports on 127.0.0.1 that lead to Options.Forwards, in the same way.
+	// Forwarded maps each guest port in Options.Forwards to the port on 127.0.0.1 that is forwarded to it.
 	Forwarded map[int]int
-	// NoClock: its board has no clock that goes on without power. Each start is in the past.
+	// NoClock emulates a board without a battery-backed clock: every boot starts at a date in the past.
 	NoClock bool
 
 	image     Image
@@ -46,9 +45,9 @@ type Machine struct {
 	memory    int
 	replica   int64
 
-	// caches: those of replicas have one, and chance decides what is left of it.
+	// caches gives the replica disk a volatile write cache; random decides which cached blocks survive a power cut.
 	caches bool
-	// flushTime is what they take for each flush, in ns: see SlowFlushes.
+	// flushTime is the duration of each flush of a cached disk, in nanoseconds: see SlowFlushes.
 	flushTime atomic.Int64
 	chance    *rand.Rand
 
@@ -56,25 +55,25 @@ type Machine struct {
 	exited  chan struct{}
 	console *Console
 	records *recordPort
-	// answered is the connection over which its API last told the status, while nobody asks.
+	// statusConn is the connection of the last successful status call. It is nil while a call uses it.
 	answered atomic.Pointer[grpc.ClientConn]
 }
 
-// Loader is U-Boot for QEMU's virt, of Debian's u-boot-qemu: it reads the boot
-// partition of the first disk, as that of a board does.
+// Loader is U-Boot for QEMU's virt machine, from Debian's u-boot-qemu. Like a board's boot loader, it reads the boot
+// partition of the first disk.
 const Loader = "/usr/lib/u-boot/qemu_arm64/u-boot.bin"
 
-// Image is what `make image` built.
+// Image is the output of `make image`.
 type Image struct {
 	Disk, Kernel, Initrd string
-	// Cmdline is the kernel's.
+	// Cmdline is the kernel command line.
 	Cmdline string
-	// talos has no Disk: a machine boots from the initrd alone.
+	// talos marks a Talos image, which has no Disk: a machine boots from the initrd alone.
 	talos bool
 }
 
-// ChosenImage is the one in build that IMAGE names, "image" if it names none: what `make image` makes, or
-// `make image-pi5`, whose kernel is another one.
+// SelectedImage returns the image in the subdirectory of build that IMAGE names. The default is "image", from `make
+// image`; `make image-pi5` builds one with a different kernel.
 func ChosenImage(build string) (Image, error) {
 	return OpenImage(filepath.Join(build, cmp.Or(os.Getenv("IMAGE"), "image")))
 }
@@ -94,7 +93,7 @@ func OpenImage(dir string) (Image, error) {
 	}, nil
 }
 
-// PowerOn starts the machine with the disks as they are.
+// PowerOn starts the machine with its current disks.
 func (m *Machine) PowerOn() error {
 	for _, name := range []string{"console.sock", "records.sock", "qmp.sock"} {
 		_ = os.Remove(filepath.Join(m.Dir, name))
@@ -113,15 +112,14 @@ func (m *Machine) PowerOn() error {
 
 	cmd := exec.Command("qemu-system-aarch64", m.arguments()...)
 	cmd.Stdout, cmd.Stderr = log, log
-	// A Ctrl-C at the terminal is for the lab, which ends its machines itself.
+	// A separate process group keeps Ctrl-C from reaching QEMU: the lab stops its machines itself.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 
 	started, exited := make(chan error), make(chan struct{})
 	m.qemu, m.exited = cmd, exited
 
 	go func() {
-		// Pdeathsig counts from the end of the thread that started QEMU, which
-		// so must live as long as the lab.
+		// Pdeathsig fires when the thread that started QEMU exits, so that thread must outlive QEMU.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 
@@ -134,7 +132,7 @@ func (m *Machine) PowerOn() error {
 
 		for _, d := range caches {
 			if err = d.cut(); err != nil {
-				_, _ = fmt.Fprintln(os.Stderr, m.Name, "lost more than its cache:", err)
+				_, _ = fmt.Fprintln(os.Stderr, m.Name, "failed to write back its disk cache:", err)
 			}
 		}
 
@@ -149,7 +147,7 @@ func (m *Machine) PowerOn() error {
 	return m.connect()
 }
 
-// openCaches serves those of its disks that have one.
+// openCaches starts an NBD server for each disk that has a write cache.
 func (m *Machine) openCaches() ([]*cachedDisk, error) {
 	var open []*cachedDisk
 
@@ -169,7 +167,7 @@ func (m *Machine) openCaches() ([]*cachedDisk, error) {
 	return open, nil
 }
 
-// socket is where QEMU finds such a disk.
+// socket returns the path of a cached disk's NBD socket.
 func (m *Machine) socket(d disk) string { return filepath.Join(m.Dir, d.serial+".sock") }
 
 func (m *Machine) connect() error {
@@ -182,7 +180,7 @@ func (m *Machine) connect() error {
 
 	records, err := dialUntil(filepath.Join(m.Dir, "records.sock"), deadline, m.exited)
 	if err != nil {
-		return fmt.Errorf("connect to the records of %s: %w", m.Name, err)
+		return fmt.Errorf("connect to the record port of %s: %w", m.Name, err)
 	}
 
 	m.console.attach(console)
@@ -191,9 +189,9 @@ func (m *Machine) connect() error {
 	return nil
 }
 
-// board is the emulated one. It gives its kernel no seed for KASLR, like a board
-// whose firmware has none to give: with one the kernel isolates its page tables
-// (KPTI), and the emulator forgets its translations at each system call.
+// board is the emulated machine type. It gives the kernel no KASLR seed, like a board whose firmware provides none.
+// With a seed, the kernel enables page table isolation (KPTI), and the emulator discards its address translations at
+// every system call.
 const board = "virt,gic-version=3,dtb-randomness=off"
 
 func (m *Machine) arguments() []string {
@@ -201,13 +199,12 @@ func (m *Machine) arguments() []string {
 
 	clock := "utc"
 	if m.NoClock {
-		clock = "2025-06-01" // systemd puts that forward to the day on which it was built
+		clock = "2025-06-01" // systemd advances this to its own build date
 	}
 
 	arguments := []string{
 		"-M", board, "-cpu", "cortex-a72", "-accel", "tcg,thread=multi", "-smp", "1", "-m", strconv.Itoa(m.memory),
-		// A machine has its memory from the start: it doesn't get it page by page
-		// from a host when something is first started.
+		// Preallocate the memory, so that the first start of a program does not wait for the host to supply pages.
 		"-object", fmt.Sprintf("memory-backend-ram,id=ram,size=%dM,prealloc=on", m.memory), "-machine", "memory-backend=ram",
 		"-nodefaults", "-display", "none", "-rtc", "base=" + clock,
 	}
@@ -270,7 +267,7 @@ func KernelArguments() string {
 	return arguments
 }
 
-// Patience is how many times as long as by default nodes wait for each other.
+// TimeoutMultiplier returns the factor by which PATIENCE multiplies the nodes' timeouts.
 func Patience() int {
 	n, err := strconv.Atoi(os.Getenv("PATIENCE"))
 	if err != nil {
@@ -280,7 +277,8 @@ func Patience() int {
 	return n
 }
 
-// ports are the machine's network cards: the cluster's, and the one that is never cut.
+// networkArguments returns the QEMU arguments for two interfaces: one on the cluster network, and one on the access
+// network, which is never cut.
 func (m *Machine) ports() []string {
 	restrict := "on"
 	if m.reachHost {
@@ -301,8 +299,8 @@ func (m *Machine) ports() []string {
 	}
 }
 
-// forwards are the ports of this host that lead to an address of the machine, or to the
-// one that it gets by DHCP.
+// forwards returns QEMU's port forwarding options from this host to the guest address to, or to the guest's DHCP
+// address if to is empty.
 func (m *Machine) forwards(to string) string {
 	out := fmt.Sprintf(",hostfwd=tcp:127.0.0.1:%d-%s:%d", m.APIPort, to, constants.APIPort)
 	if m.TalosPort != 0 {
@@ -316,13 +314,13 @@ func (m *Machine) forwards(to string) string {
 	return out
 }
 
-// accessMAC is the address of the machine's interface that the Switch can't cut.
+// accessMAC returns the MAC address of the machine's interface on the access network.
 func accessMAC(index int) string { return fmt.Sprintf("52:54:00:aa:00:%02x", index) }
 
-// address of the machine in the cluster's network.
+// address returns the machine's IPv4 address on the cluster network.
 func address(index int) string { return fmt.Sprintf("10.77.0.1%d", index) }
 
-// mac is the address of the machine's cluster interface.
+// mac returns the MAC address of the machine's interface on the cluster network.
 func mac(index int) string { return fmt.Sprintf("52:54:00:77:00:%02x", index) }
 
 // On reports whether the machine has power.
@@ -339,17 +337,17 @@ func (m *Machine) On() bool {
 	}
 }
 
-// AwaitOff waits until the machine has switched itself off.
+// AwaitOff waits until the machine has powered itself off.
 func (m *Machine) AwaitOff(ctx context.Context) error {
 	select {
 	case <-m.exited:
 		return nil
 	case <-ctx.Done():
-		return errors.Join(fmt.Errorf("%s did not power off: %w: its console has what it waits for", m.Name, ctx.Err()), m.TellBlocked())
+		return errors.Join(fmt.Errorf("%s did not power off: %w: its console lists the blocked tasks", m.Name, ctx.Err()), m.TellBlocked())
 	}
 }
 
-// PowerCut pulls the plug and returns the moment at which it was pulled.
+// PowerCut kills QEMU and returns the time of the power cut.
 func (m *Machine) PowerCut() time.Time {
 	now := time.Now()
 
@@ -363,14 +361,14 @@ func (m *Machine) PowerCut() time.Time {
 	return now
 }
 
-// PID of the machine's QEMU.
+// PID returns the process ID of the machine's QEMU.
 func (m *Machine) PID() int { return m.qemu.Process.Pid }
 
-// Console of the machine.
+// Console returns the machine's serial console.
 func (m *Machine) Console() *Console { return m.console }
 
-// Pause stops the machine as a whole.
+// Pause suspends the whole machine.
 func (m *Machine) Pause() error { return m.qmp("stop", nil) }
 
-// Resume lets a paused machine go on.
+// Resume resumes a paused machine.
 func (m *Machine) Resume() error { return m.qmp("cont", nil) }

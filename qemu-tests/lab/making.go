@@ -10,9 +10,8 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// Making is a workload that needs nothing in the machines: it makes volumes through
-// the API, one after another. Each is several operations on MooseFS's metadata, and
-// the answer is the acknowledgement.
+// VolumeWorkload creates volumes through the API, one after another, so it needs no agent in the machines. Each volume
+// takes several MooseFS metadata operations, and the API's response is the acknowledgement.
 type Making struct {
 	mu           sync.Mutex
 	acknowledged []string
@@ -23,11 +22,11 @@ type Making struct {
 	done chan struct{}
 }
 
-// makeTime is what a node gets to answer: a volume takes some 3 s on three nodes of
-// Talos that share two processors, and several times that while one of them boots.
+// createTimeout bounds one call. Creating a volume takes about 3 s on three Talos nodes that share two processors, and
+// several times that while one of them boots.
 const makeTime = 20 * time.Second
 
-// StartMaking volumes whose names begin with prefix, until Stop, or ctx ends.
+// StartVolumeWorkload creates volumes whose names start with prefix, until Stop is called or ctx is done.
 func (c *Cluster) StartMaking(ctx context.Context, prefix string) *Making {
 	ctx, end := context.WithCancel(ctx)
 	m := &Making{last: time.Now(), end: end, done: make(chan struct{})}
@@ -46,7 +45,7 @@ func (c *Cluster) StartMaking(ctx context.Context, prefix string) *Making {
 	return m
 }
 
-// makeUntil asks one node after the other until one acknowledges.
+// createWithRetry tries the nodes in turn until one acknowledges the volume. It returns false if ctx is done first.
 func (c *Cluster) makeUntil(ctx context.Context, name string) bool {
 	for ctx.Err() == nil {
 		for _, via := range c.Machines {
@@ -88,7 +87,7 @@ func (m *Making) note(name string) {
 	m.last = time.Now()
 }
 
-// Count of the acknowledged volumes so far.
+// Count returns the number of acknowledged volumes so far.
 func (m *Making) Count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,12 +95,12 @@ func (m *Making) Count() int {
 	return len(m.acknowledged)
 }
 
-// AwaitMore waits until as many more were acknowledged.
+// AwaitMore waits until that many more volumes have been acknowledged.
 func (m *Making) AwaitMore(ctx context.Context, more int) error {
 	for want := m.Count() + more; m.Count() < want; {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for %d acknowledged volumes: %w: there are %d", want, ctx.Err(), m.Count())
+			return fmt.Errorf("wait for %d acknowledged volumes: %w: %d so far", want, ctx.Err(), m.Count())
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -109,8 +108,7 @@ func (m *Making) AwaitMore(ctx context.Context, more int) error {
 	return nil
 }
 
-// Stop ends the workload and returns what was acknowledged, and the longest time
-// between two acknowledgements.
+// Stop stops the workload. It returns the acknowledged volumes and the longest time between two acknowledgements.
 func (m *Making) Stop() ([]string, time.Duration) {
 	m.end()
 	<-m.done
@@ -118,7 +116,7 @@ func (m *Making) Stop() ([]string, time.Duration) {
 	return m.acknowledged, m.longest
 }
 
-// MissingVolumes are those that the cluster doesn't have.
+// MissingVolumes returns those of the volumes that the cluster does not list.
 func (c *Cluster) MissingVolumes(ctx context.Context, via *Machine, volumes []string) ([]string, error) {
 	conn, err := c.Dial(via)
 	if err != nil {
@@ -128,7 +126,7 @@ func (c *Cluster) MissingVolumes(ctx context.Context, via *Machine, volumes []st
 
 	response, err := antlerv1.NewVolumeServiceClient(conn).List(ctx, &antlerv1.VolumeServiceListRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("look for %d volumes: %w", len(volumes), err)
+		return nil, fmt.Errorf("list volumes to check %d of them: %w", len(volumes), err)
 	}
 
 	there := map[string]bool{}

@@ -11,10 +11,10 @@ import (
 	"antler/api/config/gen"
 )
 
-// Who belongs to the cluster, and what for, changes in the cluster file first. These make the
-// configuration of all machines anew from it; each has its own once it was given it.
+// A change of membership or roles starts in the cluster file. The methods in this file edit it and regenerate the
+// configuration of all machines. The test must then apply each machine's new configuration.
 
-// Witnesses makes the named machines, which only vote.
+// AddWitnesses creates the named machines as nodes that only vote.
 func (c *Cluster) Witnesses(ctx context.Context, names ...string) error {
 	options := c.Options
 	options.Nodes += len(names)
@@ -44,7 +44,7 @@ func (c *Cluster) Witnesses(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// NoVotes has witnesses be in the cluster without a vote.
+// RemoveVotes turns witnesses into non-voting members.
 func (c *Cluster) NoVotes(witnesses ...*Machine) error {
 	for _, m := range witnesses {
 		node := c.node(m)
@@ -54,8 +54,8 @@ func (c *Cluster) NoVotes(witnesses ...*Machine) error {
 	return c.configureAnew(c.file)
 }
 
-// MoveReplica has a witness, which is off, hold the replica of another machine, which is the
-// witness then. A blank disk is plugged in for it.
+// MoveReplica swaps the roles of a metadata node and a powered-off witness, and attaches a blank replica disk to the
+// former witness.
 func (c *Cluster) MoveReplica(from, to *Machine) error {
 	old, next := c.node(from), c.node(to)
 
@@ -66,17 +66,17 @@ func (c *Cluster) MoveReplica(from, to *Machine) error {
 	plugged := to.replicaDisk()
 	to.disks = append(to.disks, plugged)
 
-	c.Say("%s: a blank disk is plugged in", to.Name)
+	c.Say("%s: attaching a blank disk", to.Name)
 
 	err := blank(plugged.file, to.replica)
 	if err != nil {
-		return fmt.Errorf("plug a disk into %s: %w", to.Name, err)
+		return fmt.Errorf("attach a disk to %s: %w", to.Name, err)
 	}
 
 	return c.configureAnew(c.file)
 }
 
-// Readdress has all know a machine by one of the addresses that it has.
+// SetAddress assigns the machine the addresses in has, of which known is the one that the other nodes use.
 func (c *Cluster) Readdress(m *Machine, known netip.Prefix, has ...netip.Prefix) error {
 	node := c.node(m)
 	node.Address, node.Network.Addresses = known.Addr(), has
@@ -84,14 +84,14 @@ func (c *Cluster) Readdress(m *Machine, known netip.Prefix, has ...netip.Prefix)
 	return c.configureAnew(c.file)
 }
 
-// Refloat gives the cluster another floating IPv4 address. Mixed workloads go on asking at Floating.
+// SetFloatingAddress changes the cluster's floating IPv4 address. Mixed workloads keep probing FloatingAddress.
 func (c *Cluster) Refloat(address netip.Prefix) error {
 	c.file.Floating[0] = address
 
 	return c.configureAnew(c.file)
 }
 
-// ScheduleBackups has the metadata backed up like that; the zero value: not at all.
+// ScheduleBackups sets the schedule of metadata backups. The zero value disables them.
 func (c *Cluster) ScheduleBackups(backup config.Backup) error {
 	c.file.Metadata.Backup = backup
 

@@ -42,18 +42,18 @@ func (m *Machine) qmp(command string, arguments map[string]any) error {
 	return nil
 }
 
-// request is a command as the monitor takes it.
+// request is a QMP command.
 type request struct {
 	Execute   string         `json:"execute"`
 	Arguments map[string]any `json:"arguments,omitempty"`
 }
 
-// StallDisk has the disk with the serial answer nothing, or all again. It still takes one
-// request: the limit is a byte a second, and what that one had counts for the next.
+// StallDisk stalls or unstalls all I/O of the disk with the serial. The stall is a limit of one byte per second, so
+// one more request completes, and its size delays the next.
 func (m *Machine) StallDisk(serial string, stall bool) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
-		return fmt.Errorf("stall a disk of %s: it has none called %s", m.Name, serial)
+		return fmt.Errorf("stall a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
 	limit := 0
@@ -61,22 +61,22 @@ func (m *Machine) StallDisk(serial string, stall bool) error {
 		limit = 1
 	}
 
-	// From QEMU's block-core.json: all of them have to be there, 0 is no limit.
+	// From QEMU's block-core.json: all limits are required, and 0 means unlimited.
 	return m.qmp("block_set_io_throttle", map[string]any{
 		"device": fmt.Sprintf("disk%d", i), "bps": limit, "bps_rd": 0, "bps_wr": 0, "iops": 0, "iops_rd": 0, "iops_wr": 0,
 	})
 }
 
-// BreakDisk has the disk with the serial answer all requests of the kind, "read" or
-// "write", with an I/O error, until the machine is started again.
+// BreakDisk makes the disk with the serial fail all "read" or all "write" requests with an I/O error, until the
+// machine's next power-on.
 func (m *Machine) BreakDisk(serial, requests string) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
-		return fmt.Errorf("break a disk of %s: it has none called %s", m.Name, serial)
+		return fmt.Errorf("break a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
-	// From QEMU's block-core.json: a node that fails is put between the disk's format and
-	// its file.
+	// From QEMU's block-core.json: insert a blkdebug node, which injects the errors, between the disk's format node
+	// and its file node.
 	err := m.qmp("blockdev-add", map[string]any{
 		"driver": "blkdebug", "node-name": serial + "-broken", "image": fileNode(serial),
 		"inject-error": []map[string]any{{"event": requests + "_aio", "iotype": requests, "errno": int(unix.EIO)}},
@@ -90,8 +90,8 @@ func (m *Machine) BreakDisk(serial, requests string) error {
 	}}})
 }
 
-// LieAboutFlushes has the disk with the serial forget with the next power cut all that it
-// is told to write from now on: it goes to a file that the machine isn't started with.
+// LieAboutFlushes makes the disk with the serial lose all writes from now on at the next power cut, flushed or not.
+// They go to an overlay file that the next boot does not use.
 func (m *Machine) LieAboutFlushes(serial string) error {
 	lost := filepath.Join(m.Dir, serial+".lost")
 
@@ -105,8 +105,8 @@ func (m *Machine) LieAboutFlushes(serial string) error {
 	})
 }
 
-// TellBlocked has the kernel print on the console what every task that can't be interrupted
-// waits for, also where no shell runs: sysrq keys after a break, of which 8 has it print all.
+// DumpBlockedTasks makes the kernel print the stacks of all uninterruptible tasks on the console. It needs no shell,
+// because it sends SysRq keys after a serial break: 8 raises the log level, and w dumps the tasks.
 func (m *Machine) TellBlocked() error {
 	for _, key := range "8w" {
 		err := m.qmp("chardev-send-break", map[string]any{"id": "console"})
@@ -119,18 +119,18 @@ func (m *Machine) TellBlocked() error {
 			return fmt.Errorf("sysrq on %s: %w", m.Name, err)
 		}
 
-		// For what it prints.
+		// Give the kernel time to print.
 		time.Sleep(time.Second)
 	}
 
 	return nil
 }
 
-// formatNode and fileNode are what QEMU calls the two layers of a disk.
+// formatNode and fileNode return QEMU's node names for the two layers of a disk.
 func formatNode(serial string) string { return serial + "-disk" }
 func fileNode(serial string) string   { return serial + "-file" }
 
-// answer skips the events that come between a command and its answer.
+// readResponse reads the response to a command, and skips the asynchronous events before it.
 func answer(decoder *json.Decoder) error {
 	for {
 		var message struct {

@@ -17,22 +17,22 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// recordPort is the virtio-serial port over which the agent in a guest tells
-// what its clients were told. All that came is kept, and on disk as well.
+// recordPort is the virtio-serial port over which a guest's agent reports its operations and their results. It keeps
+// all messages in memory and in a file.
 type recordPort struct {
 	file *os.File
 
 	mu       sync.Mutex
 	changed  chan struct{}
 	messages []history.Message
-	// begun is when the host heard of each operation.
+	// begun is when the host received the start of each operation, by ID.
 	begun map[int]int64
 }
 
 func newRecordPort(path string) (*recordPort, error) {
 	file, err := os.Create(path)
 	if err != nil {
-		return nil, fmt.Errorf("keep the record: %w", err)
+		return nil, fmt.Errorf("create the record file: %w", err)
 	}
 
 	return &recordPort{file: file, changed: make(chan struct{}), begun: map[int]int64{}}, nil
@@ -46,7 +46,7 @@ func (p *recordPort) attach(conn net.Conn) {
 		for lines.Scan() {
 			var message history.Message
 
-			// A guest that loses its power in mid-line leaves half of one.
+			// A power cut of the guest can leave a partial line.
 			if json.Unmarshal(lines.Bytes(), &message) == nil {
 				p.add(message)
 			}
@@ -69,8 +69,8 @@ func (p *recordPort) add(message history.Message) {
 	p.changed = make(chan struct{})
 }
 
-// stamp the operation with the host's time: guests' clocks stand still while their
-// machine does, and some are set. The lock is held.
+// stamp sets the operation's times from the host's clock, because a guest's clock stops while its machine is paused,
+// and some faults step it. The caller holds the lock.
 func (p *recordPort) stamp(op *history.Op, now time.Time) {
 	if !op.Done {
 		p.begun[op.ID] = now.UnixNano()
@@ -81,8 +81,7 @@ func (p *recordPort) stamp(op *history.Op, now time.Time) {
 	op.Start = p.begun[op.ID]
 }
 
-// from returns what came after the first n messages, and a channel that is
-// closed when there is more.
+// from returns the messages after the first n, and a channel that is closed when another one arrives.
 func (p *recordPort) from(n int) ([]history.Message, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,42 +115,42 @@ func (p *recordPort) wait(ctx context.Context, n int, done func(history.Message)
 	}
 }
 
-// Workload is clients at work on a machine, in a directory of their own.
+// Workload is a group of workers that run on one machine, in their own directory.
 type Workload struct {
 	machine *Machine
 	dir     string
-	// first message of this workload on the machine's port, and the first that is
-	// no longer of it; 0 while it may go on.
+	// The workload's messages on the machine's port are those from index first up to, but excluding, until. until is 0
+	// while more may arrive.
 	first, until int
 }
 
-// ProgramDir is where a machine has the agent and the programs of Options.
+// ProgramDir is the directory in a guest with the agent and Options.Programs.
 const ProgramDir = "/run/lab"
 
-// Agent is the lab's client, in a guest.
+// Agent is the path of the lab's client program in a guest.
 const Agent = ProgramDir + "/agent"
 
-// Load is how hard a workload works.
+// Load sets the intensity of a workload.
 type Load struct {
-	// Workers do one operation after another, each for itself.
+	// Workers is the number of independent workers, each of which runs one operation at a time.
 	Workers int
-	// Think is the most that a worker pauses after an operation: it pauses as long as
-	// that took. With 0 the workers take all that the machines have to give, and
-	// three emulated ones have nothing left then to keep a lease of 2.8 s with.
+	// Think is the longest pause of a worker after an operation; up to that limit it pauses for as long as the
+	// operation took. With 0 the workers saturate the machines, and three emulated nodes then cannot renew a lease of
+	// 2.8 s in time.
 	Think time.Duration
 	// MinThink is the shortest pause, which limits the rate of a workload that runs for long.
 	MinThink time.Duration
-	// Mixed: they also overwrite, make larger files, set attributes, read, and use names, a
-	// file and a lock that all clients of the same file system share.
+	// Mixed adds overwrites, larger files, extended attributes and reads, and operations on names, a file and a lock
+	// that all clients of the file system share.
 	Mixed bool
 }
 
-// AtEase leaves the machines up to half of their time.
+// LightLoad returns a load under which the workers pause for up to half of the time.
 func AtEase() Load { return Load{Workers: 2, Think: time.Second} }
 
-// Work starts workers in dir of the machine.
+// StartWorkload starts workers in dir on the machine.
 func (m *Machine) Work(ctx context.Context, dir string, seed uint64, load Load) (*Workload, error) {
-	// The machine may have been restarted meanwhile.
+	// The machine may have rebooted.
 	err := m.ReadyAgent(ctx)
 	if err != nil {
 		return nil, err
@@ -172,14 +171,13 @@ func (m *Machine) Work(ctx context.Context, dir string, seed uint64, load Load) 
 	return w, nil
 }
 
-// Follow is Work for workers that somebody else starts on the machine, with
-// "agent work": their files will be in dir. Stop is not for them.
+// FollowWorkload records a workload that the caller starts on the machine with "agent work", and whose files are in
+// dir. Stop does not work for it.
 func (m *Machine) Follow(dir string) *Workload {
 	return &Workload{machine: m, dir: dir, first: m.records.count()}
 }
 
-// Ops returns the record so far, in the host's time: each operation once, with
-// its answer if there was one.
+// Ops returns the operations so far, timed by the host's clock. Each appears once, with its result if it has returned.
 func (w *Workload) Ops() []history.Op {
 	messages, _ := w.machine.records.from(w.first)
 	if w.until > 0 {
@@ -214,7 +212,7 @@ func (w *Workload) Ops() []history.Op {
 // AwaitAcknowledged waits until n operations that began after since were
 // acknowledged.
 func (w *Workload) AwaitAcknowledged(ctx context.Context, since time.Time, n int) error {
-	// The same record is looked at again whenever others have come.
+	// A set, because wait passes the same messages again whenever new ones arrive.
 	acknowledged := map[int]bool{}
 
 	_, err := w.machine.records.wait(ctx, w.first, func(m history.Message) bool {
@@ -231,7 +229,7 @@ func (w *Workload) AwaitAcknowledged(ctx context.Context, since time.Time, n int
 	return nil
 }
 
-// Stop ends the workers after their current operation.
+// Stop stops the workers after their current operation.
 func (w *Workload) Stop(ctx context.Context) error {
 	_, err := w.machine.console.Run(ctx, "kill -TERM $(cat /run/workload.pid)")
 	if err != nil {
@@ -241,21 +239,21 @@ func (w *Workload) Stop(ctx context.Context) error {
 	return w.AwaitEnd(ctx)
 }
 
-// AwaitEnd waits until the workers have ended after their current operation.
+// AwaitStopped waits until the workers have reported that they stopped.
 func (w *Workload) AwaitEnd(ctx context.Context) error {
 	_, err := w.machine.records.wait(ctx, w.first, func(m history.Message) bool { return m.End == "work" })
 	if err != nil {
-		return fmt.Errorf("wait for the workload to end: %w", err)
+		return fmt.Errorf("wait for the workload to stop: %w", err)
 	}
 
 	return nil
 }
 
-// Machine on which the workload is.
+// Machine returns the machine on which the workload runs.
 func (w *Workload) Machine() *Machine { return w.machine }
 
-// Over says that the machine went down under the workload: whatever comes from it
-// afterwards is another one's.
+// Seal ends the workload's record after it has stopped or its machine has gone down. Later messages from the machine
+// belong to another workload.
 func (w *Workload) Over() { w.until = w.machine.records.count() }
 
 // Alive reports whether the workers still run.
@@ -265,18 +263,18 @@ func (w *Workload) Alive(ctx context.Context) bool {
 	return err == nil
 }
 
-// Died reports whether the workers have ended though the machine has run on: a restart empties /run.
+// Died reports whether the workers have exited although the machine did not reboot, which would have emptied /run.
 func (w *Workload) Died(ctx context.Context) bool {
 	_, err := w.machine.console.Run(ctx, "test -e /run/workload.pid && ! kill -0 $(cat /run/workload.pid)")
 
 	return err == nil
 }
 
-// abandonTime is for typing a command, not for what it ends.
+// killTimeout bounds the kill command, not the exit of the workers.
 const abandonTime = 10 * time.Second
 
-// Abandon ends the workers wherever they are, so that a failed test leaves the
-// next one a free machine.
+// Kill kills the workers in the middle of their operations, so that a failed test leaves the machine free for the
+// next.
 func (w *Workload) Abandon() {
 	ctx, cancel := context.WithTimeout(context.Background(), abandonTime)
 	defer cancel()
@@ -284,16 +282,15 @@ func (w *Workload) Abandon() {
 	_, _ = w.machine.console.Run(ctx, "kill -KILL $(cat /run/workload.pid); true")
 }
 
-// AwaitGone waits until no worker is left: one that waits for its mount outlives even
-// SIGKILL, and the next workload needs its way to the host.
+// AwaitExit waits until the agent process is gone. A worker that is blocked on its mount survives even SIGKILL, and
+// the next workload needs the record port.
 func (w *Workload) AwaitGone(ctx context.Context) error {
 	_, err := w.machine.console.Run(ctx, "while kill -0 $(cat /run/workload.pid) 2>/dev/null; do sleep 1; done")
 
 	return err
 }
 
-// Check reads everything back on the machine on, and holds it against what was
-// acknowledged.
+// Check reads all files back on the machine on, and compares them with the acknowledged operations.
 func (w *Workload) Check(ctx context.Context, on *Machine, faults ...history.Window) (history.Result, error) {
 	err := on.writeHeads(ctx, history.Heads(w.Ops()))
 	if err != nil {
@@ -322,20 +319,20 @@ func (w *Workload) Check(ctx context.Context, on *Machine, faults ...history.Win
 
 	result := history.Check(w.Ops(), found, faults...)
 	if result.Acknowledged == 0 {
-		return result, errors.New("nothing was acknowledged: there is nothing to check")
+		return result, errors.New("no operation was acknowledged, so there is nothing to check")
 	}
 
 	return result, nil
 }
 
-// Recorded is how many messages the machine's agent has sent so far: one for each operation,
-// or each file that it reads back.
+// MessageCount returns the number of messages from the machine's agent so far. It grows with every operation and with
+// every file that is read back.
 func (m *Machine) Recorded() int { return m.records.count() }
 
-// headsFile is what the agent is asked for of single files, as PATH=N.
+// headsFile holds the PATH=N arguments of "agent walk".
 const headsFile = "/run/workload.heads"
 
-// writeHeads types as much at a time as a terminal takes in a line.
+// writeHeads writes headsFile in batches, because a terminal limits the length of a line.
 func (m *Machine) writeHeads(ctx context.Context, sizes map[string]int) error {
 	const atATime = 50
 

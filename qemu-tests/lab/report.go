@@ -17,29 +17,29 @@ import (
 // Case is a named result in a report.
 type Case struct {
 	Name string `json:"name"`
-	// Promise is what the case shows, in a sentence.
+	// Promise is the property that the case demonstrates, in one sentence.
 	Promise string `json:"promise"`
 	Passed  bool   `json:"passed"`
-	// Figures measured; times in milliseconds end in _ms.
+	// Figures are the measurements. Keys of times in milliseconds end in _ms.
 	Figures map[string]any `json:"figures,omitempty"`
-	// Failures are what was found wrong.
+	// Failures are the checks that failed.
 	Failures []string `json:"failures,omitempty"`
-	// Ended is when; those of a Partial report are not all of one run.
+	// Ended is when the case finished. The cases of a Partial report may come from several runs.
 	Ended time.Time `json:"ended"`
 }
 
-// Report is what a suite leaves in build/reports/NAME.json.
+// Report is the result of a suite, which is written to build/reports/NAME.json.
 type Report struct {
 	Name  string `json:"name"`
 	Cases []Case `json:"cases"`
-	// Partial says that only some of the suite's tests were run: the file keeps what it has
-	// of the others.
+	// Partial is set when only some of the suite's tests were run. The file then keeps its earlier results of the
+	// others.
 	Partial bool `json:"-"`
 
 	mu sync.Mutex
 }
 
-// Begin takes away what the last run has left below dir: this one may not get to its end.
+// Begin removes the previous run's report from dir, in case this run is interrupted before it writes its own.
 func (r *Report) Begin(dir string) error {
 	if r.Partial {
 		return nil
@@ -53,7 +53,7 @@ func (r *Report) Begin(dir string) error {
 	return err
 }
 
-// Add a case.
+// Add adds a case.
 func (r *Report) Add(c Case) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,7 +62,7 @@ func (r *Report) Add(c Case) {
 	r.Cases = append(r.Cases, c)
 }
 
-// Write the report into dir and print it as a table.
+// Write writes the report into dir, and prints it to w as a table.
 func (r *Report) Write(dir string, w io.Writer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,8 +108,8 @@ func (r *Report) Write(dir string, w io.Writer) error {
 	return nil
 }
 
-// others are the cases of an earlier run that this one has left out. A file that is not there
-// or not a report has none.
+// earlierCases returns the cases in the existing file that a Partial run did not repeat. A missing or invalid file has
+// none.
 func (r *Report) others(path string) []Case {
 	var last Report
 

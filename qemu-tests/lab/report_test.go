@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAPartialReportKeepsTheOthers(t *testing.T) {
+func TestPartialReportKeepsEarlierCases(t *testing.T) {
 	dir := t.TempDir()
 
 	cases := func(partial bool, names ...string) []string {
@@ -38,5 +38,5 @@ func TestAPartialReportKeepsTheOthers(t *testing.T) {
 	require.Equal(t, []string{"Flash"}, cases(true, "Flash"))
 	require.Equal(t, []string{"Flash", "Upgrade"}, cases(true, "Upgrade"))
 	require.Equal(t, []string{"Upgrade", "Flash"}, cases(true, "Flash"))
-	require.Equal(t, []string{"Boot"}, cases(false, "Boot"), "all were run, and one is all there is")
+	require.Equal(t, []string{"Boot"}, cases(false, "Boot"), "a full run replaces all earlier cases")
 }

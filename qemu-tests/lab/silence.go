@@ -2,25 +2,26 @@ package lab
 
 import "time"
 
-// What a machine has its events tell, and where they can't the suite does.
+// The lab infers from a node's events what the node holds. Where a fault keeps antlerd from emitting them, the suite
+// records the state with these methods.
 
-// Silence notes that nobody tells any more what the machine has: antlerd stands still there, and all that ends with
-// the lease has ended, or the machine itself stands still. DRBD lets it write nothing that
-// counts once another serves (docs/limits.md), and whether that holds the clients'
-// records say.
+// MarkSuspended ends all intervals of a machine that can emit no events. Either the whole machine is paused, or
+// antlerd is stopped and everything that expires with the lease has expired. Once another node serves, DRBD lets this
+// one complete no write that takes effect (docs/limits.md); the clients' records verify that.
 func (c *Cluster) Silence(m *Machine) {
-	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: time.Now(), Node: m.Name, Kind: silentKind, Message: "antlerd stands still"})
+	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: time.Now(), Node: m.Name, Kind: silentKind, Message: "antlerd is suspended"})
 }
 
-// Unminded notes that antlerd stands still on the machine from now on: nobody unmounts what is mounted there, which
-// DRBD lets write nothing that counts once another serves.
+// MarkAntlerdStopped ends the machine's mount interval, because a stopped antlerd cannot unmount the replica. Once
+// another node serves, DRBD lets that mount complete no write that takes effect.
 func (c *Cluster) Unminded(m *Machine) {
-	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: time.Now(), Node: m.Name, Kind: unmindedKind, Message: "antlerd stands still"})
+	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: time.Now(), Node: m.Name, Kind: unmindedKind, Message: "antlerd is stopped"})
 }
 
-// GoesOn notes that the machine served at the time: antlerd says so only once, and may have been silent since.
+// MarkServing records that the machine was active at that time. antlerd emits those events only once, and
+// MarkSuspended may have ended their intervals since.
 func (c *Cluster) GoesOn(m *Machine, epoch uint64, at time.Time) {
 	for _, kind := range []string{"metadata.master-answering", "metadata.mounted", "address.added"} {
-		c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: at, Node: m.Name, Kind: kind, Epoch: epoch, Message: "it goes on"})
+		c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: at, Node: m.Name, Kind: kind, Epoch: epoch, Message: "still active"})
 	}
 }

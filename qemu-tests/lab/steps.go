@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Step of a failover. It is over with the first event of one of the kinds.
+// Step is one step of a failover. It ends with the first event of one of the kinds.
 type Step struct {
 	Name  string
 	Kinds []string
-	// MayMiss says that a failover can do without; then it took no time.
+	// Optional steps may be absent from a failover, and then count as taking no time.
 	MayMiss bool
 }
 
-// StepTimes returns how long each step took, the first from zero on and each other
-// from the end of the one before. The nodes' consoles are read by turns: an event
-// that seems to be older than the one before took no time.
+// StepTimes returns the duration of each step: the first is measured from zero, and each later one from the end of the
+// previous one. The consoles are read independently, so an event may appear to precede that of the previous step; its
+// step then counts as taking no time.
 func StepTimes(zero time.Time, events []Event, steps []Step) ([]time.Duration, error) {
 	events = slices.Clone(events)
 	sortEvents(events)
@@ -35,7 +35,7 @@ func StepTimes(zero time.Time, events []Event, steps []Step) ([]time.Duration, e
 		}
 
 		if i < 0 {
-			return nil, fmt.Errorf("step %q has not ended: there is none of the events %v", step.Name, step.Kinds)
+			return nil, fmt.Errorf("step %q has not finished: none of the events %v occurred", step.Name, step.Kinds)
 		}
 
 		at := events[i].Time
@@ -49,7 +49,7 @@ func StepTimes(zero time.Time, events []Event, steps []Step) ([]time.Duration, e
 	return times, nil
 }
 
-// Median and worst of some times; zero if there are none.
+// Median returns the median and the maximum of the times, or zeros if there are none.
 func Median(times []time.Duration) (median, worst time.Duration) {
 	if len(times) == 0 {
 		return 0, 0

@@ -18,22 +18,21 @@ const maxFrame = 1 << 17
 // Link is one direction between two machines.
 type Link struct{ From, To string }
 
-// Rule is what happens to the frames of a Link.
+// Rule is the fault that is applied to the frames of a Link.
 type Rule struct {
 	// Cut drops everything.
 	Cut bool
-	// Drop is the share of frames lost, 0..1.
+	// Drop is the fraction of frames that are lost, from 0 to 1.
 	Drop float64
-	// Delay is added to each frame, and of Jitter another share to each.
+	// Each frame is delayed by Delay plus a random fraction of Jitter.
 	Delay, Jitter time.Duration
-	// Twice is the share of frames that come twice, 0..1.
+	// Duplicate is the fraction of frames that are delivered twice, from 0 to 1.
 	Twice float64
 }
 
-// Switch is the network between machines: an Ethernet switch that obeys a Rule per direction.
-// It learns who is where, or each frame between the replicas would wake every emulator.
-// Each machine's QEMU connects to its own unix socket with `-netdev stream`,
-// again after each power cut.
+// Switch is the network between the machines: an Ethernet switch that applies a Rule to each direction. It learns MAC
+// addresses, because otherwise every frame between the replicas would wake every emulator. Each machine's QEMU
+// connects to its own Unix socket with `-netdev stream`, and reconnects after each power cut.
 type Switch struct {
 	mu     sync.Mutex
 	ports  map[string]*port
@@ -42,11 +41,11 @@ type Switch struct {
 	random *rand.Rand
 }
 
-// station is a MAC address. A frame begins with that of its destination, and that of its source.
+// macAddress is an Ethernet address. A frame starts with the destination address, followed by the source address.
 type station [6]byte
 
-// queueLength is how many frames wait for a machine before more are dropped,
-// as a real switch does: a paused machine must not hold up the others.
+// queueLength is the number of frames queued for a machine before further ones are dropped, as on a real switch. A
+// paused machine must not block the others.
 const queueLength = 1024
 
 type port struct {
@@ -57,15 +56,15 @@ type port struct {
 	line *line
 }
 
-// line is a machine's connection, from when it has power until it is cut: what waits for
-// it then is lost, and not for the next.
+// connection is a machine's connection from power-on to the power cut. Frames that are still queued then are lost, and
+// not delivered to the next connection.
 type line struct {
 	conn  net.Conn
 	queue chan []byte
 	cut   chan struct{}
 }
 
-// NewSwitch returns a switch without ports; seed drives the losses.
+// NewSwitch returns a switch without ports. seed determines the random faults.
 func NewSwitch(seed uint64) *Switch {
 	return &Switch{
 		ports:  map[string]*port{},
@@ -106,7 +105,7 @@ func (s *Switch) Close() {
 	}
 }
 
-// Set puts a rule on one direction; the zero Rule heals it.
+// Set applies a rule to one direction. The zero Rule heals it.
 func (s *Switch) Set(link Link, rule Rule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +147,7 @@ func (s *Switch) serve(p *port) {
 	}
 }
 
-// pump forwards what one machine sends until its QEMU is gone.
+// pump forwards one machine's frames until its QEMU exits.
 func (s *Switch) pump(from *port, conn io.Reader) {
 	frame := make([]byte, 4+maxFrame)
 
@@ -199,8 +198,8 @@ func (s *Switch) forward(from *port, frame []byte) {
 	}
 }
 
-// learn where the frame's source is, and return where its destination is: nil for one that has sent nothing, as no group
-// does. The lock is held.
+// learn records the port of the frame's source, and returns the port of its destination. That is nil for an address
+// that has sent nothing, which includes all multicast addresses. The caller holds the lock.
 func (s *Switch) learn(from *port, frame []byte) *port {
 	const size = len(station{})
 
@@ -213,7 +212,7 @@ func (s *Switch) learn(from *port, frame []byte) *port {
 	return s.learnt[station(frame)]
 }
 
-// carry the frame, which may take time. The lock is held.
+// deliver sends the frame after the rule's delay. The caller holds the lock.
 func (s *Switch) carry(frame []byte, to *port, rule Rule) {
 	delay := rule.Delay
 	if rule.Jitter > 0 {
@@ -243,20 +242,20 @@ func (p *port) send(frame []byte) {
 	}
 }
 
-// drain writes to the machine until its line is cut.
+// drain writes queued frames to the machine until the connection is closed.
 func (l *line) drain() {
 	for {
 		select {
 		case <-l.cut:
 			return
 		case frame := <-l.queue:
-			// An error means that the machine lost its power; pump sees it as well.
+			// An error means that the machine lost power, which pump detects too.
 			_, _ = l.conn.Write(frame)
 		}
 	}
 }
 
-// attach the machine's next connection; nil for none.
+// attach replaces the machine's connection. nil disconnects it.
 func (p *port) attach(conn net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

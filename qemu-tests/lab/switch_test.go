@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// plug returns the other end of a machine's port.
+// plug adds a port and returns the machine's end of it.
 func plug(t *testing.T, s *Switch, name string) net.Conn {
 	t.Helper()
 
@@ -22,7 +22,7 @@ func plug(t *testing.T, s *Switch, name string) net.Conn {
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 
-	// A port is one's own when the switch has taken the connection.
+	// The port is usable once the switch has accepted the connection.
 	s.mu.Lock()
 	p := s.ports[name]
 	s.mu.Unlock()
@@ -59,7 +59,7 @@ func receive(t *testing.T, from net.Conn) string {
 	return string(frame)
 }
 
-// What is lost is not there before the frame that follows it.
+// The test proves that a frame was lost by receiving a later frame first.
 func TestSwitch(t *testing.T) {
 	s := NewSwitch(1)
 	defer s.Close()
@@ -94,38 +94,37 @@ func TestSwitch(t *testing.T) {
 
 	send(t, b, "late")
 	require.Equal(t, "late", receive(t, c))
-	require.Equal(t, "late", receive(t, a), "and nothing that was cut or lost")
+	require.Equal(t, "late", receive(t, a), "the cut and dropped frames do not arrive")
 	require.GreaterOrEqual(t, time.Since(sent), delay)
 }
 
-// The power of a machine is cut: what is sent to it meanwhile is lost, and its next QEMU
-// takes the port.
-func TestSwitchAfterAPowerCut(t *testing.T) {
+// Frames sent to a machine without power are lost, and its next QEMU takes over the port.
+func TestSwitchAfterPowerCut(t *testing.T) {
 	s := NewSwitch(1)
 	defer s.Close()
 
 	a, b := plug(t, s, "a"), plug(t, s, "b")
 	require.NoError(t, b.Close())
 
-	// Heard by nobody: the next is told of what comes after.
+	// b's next connection must receive only later frames.
 	c := plug(t, s, "c")
 	send(t, a, "lost")
 	require.Equal(t, "lost", receive(t, c))
-	s.HealAll() // waits until the switch has offered it to all
+	s.HealAll() // takes the lock, so the frame has been offered to all ports
 
 	again, err := net.Dial("unix", b.RemoteAddr().String())
 	require.NoError(t, err)
 
 	defer again.Close()
 
-	// It is there as soon as it is heard.
+	// The connection is attached once a frame from it has arrived.
 	send(t, again, "back")
 	require.Equal(t, "back", receive(t, a))
 	send(t, a, "welcome")
-	require.Equal(t, "welcome", receive(t, again), "and not what was sent meanwhile")
+	require.Equal(t, "welcome", receive(t, again), "the frame sent during the power cut does not arrive")
 }
 
-func TestSwitchLearnsWhoIsWhere(t *testing.T) {
+func TestSwitchLearnsAddresses(t *testing.T) {
 	s := NewSwitch(1)
 	defer s.Close()
 
@@ -134,10 +133,10 @@ func TestSwitchLearnsWhoIsWhere(t *testing.T) {
 	const aToB, bToA, bToAll = "bbbbbbaaaaaa", "aaaaaabbbbbb", "\xff\xff\xff\xff\xff\xffbbbbbb"
 
 	send(t, a, aToB)
-	require.Equal(t, aToB, receive(t, c), "b has not been heard yet")
+	require.Equal(t, aToB, receive(t, c), "the frame is flooded, because b has sent nothing yet")
 
 	send(t, b, bToA)
 	send(t, b, bToAll)
 	require.Equal(t, bToA, receive(t, a))
-	require.Equal(t, bToAll, receive(t, c), "and not what was for a")
+	require.Equal(t, bToAll, receive(t, c), "the frame for a is not flooded")
 }

@@ -22,15 +22,15 @@ import (
 	"antler/image/layout"
 )
 
-// talosPort is that of Talos's own API.
+// talosPort is the port of the Talos API.
 const talosPort = 50000
 
-// talosArguments are what Talos's image has on the kernel's command line where it
-// is configured by a partition; the dashboard wants a screen.
+// talosArguments are the kernel arguments of a Talos image that reads its configuration from a partition. The
+// dashboard is disabled because it needs a screen.
 const talosArguments = "console=ttyAMA0 talos.platform=metal talos.config=metal-iso talos.dashboard.disabled=1 " +
 	"slab_nomerge pti=on net.ifnames=0 printk.devkmsg=on panic=5"
 
-// OpenTalos returns the node that `make talos-node` made in dir.
+// OpenTalos returns the image that `make talos-node` built in dir.
 func OpenTalos(dir string) (Image, error) {
 	image := Image{
 		Kernel: filepath.Join(dir, "vmlinuz"), Initrd: filepath.Join(dir, "initramfs-antler.zst"),
@@ -47,8 +47,8 @@ func OpenTalos(dir string) (Image, error) {
 	return image, nil
 }
 
-// UpgradeTalos has the machine boot the next version of the extension from its next
-// start on: what Talos's installer does to a machine's disk.
+// UpgradeTalos makes the machine boot the next version of the extension from its next power-on. This stands in for
+// Talos's installer.
 func (m *Machine) UpgradeTalos() error {
 	next := strings.TrimSuffix(m.image.Initrd, ".zst") + "-next.zst"
 
@@ -62,27 +62,25 @@ func (m *Machine) UpgradeTalos() error {
 	return nil
 }
 
-// Sizes of a Talos machine: its root is in memory, and it wants 2 GiB for /var.
+// Sizes of a Talos machine. Its root file system is in memory, and it requires 2 GiB for /var.
 const (
 	talosMemoryMiB  = 2048
 	talosSystemSize = 6 << 30
 )
 
-// The partitions of a machine's first disk, in sectors: those that Talos's installer
-// makes, and one from which a node takes its configuration when it has none. Talos
-// makes the others itself.
+// talosPartitions are the partitions of a machine's first disk, in sectors: those that Talos's installer creates, and
+// one from which an unconfigured node reads its configuration. Talos creates the others itself.
 var talosPartitions = []*gpt.Partition{
 	{Index: 1, Start: 2048, End: 34815, Type: gpt.EFISystemPartition, Name: "EFI"},
 	{Index: 2, Start: 34816, End: 36863, Type: gpt.LinuxFilesystem, Name: "META"},
 	{Index: 3, Start: 36864, End: 53247, Type: gpt.LinuxFilesystem, Name: "metal-iso"},
 }
 
-// talosConfigOffset is where the last of them begins.
+// talosConfigOffset is the start of the configuration partition, in bytes.
 const talosConfigOffset = 36864 * layout.Sector
 
-// labPatch is what a machine configuration has because it is the lab's: there is no
-// time server and no name server, what services log goes to the console, and of the two
-// networks that a machine has the other one leads to the host alone.
+// labPatch adapts a machine configuration to the lab. There is no time server and no name server, service logs go to
+// the console, and the machine's second network reaches only the host.
 const labPatch = `debug: true
 machine:
   time: {disabled: true}
@@ -96,8 +94,8 @@ machine:
       dhcp: true
 `
 
-// configureTalos makes the machine configurations: as `talosctl gen config` does,
-// with the patches that `antlerctl gen config --talos` writes.
+// configureTalos generates the machine configurations as `talosctl gen config` does, and applies the patches that
+// `antlerctl gen config --talos` writes.
 func (c *Cluster) configureTalos(files *gen.Files) error {
 	dir := filepath.Join(c.Dir, "config")
 
@@ -108,11 +106,10 @@ func (c *Cluster) configureTalos(files *gen.Files) error {
 
 	bundle, err := secrets.NewBundle(secrets.NewClock(), nil)
 	if err != nil {
-		return fmt.Errorf("make Talos's secrets: %w", err)
+		return fmt.Errorf("generate Talos's secrets: %w", err)
 	}
 
-	// The Kubernetes of these machines is never reached: they have no network to
-	// take its images from.
+	// Kubernetes never starts on these machines: they have no network to pull its images from.
 	input, err := generate.NewInput("lab", "https://10.77.0.11:6443", "1.35.0",
 		generate.WithSecretsBundle(bundle), generate.WithInstallDisk("/dev/vda"), generate.WithClusterDiscovery(false),
 		generate.WithAdditionalSubjectAltNames([]string{"127.0.0.1"}), generate.WithEndpointList(c.talosEndpoints()))
@@ -122,7 +119,7 @@ func (c *Cluster) configureTalos(files *gen.Files) error {
 
 	client, err := input.Talosconfig()
 	if err != nil {
-		return fmt.Errorf("make talosctl's configuration: %w", err)
+		return fmt.Errorf("generate talosctl's configuration: %w", err)
 	}
 
 	err = client.Save(c.ConfigFile("talosconfig"))
@@ -132,7 +129,7 @@ func (c *Cluster) configureTalos(files *gen.Files) error {
 
 	made, err := input.Config(machine.TypeControlPlane)
 	if err != nil {
-		return fmt.Errorf("make Talos's configuration: %w", err)
+		return fmt.Errorf("generate Talos's configuration: %w", err)
 	}
 
 	base, err := made.Bytes()
@@ -150,8 +147,7 @@ func (c *Cluster) configureTalos(files *gen.Files) error {
 	return nil
 }
 
-// RenewTalos makes the machine's configuration anew, with new certificates, and
-// returns the patch with which it is given to Talos.
+// RenewTalos regenerates the Talos patches with new certificates, and returns the path of the machine's service patch.
 func (c *Cluster) RenewTalos(m *Machine) (string, error) {
 	dir := filepath.Join(c.Dir, "config")
 
@@ -220,13 +216,13 @@ func (c *Cluster) configureTalosMachine(m *Machine, base []byte) error {
 	return os.WriteFile(c.ConfigFile(m.Name+".talos"), raw, 0o600)
 }
 
-// flashTalos makes the first disk of a Talos machine.
+// flashTalos creates the first disk of a Talos machine.
 func (m *Machine) flashTalos(ctx context.Context, configFile string) error {
 	system := m.system()
 
 	err := errors.Join(blank(system, talosSystemSize), partitionTalos(system))
 	if err != nil {
-		return fmt.Errorf("make the disk of %s: %w", m.Name, err)
+		return fmt.Errorf("create the disk of %s: %w", m.Name, err)
 	}
 
 	at := fmt.Sprintf("%s@@%d", system, talosConfigOffset)
@@ -237,7 +233,7 @@ func (m *Machine) flashTalos(ctx context.Context, configFile string) error {
 	} {
 		output, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
 		if err != nil {
-			return fmt.Errorf("make the disk of %s: %s: %w: %s", m.Name, command[0], err, output)
+			return fmt.Errorf("create the disk of %s: %s: %w: %s", m.Name, command[0], err, output)
 		}
 	}
 
@@ -268,8 +264,7 @@ func partitionTalos(path string) (err error) {
 	return table.Write(writable, talosSystemSize)
 }
 
-// Talosctl runs talosctl, of the directory programs, against the machine, and
-// returns what it printed.
+// Talosctl runs the talosctl binary in the directory programs against the machine, and returns its output.
 func (c *Cluster) Talosctl(ctx context.Context, programs string, m *Machine, args ...string) (string, error) {
 	own := []string{
 		"--talosconfig", c.ConfigFile("talosconfig"), "-e", "127.0.0.1:" + strconv.Itoa(m.TalosPort),
@@ -284,7 +279,7 @@ func (c *Cluster) Talosctl(ctx context.Context, programs string, m *Machine, arg
 	return string(output), nil
 }
 
-// memory that a machine with the image has, in MiB.
+// memory returns the default memory of a machine that boots the image, in MiB.
 func (i Image) memory() int {
 	if i.talos {
 		return talosMemoryMiB

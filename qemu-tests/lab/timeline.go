@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Moment is a line of a timeline.
+// TimelineEntry is one line of a timeline.
 type Moment struct {
 	// After is the time since the fault.
 	After time.Duration
@@ -17,7 +17,7 @@ type Moment struct {
 	What  string
 }
 
-// MarshalJSON gives After in milliseconds.
+// MarshalJSON encodes After in milliseconds.
 func (m Moment) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		AfterMS int64  `json:"after_ms"`
@@ -26,7 +26,7 @@ func (m Moment) MarshalJSON() ([]byte, error) {
 	}{m.After.Milliseconds(), m.Node, m.What})
 }
 
-// Timeline puts events in order, counted from zero.
+// Timeline returns the events in order, with their times relative to zero.
 func Timeline(zero time.Time, events []Event) []Moment {
 	moments := make([]Moment, 0, len(events))
 
@@ -44,7 +44,7 @@ func Timeline(zero time.Time, events []Event) []Moment {
 	return moments
 }
 
-// PrintTimeline prints it as a table.
+// PrintTimeline prints a timeline as a table.
 func PrintTimeline(w io.Writer, moments []Moment) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 

@@ -6,16 +6,18 @@ import (
 )
 
 const (
-	// steadyFor: within that a guest's clock drifts by too little to matter.
+	// driftWindow is the period within which the drift of a guest's clock is negligible.
 	steadyFor = 30 * time.Second
-	// clockStep is the difference in lag that is put down to the clock, not to the console: less than the shortest pause.
+	// clockStep is the smallest difference in lag that is attributed to a clock step instead of a console delay. It is
+	// less than the shortest pause of a machine.
 	clockStep = 900 * time.Millisecond
 )
 
-// undelayed dates the events of one console by when they happened: a busy guest prints a line half a second later.
+// removeConsoleDelay corrects the times of one console's events to when they happened: a busy guest may print a line
+// half a second late.
 //
-// A line's lag is its delay plus the offset of the guest's clock, so what it lags more than the quickest line near it is
-// delay. Lines before it and after it must both say so, since the clock may have been stepped on one side.
+// A line's lag is its delay plus the offset of the guest's clock, so any lag beyond that of the fastest nearby line is
+// delay. The lines before it and those after it must agree, because the clock may have been stepped on one side.
 func undelayed(events []Event) []Event {
 	dated := slices.Clone(events)
 
@@ -30,7 +32,7 @@ func undelayed(events []Event) []Event {
 	return dated
 }
 
-// heldUp is how much more event i lags than the quickest of its neighbours in one direction.
+// excessLag returns how much more event i lags than the fastest of its neighbors in one direction.
 func heldUp(events []Event, i, direction int) time.Duration {
 	var most time.Duration
 

@@ -7,5 +7,5 @@ import (
 )
 
 func TestParseWritten(t *testing.T) {
-	require.Equal(t, map[string]int64{"antler-state": 4096, "vdb": 0}, parseWritten("written=antler-state 8\n[   12.3] a word of the kernel\nwritten=vdb 0\n"))
+	require.Equal(t, map[string]int64{"antler-state": 4096, "vdb": 0}, parseWritten("written=antler-state 8\n[   12.3] a kernel message\nwritten=vdb 0\n"))
 }

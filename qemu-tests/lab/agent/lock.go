@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Locks of a file are of two kinds, which know nothing of each other: BSD's (flock) and
-// POSIX's (fcntl).
+// locks are the two independent kinds of file lock: BSD (flock) and POSIX (fcntl).
 var locks = []struct {
 	name string
 	take func(file *os.File) error
@@ -22,7 +21,7 @@ var locks = []struct {
 	}},
 }
 
-// lock takes a file's locks, says which it has, and keeps them until SIGTERM if it is told to.
+// lock tries to take both locks of a file and prints the results. With keep, it holds them until SIGTERM.
 func lock(path string, keep bool) error {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {

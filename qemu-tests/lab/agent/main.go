@@ -42,7 +42,7 @@ func main() {
 }
 
 func run(args []string) error {
-	// These tell it who started them.
+	// These commands print to standard output, and do not need the port to the host.
 	switch {
 	case len(args) == 3 && (args[0] == "lines" || args[0] == "blocks"), len(args) == 4 && (args[0] == "names" || args[0] == "files"):
 		return measure(args)
@@ -74,13 +74,13 @@ func run(args []string) error {
 	return errors.New("usage: agent work DIR SEED WORKERS THINK [MASTER] | walk DIR [PATH=N...] | order LOG PAGE | lines|blocks PATH TIME | names|files DIR N TIME | lock PATH [keep]")
 }
 
-// host is the way out of the guest.
+// host is the guest's connection to the lab.
 type host struct {
 	mu   sync.Mutex
 	port *os.File
 }
 
-// openHost finds the port by its name, which udev may not have linked.
+// openHost finds the port by its name in sysfs, because udev may not have created a link to it.
 func openHost() (*host, error) {
 	ports, err := filepath.Glob(portDir + "/*/name")
 	if err != nil {
@@ -101,7 +101,7 @@ func openHost() (*host, error) {
 		return &host{port: port}, nil
 	}
 
-	return nil, errors.New("there is no port to the host")
+	return nil, errors.New("no virtio-serial port is named antler.lab")
 }
 
 func (h *host) tell(message history.Message) error {
@@ -231,7 +231,7 @@ func walk(h *host, dir string, heads map[string]int) error {
 	return h.tell(history.Message{End: "walk"})
 }
 
-// readTail reads a file, or the last history.Tail bytes of it, opened with the flags.
+// readTail opens a file with the flags and reads at most its last history.TailSize bytes.
 func readTail(path string, flags int) ([]byte, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|flags, 0)
 	if err != nil {
@@ -245,7 +245,7 @@ func readTail(path string, flags int) ([]byte, error) {
 	}
 
 	from := max(0, info.Size()-history.Tail)
-	// If it is longer by now, that is to be seen, too.
+	// One extra byte reveals a file that has grown since the Stat.
 	content := make([]byte, info.Size()-from+1)
 
 	n, err := file.ReadAt(content, from)
@@ -256,7 +256,7 @@ func readTail(path string, flags int) ([]byte, error) {
 	return content[:n], err
 }
 
-// attribute is the hash of its value, "" where there is none.
+// xattrHash returns the hash of the file's extended attribute, or "" if it has none.
 func attribute(path string) string {
 	value := make([]byte, 256)
 

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// order counts in two files as a database writes: a number is in log, and fsync has returned,
-// before it goes to page. So at no moment is page ahead. Only the first number in page is waited for. It goes on until SIGTERM, and then says how
-// far it came and what the longest of its steps took.
+// order counts in two files, in the write order of a database: each number is written to log and synced before it is
+// written to page, so page is never ahead. Only the first write to page is synced. On SIGTERM, order prints the last
+// number and the duration of its longest iteration in milliseconds.
 func order(log, page string) error {
 	first, err := os.OpenFile(log, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
@@ -61,7 +61,7 @@ func order(log, page string) error {
 	}
 }
 
-// put writes a number at the beginning of a file.
+// writeNumber writes a number at the start of a file.
 func put(file *os.File, number int) error {
 	_, err := file.WriteAt(fmt.Appendf(nil, "%08d\n", number), 0)
 

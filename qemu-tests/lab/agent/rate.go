@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// change is a line as long as those of mfsmaster's changelog are.
+// changelogLine has the typical length of a line in mfsmaster's changelog.
 const change = "1234567: 1766400000|CREATE(2345,a-file-of-the-workload,f,0,420,18,0,0,0):2346\n"
 
-// measure does one kind of thing for a while, and says how often: appends lines, changes names, or
-// writes small files.
+// measure repeats one kind of operation for a fixed time and prints the count. It appends lines, overwrites blocks,
+// changes names or writes small files.
 func measure(args []string) error {
 	limit, err := time.ParseDuration(args[len(args)-1])
 	if err != nil {
@@ -43,8 +43,7 @@ func measure(args []string) error {
 	return inOwnDirectories(args[1], workers, limit, do)
 }
 
-// lines appends to a file as mfsmaster does with CHANGELOG_SAVE_MODE 2: each line is on the disk
-// before the next one. It says how many it were.
+// lines appends to a file as mfsmaster does with CHANGELOG_SAVE_MODE 2: it syncs each line before it writes the next.
 func lines(path string, limit time.Duration) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
@@ -64,8 +63,7 @@ const (
 	blockFile = 1 << 20
 )
 
-// blocks overwrites a file that has its size already, a block at a time, each with one write that is
-// on the disk when it returns.
+// blocks overwrites a preallocated file one block at a time, each with a single synchronous write.
 func blocks(path string, limit time.Duration) error {
 	if err := os.WriteFile(path, make([]byte, blockFile), 0o644); err != nil {
 		return err
@@ -81,7 +79,7 @@ func blocks(path string, limit time.Duration) error {
 		return err
 	}
 
-	// What is written directly has to begin at a page.
+	// O_DIRECT needs a page-aligned buffer.
 	block, err := unix.Mmap(-1, 0, blockSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return err
@@ -99,8 +97,7 @@ func blocks(path string, limit time.Duration) error {
 	})
 }
 
-// inOwnDirectories has each worker do it in a directory of its own: the kernel lets one at a time change
-// a directory.
+// inOwnDirectories runs each worker in its own directory, because the kernel serializes the changes to one directory.
 func inOwnDirectories(parent string, workers int, limit time.Duration, do func(dir string) (int, error)) error {
 	dirs := make([]string, workers)
 
@@ -115,14 +112,14 @@ func inOwnDirectories(parent string, workers int, limit time.Duration, do func(d
 	return rate(workers, limit, func(worker int) (int, error) { return do(dirs[worker]) })
 }
 
-// names makes, renames and removes a directory, which changes metadata and nothing else.
+// names creates, renames and removes a directory, which changes only metadata.
 func names(dir string) (int, error) {
 	first, second := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 
 	return 3, errors.Join(os.Mkdir(first, 0o755), os.Rename(first, second), os.Remove(second))
 }
 
-// files writes a small file, which is on disks before the next one.
+// files creates, syncs and removes a small file.
 func files(dir string) (int, error) {
 	file, err := os.Create(filepath.Join(dir, "file"))
 	if err != nil {
@@ -134,7 +131,7 @@ func files(dir string) (int, error) {
 	return 1, errors.Join(err, file.Sync(), file.Close(), os.Remove(file.Name()))
 }
 
-// rate has workers do one thing after another until the time is over, and says how many it were.
+// rate runs do repeatedly in each worker until the time limit, and prints the total count.
 func rate(workers int, limit time.Duration, do func(worker int) (int, error)) error {
 	var group errgroup.Group
 
@@ -167,8 +164,8 @@ func rate(workers int, limit time.Duration, do func(worker int) (int, error)) er
 	return err
 }
 
-// within is the part of something that was done in the time that was left for it. To count all of the last one would
-// flatter what is slow, to count none of it what is quick.
+// completedFraction returns the fraction of an operation that fell within the remaining time. Counting the last
+// operation in full would favor slow systems, and omitting it would favor fast ones.
 func within(left, took time.Duration) float64 {
 	if took <= left {
 		return 1

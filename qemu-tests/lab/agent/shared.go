@@ -14,13 +14,13 @@ import (
 	"antler/services/mfs/protocol"
 )
 
-// What all clients of a file system share is in one directory beside theirs: names that they
-// claim and release, a file that they put content into and get it from, and one that they lock.
+// All clients of a file system share one directory next to their own. It holds names that they claim and release, a
+// file that they replace and read, and a file that they lock.
 
-// sharedNames that all clients of a file system claim and release.
+// sharedNames is the number of names that the clients claim and release.
 const sharedNames = 4
 
-// sharedDir is where all of it is.
+// sharedDir returns the shared directory.
 func sharedDir(root string) string { return filepath.Join(filepath.Dir(root), "shared") }
 
 func (w *worker) claim(release bool) {
@@ -52,7 +52,7 @@ func (w *worker) claim(release bool) {
 	})
 }
 
-// share is one of all that.
+// sharedStep performs one random operation on the shared objects.
 func (w *worker) share() {
 	switch w.random.IntN(10) {
 	case 0, 1:
@@ -70,11 +70,11 @@ func (w *worker) share() {
 	}
 }
 
-// sharedFile is what is put, and renamed to it: so it is there as a whole or not at all.
+// sharedFile returns the path of the shared file. put replaces it atomically with a rename.
 func sharedFile(root string) string { return filepath.Join(sharedDir(root), "file") }
 
 func (w *worker) put() {
-	// No other client writes the same, be it of the same seed.
+	// The directory name makes the content unique, even among clients with the same seed.
 	next, content := fmt.Sprintf("p%08x", w.random.Uint32()), append([]byte(w.root), w.bytes(64)...)
 	op := history.Op{Kind: history.Put, Path: "file", Hash: history.Hash(content), Size: len(content)}
 
@@ -88,8 +88,8 @@ func (w *worker) put() {
 	})
 }
 
-// get reads what is there. No two files there are the same one, so that nothing of an
-// earlier one in this machine's memory can be taken for it.
+// get reads the shared file. Every put creates a new inode, so cached data of an earlier version cannot be mistaken
+// for the current one.
 func (w *worker) get() {
 	op := history.Op{Kind: history.Get, Path: "file"}
 
@@ -99,7 +99,7 @@ func (w *worker) get() {
 			err     error
 		)
 
-		// Another may come between its name and its content.
+		// Retry, because a put may replace the file between the lookup and the read.
 		for range 10 {
 			content, err = readTail(sharedFile(w.root), 0)
 			if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESTALE) {
@@ -118,7 +118,7 @@ func (w *worker) get() {
 	})
 }
 
-// turnLock takes the lock, or gives it back. It isn't waited for.
+// toggleLock releases the lock if the worker holds it, and otherwise tries to take it without blocking.
 func (w *worker) turnLock() {
 	if w.lock != nil {
 		op := history.Op{Kind: history.Unlock, Path: "lock"}
@@ -158,7 +158,7 @@ func (w *worker) turnLock() {
 	})
 }
 
-// ask the master for the version of its metadata, as anybody may.
+// probe asks the master for its metadata version, which needs no authentication.
 func (w *worker) ask() {
 	op := history.Op{Kind: history.Ask}
 
@@ -170,7 +170,7 @@ func (w *worker) ask() {
 	})
 }
 
-// mounted: without its mount a client is told that nothing is there.
+// mounted reports whether MooseFS is mounted. Without the mount, every path would appear not to exist.
 func (w *worker) mounted() bool {
 	_, err := os.Stat(sharedDir(w.root))
 

@@ -21,32 +21,30 @@ type counter struct{ n atomic.Int64 }
 
 func (c *counter) next() int { return int(c.n.Add(1)) }
 
-// failurePause keeps a client that gets nothing but errors from filling the
-// record with them.
+// failurePause keeps a client whose every operation fails from flooding the record.
 const failurePause = 100 * time.Millisecond
 
-// file is one that the worker created and was told so.
+// file is a file whose creation was acknowledged.
 type file struct {
 	path    string
 	content []byte
 }
 
-// worker does one operation after another in a directory of its own. A path
-// whose operation failed is never touched again, so that the check can tell
-// what may be there.
+// worker runs one operation at a time in its own directory. It never touches a path again after an operation on it has
+// failed, so that the checker can determine the path's possible states.
 type worker struct {
 	host   *host
 	root   string
 	number int
-	// master is the address of the cluster's; with it the worker does all that it can, and
-	// not only what is quick.
+	// master is the address of the cluster's master. If it is set, the worker runs the mixed workload, and not only
+	// the fast operations.
 	master string
 	ids    *counter
 	random *rand.Rand
 
 	dir   string
 	files []file
-	// lock is the file that all clients lock, while this one has it.
+	// lock is the shared lock file while this worker holds its lock.
 	lock *os.File
 }
 
@@ -69,7 +67,7 @@ func (w *worker) run(stopped <-chan struct{}, minPause, maxPause time.Duration) 
 	}
 }
 
-// over reports whether the workers were stopped, within the pause.
+// sleepOrStop waits for the pause, and reports whether the workers were stopped before or during it.
 func over(stopped <-chan struct{}, pause time.Duration) bool {
 	if pause == 0 {
 		select {
@@ -88,7 +86,7 @@ func over(stopped <-chan struct{}, pause time.Duration) bool {
 	}
 }
 
-// step is mostly a new file; each other operation needs one that is there.
+// step performs one random operation, most often a create. Renames, unlinks and appends need existing files.
 func (w *worker) step() {
 	if w.master != "" && w.random.IntN(3) == 0 {
 		w.rarer()
@@ -112,7 +110,7 @@ func (w *worker) step() {
 	}
 }
 
-// rarer is what a mixed load has besides.
+// mixedStep performs one of the additional operations of a mixed workload.
 func (w *worker) rarer() {
 	choice := w.random.IntN(20)
 
@@ -130,7 +128,7 @@ func (w *worker) rarer() {
 	}
 }
 
-// call tells the host of the call, makes it, and tells the answer.
+// call reports the operation to the host, performs it, and reports the result. It returns whether it succeeded.
 func (w *worker) call(op *history.Op, do func() error) bool {
 	op.ID, op.Worker = w.ids.next(), w.number
 	_ = w.host.tell(history.Message{Op: op})
@@ -145,7 +143,7 @@ func (w *worker) call(op *history.Op, do func() error) bool {
 	_ = w.host.tell(history.Message{Op: op})
 
 	if err != nil {
-		// A mount that is gone answers at once, forever.
+		// On a dead mount every operation fails immediately.
 		time.Sleep(failurePause)
 	}
 
@@ -169,12 +167,11 @@ func (w *worker) create() {
 	}
 }
 
-// chunk is MooseFS's, in bytes.
+// chunkSize is the size of a MooseFS chunk in bytes.
 const chunk = 64 << 20
 
-// createLarge makes one of several blocks (of 64 KiB), which nobody touches again. Now and
-// then it has a second chunk, and a hole instead of most of the first: whoever makes copies
-// reads all of it.
+// createLarge creates a file of several 64 KiB blocks, which is never modified again. Occasionally the file reaches
+// into a second chunk. Most of the first chunk is then a hole, because replication reads all of its data.
 func (w *worker) createLarge() {
 	path := filepath.Join(w.dir, fmt.Sprintf("l%08x", w.random.Uint32()))
 
@@ -194,9 +191,9 @@ func (w *worker) made(path string, at int64, content []byte) bool {
 		return true
 	}
 
-	// As a program would that cleans up behind itself. Whether the file is there
-	// is open in any case. Truncated, since a chunk that was promised and never
-	// made would go to the trash with the file: docs/limits.md.
+	// Clean up as an application would; the checker accepts the file's presence and its absence. Truncate it first,
+	// because a chunk that was allocated and never created would otherwise go to the trash with the file
+	// (docs/limits.md).
 	_ = os.Truncate(filepath.Join(w.root, path), 0)
 	_ = os.Remove(filepath.Join(w.root, path))
 
@@ -239,7 +236,7 @@ func (w *worker) xattr() {
 	}
 }
 
-// read a file as a client does that has nothing of it in its memory.
+// read reads a file with O_DIRECT, like a client that has none of it cached.
 func (w *worker) read() {
 	f := w.take()
 	op := history.Op{Kind: history.Read, Path: f.path}
@@ -271,8 +268,7 @@ func (w *worker) unlink() {
 	w.call(&op, func() error { return os.Remove(filepath.Join(w.root, f.path)) })
 }
 
-// take removes a file from the list: it comes back when the operation on it
-// is acknowledged.
+// take removes a random file from the list. The caller puts it back once its operation is acknowledged.
 func (w *worker) take() file {
 	i := w.random.IntN(len(w.files))
 	f := w.files[i]

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Claim is one that a test may make, of a class.
+// NewClaim returns a PersistentVolumeClaim of the StorageClass, for a test to create.
 func Claim(name, class, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: Namespace},
@@ -22,12 +22,12 @@ func Claim(name, class, size string, mode corev1.PersistentVolumeAccessMode) *co
 	}
 }
 
-// Sized is what a claim asks for.
+// StorageRequest returns the resource list for a claim of that size.
 func Sized(size string) corev1.ResourceList {
 	return corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)}
 }
 
-// EventsOf returns what Kubernetes and the driver have said about an object.
+// EventsOf returns the events that Kubernetes and the driver have recorded for an object.
 func (c *ControlPlane) EventsOf(ctx context.Context, name string) ([]corev1.Event, error) {
 	list, err := c.Admin.CoreV1().Events(Namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.name=" + name})
 	if err != nil {
@@ -37,7 +37,7 @@ func (c *ControlPlane) EventsOf(ctx context.Context, name string) ([]corev1.Even
 	return list.Items, nil
 }
 
-// VolumeGone is an error as long as there is a persistent volume of the name.
+// CheckVolumeGone returns an error while a PersistentVolume with the name exists.
 func (c *ControlPlane) VolumeGone(ctx context.Context, name string) error {
 	now, err := c.Admin.CoreV1().PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
 
@@ -48,20 +48,20 @@ func (c *ControlPlane) VolumeGone(ctx context.Context, name string) error {
 		return err
 	}
 
-	return fmt.Errorf("it is %s", now.Status.Phase)
+	return fmt.Errorf("its phase is %s", now.Status.Phase)
 }
 
-// VolumeReleased is an error as long as a persistent volume is not released.
+// CheckVolumeReleased returns an error unless the PersistentVolume is in the phase Released.
 func (c *ControlPlane) VolumeReleased(ctx context.Context, name string) error {
 	now, err := c.Admin.CoreV1().PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
 	if err == nil && now.Status.Phase != corev1.VolumeReleased {
-		err = fmt.Errorf("it is %s", now.Status.Phase)
+		err = fmt.Errorf("its phase is %s", now.Status.Phase)
 	}
 
 	return err
 }
 
-// LetGo has a persistent volume that was to stay be deleted.
+// SetReclaimDelete changes a PersistentVolume's reclaim policy to Delete.
 func (c *ControlPlane) LetGo(ctx context.Context, name string) error {
 	_, err := c.Admin.CoreV1().PersistentVolumes().Patch(ctx, name, types.MergePatchType,
 		[]byte(`{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`), metav1.PatchOptions{})

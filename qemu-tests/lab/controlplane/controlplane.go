@@ -1,7 +1,5 @@
-// Package controlplane runs a Kubernetes control plane on this machine's loopback
-// addresses: etcd, an API server, a controller manager and a scheduler, with
-// nothing in them. Virtual machines reach the API server at Gateway, by which
-// QEMU's user-mode network means the host.
+// Package controlplane runs an empty Kubernetes control plane on the host's loopback addresses: etcd, an API server, a
+// controller manager and a scheduler. Virtual machines reach the API server at Gateway.
 package controlplane
 
 import (
@@ -24,26 +22,24 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// Gateway is this machine, as virtual machines with user-mode networking see it.
+// Gateway is the host's address in QEMU's user-mode network.
 const Gateway = "10.0.2.2"
 
-// Options of a control plane. Bin and Dir must be set.
+// Options configure a control plane. Bin and Dir are required.
 type Options struct {
-	// Bin is the directory of the programs (scripts/build-controlplane), Dir where
-	// everything is that they write.
+	// Bin is the directory of the binaries (scripts/build-controlplane). Dir receives all files that they write.
 	Bin, Dir string
-	// Nodes whose kubelets may join, each with what NodeToken returns.
+	// Nodes are the nodes whose kubelets may join, each with its NodeToken.
 	Nodes []string
-	// DialNode connects to a port of a node: the API server asks its kubelet for what it
-	// doesn't know itself.
+	// DialNode connects to a port of a node, for the API server's requests to its kubelet.
 	DialNode func(ctx context.Context, node string, port int) (net.Conn, error)
 }
 
-// ControlPlane that runs. Close ends it.
+// ControlPlane is a running control plane. Close stops it.
 type ControlPlane struct {
 	Options
 
-	// Admin may do everything.
+	// Admin is a client with all permissions.
 	Admin *kubernetes.Clientset
 
 	port, etcdPort int
@@ -52,10 +48,10 @@ type ControlPlane struct {
 	nodes          *http.Server
 }
 
-// startTime is how long the control plane may take until it answers.
+// startTimeout is how long the control plane may take to become ready.
 const startTime = 2 * time.Minute
 
-// controllers are those that claims, pods and nodes need, and namespaces that come and go.
+// controllers are the controllers needed for claims, pods, nodes, and the creation and deletion of namespaces.
 const controllers = "persistentvolume-binder-controller,persistentvolume-expander-controller," +
 	"persistentvolumeclaim-protection-controller,persistentvolume-protection-controller,volumeattributesclass-protection-controller," +
 	"ephemeral-volume-controller," +
@@ -63,8 +59,8 @@ const controllers = "persistentvolume-binder-controller,persistentvolume-expande
 	"node-lifecycle-controller,taint-eviction-controller,pod-garbage-collector-controller," +
 	"statefulset-controller,replicaset-controller,deployment-controller"
 
-// Start returns when the API server is ready. What was started before an error is
-// ended.
+// Start starts a control plane and returns when the API server is ready. On an error it stops everything that it
+// started.
 func Start(ctx context.Context, options Options) (*ControlPlane, error) {
 	c := &ControlPlane{Options: options}
 
@@ -126,7 +122,7 @@ func (c *ControlPlane) start(ctx context.Context) error {
 		return err
 	}
 
-	// The limits are higher than the usual ones, so that a storm measures us.
+	// The rate limits are above the defaults, so that a storm measures Antler and not the controller manager.
 	err = c.run("kube-controller-manager", "--kubeconfig="+path, "--leader-elect=false", "--bind-address=127.0.0.1",
 		fmt.Sprintf("--secure-port=%d", ports[3]), "--kube-api-qps=200", "--kube-api-burst=400", "--controllers="+controllers,
 		"--root-ca-file="+c.path("certs/apiserver.crt"))
@@ -140,7 +136,7 @@ func (c *ControlPlane) start(ctx context.Context) error {
 
 // StartAPI starts the API server. AwaitReady waits until it answers.
 func (c *ControlPlane) StartAPI() (err error) {
-	// The advertised address is in the certificate that it makes for itself.
+	// The API server puts the advertised address into its self-signed certificate.
 	c.api, err = startProgram(c.path("kube-apiserver.log"), c.Dir, filepath.Join(c.Bin, "kube-apiserver"),
 		"--etcd-servers=http://"+loopback(c.etcdPort), "--bind-address=127.0.0.1", fmt.Sprintf("--secure-port=%d", c.port),
 		"--advertise-address="+Gateway, "--cert-dir="+c.path("certs"), "--endpoint-reconciler-type=none",
@@ -152,10 +148,10 @@ func (c *ControlPlane) StartAPI() (err error) {
 	return err
 }
 
-// StopAPI ends the API server.
+// StopAPI stops the API server.
 func (c *ControlPlane) StopAPI() { c.api.stop() }
 
-// Close ends everything.
+// Close stops all components.
 func (c *ControlPlane) Close() {
 	if c.api != nil {
 		c.api.stop()
@@ -170,7 +166,7 @@ func (c *ControlPlane) Close() {
 	}
 }
 
-// Tails returns the end of each program's log.
+// LogTails returns the end of each component's log.
 func (c *ControlPlane) Tails() string {
 	logs, _ := filepath.Glob(c.path("*.log"))
 
@@ -198,7 +194,7 @@ func (c *ControlPlane) path(name string) string { return filepath.Join(c.Dir, na
 
 const adminToken = "the-test-is-an-administrator"
 
-// NodeToken is that of a node's kubelet.
+// NodeToken returns the bearer token of a node's kubelet.
 func NodeToken(node string) string { return "the-kubelet-of-" + node }
 
 func (c *ControlPlane) writeKeys() error {
@@ -226,7 +222,7 @@ func (c *ControlPlane) run(name string, args ...string) error {
 	return err
 }
 
-// AwaitReady waits until the API server says that it is ready.
+// AwaitReady waits until the API server reports that it is ready.
 func (c *ControlPlane) AwaitReady(ctx context.Context) error {
 	return Await(ctx, "the API server is ready", func() error {
 		_, err := c.Admin.Discovery().RESTClient().Get().AbsPath("/readyz").DoRaw(ctx)
@@ -235,14 +231,14 @@ func (c *ControlPlane) AwaitReady(ctx context.Context) error {
 	})
 }
 
-// Where a kubeconfig is used.
+// The API server's address as seen from the host and from a guest.
 const (
 	Host  = "127.0.0.1"
 	Guest = Gateway
 )
 
-// Kubeconfig returns one for a token, to be used on this machine (Host) or in a
-// virtual one (Guest). It refers to no other file.
+// Kubeconfig returns a self-contained kubeconfig with the token, for use on the host (at is Host) or in a virtual
+// machine (at is Guest).
 func (c *ControlPlane) Kubeconfig(name, token, at string) ([]byte, error) {
 	authority, err := os.ReadFile(c.path("certs/apiserver.crt"))
 	if err != nil {
@@ -254,7 +250,7 @@ func (c *ControlPlane) Kubeconfig(name, token, at string) ([]byte, error) {
 		Server: fmt.Sprintf("https://%s:%d", at, c.port), CertificateAuthorityData: authority, TLSServerName: "kubernetes.default.svc",
 	}
 
-	// The certificate names the address by which virtual machines call it.
+	// The certificate includes the address that virtual machines use.
 	if at == Guest {
 		config.Clusters["test"].TLSServerName = ""
 	}
@@ -266,7 +262,7 @@ func (c *ControlPlane) Kubeconfig(name, token, at string) ([]byte, error) {
 	return clientcmd.Write(*config)
 }
 
-// AdminKubeconfig returns one with which this machine may do everything.
+// AdminKubeconfig returns a kubeconfig with all permissions, for use on the host.
 func (c *ControlPlane) AdminKubeconfig() ([]byte, error) {
 	return c.Kubeconfig("admin", adminToken, Host)
 }
@@ -274,7 +270,7 @@ func (c *ControlPlane) AdminKubeconfig() ([]byte, error) {
 func (c *ControlPlane) connect(ctx context.Context) error {
 	var content []byte
 
-	// The API server makes its certificate when it starts.
+	// The API server generates its certificate at startup.
 	err := Await(ctx, "the API server has a certificate", func() (err error) {
 		content, err = c.AdminKubeconfig()
 
@@ -312,23 +308,23 @@ func freePorts(n int) (out []int, err error) {
 	return out, nil
 }
 
-// pollInterval is between two questions to a server on this machine.
+// pollInterval is the time between two requests to a server on the host.
 const pollInterval = 50 * time.Millisecond
 
-// Await asks until there is no error, and returns the last one when ctx ends.
-func Await(ctx context.Context, what string, ask func() error) error {
+// Await polls check until it returns nil. If ctx is done first, it returns the last error.
+func Await(ctx context.Context, what string, check func() error) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 
 	for {
-		err := ask()
+		err := check()
 		if err == nil {
 			return nil
 		}
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waited in vain until %s: %w", what, err)
+			return fmt.Errorf("timed out waiting until %s: %w", what, err)
 		case <-ticker.C:
 		}
 	}

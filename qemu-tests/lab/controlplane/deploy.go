@@ -19,19 +19,19 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 )
 
-// Namespace in which tests have their objects.
+// Namespace is the namespace of the tests' objects.
 const Namespace = metav1.NamespaceDefault
 
-// tokenTime is longer than any test takes.
+// tokenLifetime is longer than any test runs.
 const tokenTime = 4 * time.Hour
 
-// Deploy creates what is in base, which is deploy/kubernetes/base, and returns a
-// token of the account in it: it has the rights that are there, and no others.
+// Deploy creates the objects in base, which is deploy/kubernetes/base. It returns a token of the service account
+// defined there, which has only the permissions defined there.
 func (c *ControlPlane) Deploy(ctx context.Context, base string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
 
-	err := Await(ctx, "the API server has made its namespaces", func() error {
+	err := Await(ctx, "the API server has created its namespaces", func() error {
 		var errs []error
 
 		for _, name := range []string{metav1.NamespaceSystem, Namespace} {

@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// dialTime is for a connection to a node.
+// dialTimeout bounds the setup of a connection to a node.
 const dialTime = 10 * time.Second
 
-// serveNodes is the API server's way to the kubelets: addresses of virtual machines mean
-// nothing on this one, so it asks for each connection at a unix socket, with a CONNECT
-// (RFC 9110, 9.3.6).
+// serveNodes runs the proxy through which the API server reaches the kubelets. The guests' addresses are not routable
+// from the host, so the API server requests each connection on a Unix socket with HTTP CONNECT (RFC 9110, 9.3.6).
 func (c *ControlPlane) serveNodes() error {
 	socket := c.path("nodes.sock")
 
@@ -67,7 +66,7 @@ func (c *ControlPlane) connectNode(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	// Either side's end is that of both.
+	// When either side closes, close both.
 	ended := make(chan struct{}, 2)
 	carry := func(to io.Writer, from io.Reader) {
 		_, _ = io.Copy(to, from)
@@ -80,7 +79,7 @@ func (c *ControlPlane) connectNode(w http.ResponseWriter, r *http.Request) {
 	<-ended
 }
 
-// ServeFile lets virtual machines fetch a file, at Gateway and this port, until stop.
+// ServeFile serves a file to virtual machines at Gateway and the returned port, until stop is called.
 func ServeFile(path string) (port int, stop func(), err error) {
 	listener, err := net.Listen("tcp", loopback(0))
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// program that runs.
+// program is a running child process.
 type program struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
 }
 
-// startProgram starts one that dies with this process at the latest.
+// startProgram starts a child process that is killed when this process exits.
 func startProgram(logPath, dir, path string, args ...string) (*program, error) {
 	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -29,8 +29,7 @@ func startProgram(logPath, dir, path string, args ...string) (*program, error) {
 	started := make(chan error)
 
 	go func() {
-		// Pdeathsig counts from the end of the thread that started the program,
-		// which so must live as long as it.
+		// Pdeathsig fires when the thread that started the program exits, so that thread must outlive the program.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 
@@ -51,7 +50,7 @@ func startProgram(logPath, dir, path string, args ...string) (*program, error) {
 	return p, nil
 }
 
-// stop ends the program and waits for that.
+// stop kills the program and waits until it has exited.
 func (p *program) stop() {
 	_ = p.cmd.Process.Kill()
 	<-p.exited

@@ -12,11 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// snapshotsPath is where the API server has the kinds of DefineSnapshots.
+// snapshotsPath is the API path of the kinds that InstallSnapshotCRDs installs.
 const snapshotsPath = "/apis/snapshot.storage.k8s.io/v1"
 
-// DefineSnapshots makes VolumeSnapshots and their kin known, by the definitions in
-// dir, and waits until they are served.
+// InstallSnapshotCRDs installs the VolumeSnapshot CRDs from dir, and waits until the API server serves them.
 func (c *ControlPlane) DefineSnapshots(ctx context.Context, dir string) error {
 	for _, plural := range []string{"volumesnapshotclasses", "volumesnapshotcontents", "volumesnapshots"} {
 		content, err := os.ReadFile(filepath.Join(dir, "snapshot.storage.k8s.io_"+plural+".yaml"))
@@ -30,7 +29,7 @@ func (c *ControlPlane) DefineSnapshots(ctx context.Context, dir string) error {
 		}
 
 		if err := c.post(ctx, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", content); err != nil {
-			return fmt.Errorf("define %s: %w", plural, err)
+			return fmt.Errorf("install the CRD of %s: %w", plural, err)
 		}
 
 		err = Await(ctx, plural+" are served", func() error {
@@ -48,15 +47,15 @@ func (c *ControlPlane) post(ctx context.Context, path string, content []byte) er
 	return c.Admin.RESTClient().Post().AbsPath(path).SetHeader("Content-Type", "application/json").Body(content).Do(ctx).Error()
 }
 
-// SnapshotClass makes a VolumeSnapshotClass of the driver, with a deletion policy.
+// CreateSnapshotClass creates a VolumeSnapshotClass for the driver, with the deletion policy.
 func (c *ControlPlane) SnapshotClass(ctx context.Context, name, driver, policy string) error {
 	return c.object(ctx, "volumesnapshotclasses", map[string]any{
 		"kind": "VolumeSnapshotClass", "metadata": map[string]any{"name": name}, "driver": driver, "deletionPolicy": policy,
 	})
 }
 
-// SnapshotByHand makes a VolumeSnapshot and its content for a snapshot that the driver has
-// already, and that is to be deleted with them.
+// CreateStaticSnapshot creates a VolumeSnapshot and a pre-provisioned VolumeSnapshotContent for an existing snapshot
+// of the driver. The deletion policy is Delete.
 func (c *ControlPlane) SnapshotByHand(ctx context.Context, name, driver, handle string) error {
 	err := c.object(ctx, "volumesnapshotcontents", map[string]any{
 		"kind": "VolumeSnapshotContent", "metadata": map[string]any{"name": name},
@@ -75,7 +74,7 @@ func (c *ControlPlane) SnapshotByHand(ctx context.Context, name, driver, handle 
 	})
 }
 
-// Snapshot asks for a snapshot of a claim's volume.
+// CreateSnapshot creates a VolumeSnapshot of a claim's volume.
 func (c *ControlPlane) Snapshot(ctx context.Context, name, class, claim string) error {
 	return c.object(ctx, "namespaces/"+Namespace+"/volumesnapshots", map[string]any{
 		"kind": "VolumeSnapshot", "metadata": map[string]any{"name": name},
@@ -94,7 +93,7 @@ func (c *ControlPlane) object(ctx context.Context, path string, object map[strin
 	return c.post(ctx, snapshotsPath+"/"+path, content)
 }
 
-// SnapshotContent is what tests look at of a VolumeSnapshotContent.
+// SnapshotContent is the part of a VolumeSnapshotContent that the tests check.
 type SnapshotContent struct {
 	Spec struct {
 		Driver string `json:"driver"`
@@ -153,7 +152,7 @@ func (c *ControlPlane) RemoveRetained(ctx context.Context, name string) error {
 			return nil
 		}
 
-		return errors.Join(err, errors.New("it is still there"))
+		return errors.Join(err, errors.New("it still exists"))
 	})
 	if err != nil {
 		return err
@@ -166,7 +165,7 @@ func (c *ControlPlane) RemoveRetained(ctx context.Context, name string) error {
 	return c.awaitNoSnapshots(ctx)
 }
 
-// contentOf is the name of the content that a VolumeSnapshot is bound to.
+// contentOf returns the name of the content to which a VolumeSnapshot is bound.
 func (c *ControlPlane) contentOf(ctx context.Context, name string) (string, error) {
 	var snapshot struct {
 		Status struct {
@@ -201,7 +200,7 @@ func (c *ControlPlane) awaitNoSnapshots(ctx context.Context) error {
 
 		err := errors.Join(c.read(ctx, &snapshots, "volumesnapshots"), c.read(ctx, &contents, "volumesnapshotcontents"))
 		if n, of := len(snapshots.Items), len(contents.Items); err == nil && n+of > 0 {
-			err = fmt.Errorf("%d are, with %d contents", n, of)
+			err = fmt.Errorf("%d snapshots and %d contents remain", n, of)
 		}
 
 		return err

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// Storm is claims that are made at once.
+// Storm is a burst of concurrently created claims.
 type Storm struct {
 	created sync.WaitGroup
 
@@ -25,11 +25,10 @@ type Storm struct {
 	errs  []error
 }
 
-// stormClients make the claims.
+// stormClients is the number of goroutines that create the claims.
 const stormClients = 10
 
-// Storm begins to make claims, all as claim returns them, which is given their
-// names.
+// StartStorm starts creating that many claims. claim returns the object for each name.
 func (c *ControlPlane) Storm(ctx context.Context, claims int, claim func(name string) *corev1.PersistentVolumeClaim) (*Storm, error) {
 	s := &Storm{begun: map[string]time.Time{}, took: map[string]time.Duration{}}
 	informer := informers.NewSharedInformerFactory(c.Admin, 0).Core().V1().PersistentVolumeClaims().Informer()
@@ -93,7 +92,7 @@ func (s *Storm) bound(name string) {
 	}
 }
 
-// Created waits until all claims were made.
+// AwaitCreated waits until all claims have been created, and returns the errors.
 func (s *Storm) Created() error {
 	s.created.Wait()
 	s.mu.Lock()
@@ -102,7 +101,7 @@ func (s *Storm) Created() error {
 	return errors.Join(s.errs...)
 }
 
-// Bound is how many claims are, as far as the API server has said.
+// Bound returns the number of claims that the API server has reported as bound.
 func (s *Storm) Bound() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,14 +109,14 @@ func (s *Storm) Bound() int {
 	return len(s.took)
 }
 
-// AwaitBound waits until so many claims are bound, and returns how long each took.
+// AwaitBound waits until that many claims are bound, and returns how long each took.
 func (s *Storm) AwaitBound(ctx context.Context, claims int) (took []time.Duration, err error) {
 	err = Await(ctx, fmt.Sprintf("%d claims are bound", claims), func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 
 		if len(s.took) < claims {
-			return fmt.Errorf("%d are", len(s.took))
+			return fmt.Errorf("%d are bound", len(s.took))
 		}
 
 		took = slices.Collect(maps.Values(s.took))
@@ -128,9 +127,8 @@ func (s *Storm) AwaitBound(ctx context.Context, claims int) (took []time.Duratio
 	return took, err
 }
 
-// OneVolumeEach checks that there are so many persistent volumes, each for a claim
-// that is bound to it and to no other, and returns the handles of their volumes,
-// of which no two are the same.
+// CheckOneVolumePerClaim checks that there are exactly that many PersistentVolumes, each bound to its own claim and
+// with its own volume handle. It returns the handles.
 func (c *ControlPlane) OneVolumeEach(ctx context.Context, claims int) (map[string]bool, error) {
 	pvs, err := c.Admin.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -157,18 +155,18 @@ func (c *ControlPlane) OneVolumeEach(ctx context.Context, claims int) (map[strin
 	}
 
 	if len(owners) != claims || len(handles) != claims {
-		return nil, fmt.Errorf("%d claims: persistent volumes are for %d of them, of %d volumes", claims, len(owners), len(handles))
+		return nil, fmt.Errorf("%d claims: the persistent volumes belong to %d claims and have %d distinct handles", claims, len(owners), len(handles))
 	}
 
 	return handles, nil
 }
 
-// NoneLeft waits until there is no persistent volume.
+// AwaitNoVolumes waits until no PersistentVolume exists.
 func (c *ControlPlane) NoneLeft(ctx context.Context) error {
 	return Await(ctx, "no persistent volume is left", func() error {
 		pvs, err := c.Admin.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 		if err == nil && len(pvs.Items) > 0 {
-			err = fmt.Errorf("%d are, one is %s", len(pvs.Items), pvs.Items[0].Name)
+			err = fmt.Errorf("%d remain, including %s", len(pvs.Items), pvs.Items[0].Name)
 		}
 
 		return err

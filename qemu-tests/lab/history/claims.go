@@ -10,25 +10,24 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A name that all clients claim (create, unless it is there) and release (unlink) is a
-// register with two values, and the only thing here that they share. It has to be
-// linearizable: there is one order of all calls, each somewhere between its beginning and
-// its end, in which every answer is true. Porcupine looks for it.
+// A shared name, which all clients claim (exclusive create) and release (unlink), is a register with two values. It
+// must be linearizable: there is one order of all calls, each placed between its start and its end, in which every
+// result is correct. Porcupine searches for that order.
 
-// late is how much later than a call is made the host may hear of it.
+// reportDelay is the longest time from the start of a call until the host receives its record.
 const late = time.Second
 
-// repeated is what a call takes at least that MooseFS repeats: it has to connect again.
+// minRetryTime is the shortest duration of a call that MooseFS retries, because it has to reconnect first.
 const repeated = 100 * time.Millisecond
 
-// decideTime is for one name; what takes longer is not decided.
+// checkTimeout bounds the linearizability check of one object, which is undecided after that.
 const decideTime = 20 * time.Second
 
-// claim is one call as the checker takes it. One that may have been carried out, or not,
-// has no answer.
+// claim is one call as input to the checker. An indeterminate call has no result, and may or may not have taken
+// effect.
 type claim struct{ release, doubtful bool }
 
-// register is a name that is there, or not.
+// nameModel models a name that either exists or does not.
 var register = porcupine.NondeterministicModel{
 	Init: func() []any { return []any{false} },
 	Step: func(state, input, output any) []any {
@@ -38,7 +37,7 @@ var register = porcupine.NondeterministicModel{
 		switch {
 		case call.doubtful:
 			return []any{there, after}
-		// It took effect: it was not so before.
+		// The call took effect, so the state must have been the opposite before.
 		case output.(bool) && there != after:
 			return []any{after}
 		case !output.(bool) && there == after:
@@ -50,11 +49,11 @@ var register = porcupine.NondeterministicModel{
 	Equal: func(a, b any) bool { return a == b },
 }
 
-// Claims holds what all clients were told of the names that they share against each other.
-// It returns what can't be true, and how many names were not decided upon in time.
+// CheckClaims checks that the results of all clients' operations on the shared names are linearizable. It returns the
+// violations, and the number of names whose check timed out.
 //
-// MooseFS repeats a request of which the answer was lost with the master. So a call during
-// a fault may have been carried out once more, and one that failed at any time or never.
+// MooseFS retries a request whose response was lost with the master. A call during a fault may therefore have been
+// executed twice, and a failed call at any time or never.
 func Claims(ops []Op, faults ...Window) (wrong []string, undecided int) {
 	names := map[string][]porcupine.Operation{}
 
@@ -69,7 +68,7 @@ func Claims(ops []Op, faults ...Window) (wrong []string, undecided int) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		switch porcupine.CheckOperationsTimeout(register.ToModel(), names[name], decideTime) {
 		case porcupine.Illegal:
-			wrong = append(wrong, fmt.Sprintf("%s: no order of %d claims and releases explains what clients were told", name, len(names[name])))
+			wrong = append(wrong, fmt.Sprintf("%s: the results of %d claims and releases are not linearizable", name, len(names[name])))
 		case porcupine.Unknown:
 			undecided++
 		}
@@ -78,7 +77,7 @@ func Claims(ops []Op, faults ...Window) (wrong []string, undecided int) {
 	return wrong, undecided
 }
 
-// claims are what a call was to the register.
+// claims converts a call into the operations that it may have performed on the register.
 func (o Op) claims(faults []Window) []porcupine.Operation {
 	called := porcupine.Operation{
 		Input: claim{release: o.Kind == Release}, Output: o.Took, Call: o.Start - late.Nanoseconds(), Return: o.End,

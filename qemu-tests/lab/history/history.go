@@ -1,6 +1,5 @@
-// Package history is the record of what a client was told, and the check of
-// that record against what is there. The workload in the guest writes it, the
-// lab on the host reads it.
+// Package history defines the record of a client's operations and their results, and checks that record against the
+// files that exist afterwards. The workload in the guest writes the record, and the lab on the host reads it.
 package history
 
 import (
@@ -13,11 +12,11 @@ import (
 	"time"
 )
 
-// Kind of operation.
+// Kind is the type of an operation.
 type Kind string
 
-// The operations of the workload. An acknowledged Create, Append or Overwrite is one
-// whose fsync and close returned. Claim and Release are of names that all clients share.
+// The operations of the workload. A Create, Append or Overwrite is acknowledged when its fsync and close have
+// returned. Claim and Release act on names that all clients share.
 const (
 	Create    Kind = "create"
 	Append    Kind = "append"
@@ -36,50 +35,49 @@ const (
 	Ask       Kind = "ask"
 )
 
-// Kinds are all of them that one client alone can succeed with.
+// Kinds are the operations that a single client can complete successfully.
 var Kinds = []Kind{Create, Append, Overwrite, Mkdir, Rename, Unlink, Xattr, Read, Claim, Release, Put, Get, Lock, Ask}
 
-// Op is a call and, once Done, its answer.
+// Op is a call and, once Done is set, its result.
 type Op struct {
-	// ID counts the operations of one run.
+	// ID numbers the operations of one workload.
 	ID     int    `json:"id"`
 	Worker int    `json:"worker"`
 	Kind   Kind   `json:"kind"`
 	Path   string `json:"path"`
 	// To is the new path of a Rename.
 	To string `json:"to,omitempty"`
-	// Hash of the content (its last Tail bytes) that the file has after a Create, Append, Overwrite
-	// or Put, or that was read, or of the attribute's value after an Xattr.
+	// Hash is the hash of the file's content (its last TailSize bytes) after a Create, Append, Overwrite or Put, of
+	// the content that was read, or of the attribute's value after an Xattr.
 	Hash string `json:"hash,omitempty"`
-	// Size of that content in bytes.
+	// Size is the length of that content in bytes.
 	Size int `json:"size,omitempty"`
-	// At is where an Overwrite begins, and Head the Hash of what is before that.
+	// At is the offset of an Overwrite, and Head the hash of the content before that offset.
 	At   int    `json:"at,omitempty"`
 	Head string `json:"head,omitempty"`
-	// Took says that a Claim made the name, or that a Release removed it; if it didn't
-	// though it was answered, the name was there, or wasn't. Of a Lock it says that the
-	// client has it.
+	// Applied is set if a Claim created the name, a Release removed it, or a Lock acquired the lock. An acknowledged
+	// Claim without it found the name present, and an acknowledged Release found it absent.
 	Took bool `json:"took,omitempty"`
-	// Version is what an Ask was told.
+	// Version is the metadata version that a Probe returned.
 	Version uint64 `json:"version,omitempty"`
-	// Client is who did it, among all of the cluster; the guest leaves it out.
+	// Client identifies the worker within the cluster. The host sets it.
 	Client string `json:"client,omitempty"`
-	// Start and End are when the host heard of the call and of its answer, in nanoseconds
-	// of its wall clock; the guest leaves them out.
+	// Start and End are when the host received the call and its result, in nanoseconds of its wall clock. The host
+	// sets them.
 	Start int64 `json:"start,omitempty"`
 	End   int64 `json:"end,omitempty"`
-	// Done says that the call returned; Err is what it returned.
+	// Done is set once the call has returned. Err is its error, if any.
 	Done bool   `json:"done,omitempty"`
 	Err  string `json:"err,omitempty"`
 }
 
-// Acknowledged reports whether the client was told that the operation is done.
+// Acknowledged reports whether the operation returned successfully.
 func (o Op) Acknowledged() bool { return o.Done && o.Err == "" }
 
-// Window is when a fault happened; both ends are included.
+// Window is the period of a fault, including both ends.
 type Window struct{ From, To time.Time }
 
-// in reports whether the operation was under way in any of the windows.
+// overlaps reports whether the operation was in flight during any of the windows.
 func (o Op) in(faults []Window) bool {
 	for _, w := range faults {
 		if o.Start <= w.To.UnixNano() && (o.End == 0 || o.End >= w.From.UnixNano()) {
@@ -90,9 +88,8 @@ func (o Op) in(faults []Window) bool {
 	return false
 }
 
-// unavoidable reports whether the operation failed in a way that MooseFS's client can't
-// spare a program whose request was under way when the master died (docs/limits.md): it had
-// been carried out.
+// unavoidable reports whether the error is one that MooseFS's client returns when it retries a request that the master
+// executed just before it died (docs/limits.md).
 func (o Op) unavoidable() bool {
 	const done, undone = syscall.EEXIST, syscall.ENOENT
 
@@ -110,84 +107,82 @@ func (o Op) unavoidable() bool {
 	return slices.ContainsFunc(known, func(errno syscall.Errno) bool { return strings.HasSuffix(o.Err, ": "+errno.Error()) })
 }
 
-// Entry is a file or directory as it is found afterwards.
+// Entry is a file or directory as found by the read-back.
 type Entry struct {
 	Path string `json:"path"`
 	Dir  bool   `json:"dir,omitempty"`
 	Hash string `json:"hash,omitempty"`
-	// Head is the Hash of its first bytes, as many as were asked for: see Heads.
+	// Head is the hash of the requested number of leading bytes: see Heads.
 	Head string `json:"head,omitempty"`
-	// Xattr is the Hash of the value of its attribute Attribute, if it has one.
+	// Xattr is the hash of the value of the extended attribute XattrName, if it is set.
 	Xattr string `json:"xattr,omitempty"`
-	// Err says why it couldn't be read.
+	// Err is the error from reading the entry, if any.
 	Err string `json:"err,omitempty"`
 }
 
-// Attribute is the extended attribute that an Xattr sets.
+// XattrName is the extended attribute that an Xattr sets.
 const Attribute = "user.antler"
 
 // Message is one line from the guest: exactly one field is set.
 type Message struct {
 	Op    *Op    `json:"op,omitempty"`
 	Entry *Entry `json:"entry,omitempty"`
-	// End of a walk, or of a workload that was stopped.
+	// End marks the end of a "walk", or of a "work" command that was stopped.
 	End string `json:"end,omitempty"`
 }
 
-// Tail is how much of a longer file is hashed, in bytes: who writes more than a chunk (64 MiB)
-// writes only what is around its end.
+// TailSize is the number of trailing bytes of a file that are hashed. For a file larger than a chunk (64 MiB), the
+// workload writes only the bytes around the chunk boundary.
 const Tail = 1 << 20
 
-// Hash of content.
+// Hash returns a short hash of the content.
 func Hash(content []byte) string {
 	sum := sha256.Sum256(content)
 
 	return hex.EncodeToString(sum[:8])
 }
 
-// Result of a check.
+// Result is the outcome of Check.
 type Result struct {
-	// Acknowledged operations, failed ones, and those never answered.
+	// The numbers of acknowledged operations, of failed ones, and of those that never returned.
 	Acknowledged, Errors, Open int
-	// Interrupted operations were under way when the fault happened, and failed.
-	// They are not among the errors. MooseFS keeps no record of the requests it
-	// has answered: its client repeats one whose answer was lost with the master,
-	// and is told that the file exists. And a chunk that the master had promised
-	// and no chunkserver made is lost, with the write that was to fill it.
+	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them. MooseFS does
+	// not deduplicate requests: its client retries one whose response was lost with the master, and may then get
+	// EEXIST or ENOENT for its own change.
 	Interrupted int
-	// Broken are those of the interrupted that failed in another way than these two.
+	// Unexpected are the interrupted operations that failed with any other error, such as a write to a chunk that the
+	// master had allocated and no chunkserver created.
 	Broken []Op
 	// Failed are the operations that are counted as Errors.
 	Failed []Op
-	// Lost, Altered and Undone say what is wrong, one line each.
+	// Lost, Altered and Undone describe the violations, one per element.
 	Lost, Altered, Undone []string
 }
 
-// Unreadable is what is said of a file that is there and can't be read.
-const Unreadable = ": can't be read: "
+// Unreadable is part of the Lost entry of a file that exists but cannot be read.
+const Unreadable = ": cannot be read: "
 
-// OK reports whether every acknowledged operation is still true.
+// OK reports whether the effect of every acknowledged operation is intact.
 func (r Result) OK() bool { return len(r.Lost)+len(r.Altered)+len(r.Undone) == 0 }
 
-// expectation of one path.
+// expectation is the expected state of one path.
 type expectation struct {
 	dir bool
-	// hash and size of the content; any may be there if there is no hash.
+	// hash and size describe the content. Without a hash, any content is accepted.
 	hash string
 	size int
-	// head: it begins with the content of this hash and of that size.
+	// head is the hash of the first size bytes.
 	head string
-	// xattr is the hash of the attribute's value; any may be there if there is none.
+	// xattr is the hash of the attribute's value. Without it, any value is accepted.
 	xattr string
-	// gone: it must not be there. optional: it may or may not be.
+	// If gone is set, the path must not exist. If optional is set, it may or may not exist.
 	gone, optional bool
-	// or is the other path of a rename nobody answered.
+	// altPath is the target of a rename with an unknown outcome.
 	or string
 }
 
-// Check holds what was acknowledged against what was found. Each path is used
-// by one worker, and workers run one operation at a time, so the record of a
-// path is a sequence.
+// Check compares the acknowledged operations with the entries that were found. Each path is used by one worker, and a
+// worker runs one operation at a time, so the operations on a path are sequential.
 func Check(ops []Op, found []Entry, faults ...Window) Result {
 	result, expected := expect(ops, faults...)
 	compare(&result, expected, found)
@@ -195,9 +190,8 @@ func Check(ops []Op, found []Entry, faults ...Window) Result {
 	return result
 }
 
-// Heads are the sizes in bytes of what has to be at the beginning of files of which the
-// rest is open: of each file with an append or overwriting that nobody answered, what was
-// acknowledged before.
+// Heads returns, for each file with an append or overwrite of unknown outcome, the number of leading bytes that must
+// still have their acknowledged content.
 func Heads(ops []Op) map[string]int {
 	_, expected := expect(ops)
 	sizes := map[string]int{}
@@ -211,7 +205,7 @@ func Heads(ops []Op) map[string]int {
 	return sizes
 }
 
-// expect goes through the record.
+// expect replays the operations, counts their outcomes, and returns the expected state of each path.
 func expect(ops []Op, faults ...Window) (Result, map[string]expectation) {
 	var result Result
 
@@ -220,7 +214,7 @@ func expect(ops []Op, faults ...Window) (Result, map[string]expectation) {
 	for _, op := range ops {
 		switch {
 		case op.Kind == Ask:
-			// It is no use of the file system.
+			// A probe does not use the file system.
 		case op.Acknowledged():
 			result.Acknowledged++
 
@@ -270,8 +264,8 @@ func acknowledge(expected map[string]expectation, op Op) {
 	}
 }
 
-// doubt is an operation that failed or was never answered: it may have
-// happened or not. The workload doesn't touch its paths again.
+// applyIndeterminate applies an operation that failed or never returned, and so may or may not have taken effect. The
+// workload does not touch its paths again.
 func doubt(expected map[string]expectation, op Op) {
 	before := expected[op.Path]
 
@@ -280,7 +274,7 @@ func doubt(expected map[string]expectation, op Op) {
 		before.optional, before.hash, before.head, before.xattr = true, "", "", ""
 		expected[op.Path] = before
 	case Append:
-		// Part of it may be there, behind all that was there before.
+		// Part of the appended data may be present, after all of the earlier content.
 		before.head, before.hash = before.hash, ""
 		expected[op.Path] = before
 	case Overwrite:
@@ -309,16 +303,16 @@ func compare(result *Result, expected map[string]expectation, found []Entry) {
 
 		switch {
 		case want.gone && ok:
-			result.Undone = append(result.Undone, path+": is there again")
+			result.Undone = append(result.Undone, path+": exists again")
 		case want.gone, want.optional && !ok:
 		case !ok:
 			result.Lost = append(result.Lost, path+": is missing")
 		case entry.Err != "" && want.optional:
-			// Nobody was told that it is there, so nobody was told that it can be read.
+			// The file's existence was never acknowledged, so it need not be readable.
 		case entry.Err != "":
 			result.Lost = append(result.Lost, path+Unreadable+entry.Err)
 		case entry.Dir != want.dir && !want.optional:
-			result.Altered = append(result.Altered, path+": is of another type")
+			result.Altered = append(result.Altered, path+": has the wrong type")
 		case want.hash != "" && entry.Hash != want.hash:
 			result.Altered = append(result.Altered, fmt.Sprintf("%s: content %s, want %s", path, entry.Hash, want.hash))
 		case want.head != "" && entry.Head != want.head:
@@ -329,8 +323,8 @@ func compare(result *Result, expected map[string]expectation, found []Entry) {
 	}
 }
 
-// LongestGap returns the longest time between two acknowledgements in which a client
-// waited and none was told anything, and when it began.
+// LongestGap returns the length and the start of the longest time between two acknowledgements during which a client
+// was waiting.
 func LongestGap(ops []Op) (time.Duration, time.Time) {
 	var (
 		last, begin int64
@@ -350,8 +344,8 @@ func LongestGap(ops []Op) (time.Duration, time.Time) {
 	return longest, time.Unix(0, begin)
 }
 
-// waitedFrom is when somebody first waited for an answer, of the time from one
-// acknowledgement to the next: before that all clients were thinking.
+// waitedFrom returns when the first client started to wait, between the acknowledgements at from and to. Before that,
+// all clients were pausing.
 func waitedFrom(ops []Op, from, to int64) int64 {
 	first := to
 
@@ -364,7 +358,7 @@ func waitedFrom(ops []Op, from, to int64) int64 {
 	return max(from, first)
 }
 
-// LongestOp returns how long the slowest operation took until it was answered, be it with an error.
+// LongestOp returns the duration of the slowest operation that returned, with or without an error.
 func LongestOp(ops []Op) time.Duration {
 	var longest time.Duration
 

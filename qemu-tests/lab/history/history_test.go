@@ -30,7 +30,7 @@ func TestCheck(t *testing.T) {
 		found                 []history.Entry
 		lost, altered, undone int
 	}{
-		"all there": {
+		"everything is intact": {
 			ops: []history.Op{
 				done(history.Mkdir, "d", "", ""), done(history.Create, "d/a", "", "1"),
 				done(history.Append, "d/a", "", "2"), done(history.Rename, "d/a", "d/b", ""),
@@ -44,11 +44,11 @@ func TestCheck(t *testing.T) {
 			ops:   []history.Op{done(history.Create, "a", "", "1")},
 			found: []history.Entry{{Path: "a", Err: "input/output error"}}, lost: 1,
 		},
-		"an unreadable file that nobody was told of": {
+		"an unreadable file whose create is pending": {
 			ops:   []history.Op{open(history.Create, "a", "", "1")},
 			found: []history.Entry{{Path: "a", Err: "no such device or address"}},
 		},
-		"an unreadable file with an append that nobody answered": {
+		"an unreadable file with a pending append": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), open(history.Append, "a", "", "2")},
 			found: []history.Entry{{Path: "a", Err: "no such device or address"}}, lost: 1,
 		},
@@ -60,15 +60,15 @@ func TestCheck(t *testing.T) {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), done(history.Append, "a", "", "2")},
 			found: []history.Entry{file("a", "1")}, altered: 1,
 		},
-		"an append that nobody answered, done in part": {
+		"a pending append was partly applied": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), open(history.Append, "a", "", "2")},
 			found: []history.Entry{{Path: "a", Hash: "3", Head: "1"}},
 		},
-		"an append that nobody answered altered what was there": {
+		"a pending append altered earlier content": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), open(history.Append, "a", "", "2")},
 			found: []history.Entry{{Path: "a", Hash: "3", Head: "4"}}, altered: 1,
 		},
-		"a failed append to a file that was renamed altered what was there": {
+		"a failed append to a renamed file altered earlier content": {
 			ops: []history.Op{
 				done(history.Create, "b", "", "1"), done(history.Rename, "b", "a", ""), failed(history.Append, "a", "", "2"),
 			},
@@ -82,11 +82,11 @@ func TestCheck(t *testing.T) {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), done(history.Unlink, "a", "", "")},
 			found: []history.Entry{file("a", "1")}, undone: 1,
 		},
-		"a rename nobody answered happened": {
+		"a pending rename took effect": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), open(history.Rename, "a", "b", "")},
 			found: []history.Entry{file("b", "1")},
 		},
-		"a rename nobody answered lost the file": {
+		"a pending rename lost the file": {
 			ops:  []history.Op{done(history.Create, "a", "", "1"), open(history.Rename, "a", "b", "")},
 			lost: 1,
 		},
@@ -104,15 +104,15 @@ func TestCheck(t *testing.T) {
 			},
 			found: []history.Entry{{Path: "b", Hash: "2", Xattr: "x"}},
 		},
-		"an undone overwriting": {
+		"an undone overwrite": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), done(history.Overwrite, "a", "", "2")},
 			found: []history.Entry{file("a", "1")}, altered: 1,
 		},
-		"an overwriting that nobody answered altered what is before it": {
+		"a pending overwrite altered the content before its offset": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), {Kind: history.Overwrite, Path: "a", At: 3, Head: "2"}},
 			found: []history.Entry{{Path: "a", Hash: "9", Head: "3"}}, altered: 1,
 		},
-		"an overwriting that nobody answered, done in part": {
+		"a pending overwrite was partly applied": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), {Kind: history.Overwrite, Path: "a", At: 3, Head: "2"}},
 			found: []history.Entry{{Path: "a", Hash: "9", Head: "2"}},
 		},
@@ -120,7 +120,7 @@ func TestCheck(t *testing.T) {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), done(history.Xattr, "a", "", "x"), done(history.Append, "a", "", "2")},
 			found: []history.Entry{file("a", "2")}, altered: 1,
 		},
-		"an attribute that nobody answered": {
+		"a pending attribute change": {
 			ops:   []history.Op{done(history.Create, "a", "", "1"), done(history.Xattr, "a", "", "x"), open(history.Xattr, "a", "", "y")},
 			found: []history.Entry{{Path: "a", Hash: "1", Xattr: "y"}},
 		},
@@ -156,7 +156,7 @@ func TestHeads(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	second := time.Second.Nanoseconds()
-	// Times in seconds, from far enough on that nothing begins before time itself.
+	// Times are in seconds, and offset so that none becomes negative.
 	op := func(kind history.Kind, start, end int64, took bool) history.Op {
 		return history.Op{Kind: kind, Path: "c", Start: (100 + start) * second, End: (100 + end) * second, Done: true, Took: took}
 	}
@@ -172,23 +172,23 @@ func TestClaims(t *testing.T) {
 		ops   []history.Op
 		wrong int
 	}{
-		"one after another": {ops: []history.Op{claim(0, 1, true), claim(10, 11, false), release(20, 21, true), release(30, 31, false), claim(40, 41, true)}},
-		"at the same time":  {ops: []history.Op{claim(0, 10, true), claim(0, 10, false), release(5, 20, true)}},
-		"two have it":       {ops: []history.Op{claim(0, 1, true), claim(10, 11, true)}, wrong: 1},
-		"of two names":      {ops: []history.Op{claim(0, 1, true), {Kind: history.Claim, Path: "d", Start: 110 * second, End: 111 * second, Done: true, Took: true}}},
-		"a lost claim":      {ops: []history.Op{claim(0, 1, true), release(10, 11, false)}, wrong: 1},
-		"an undone release": {ops: []history.Op{claim(0, 1, true), release(10, 11, true), claim(20, 21, false)}, wrong: 1},
-		"a release that failed may come late": {
+		"sequential":         {ops: []history.Op{claim(0, 1, true), claim(10, 11, false), release(20, 21, true), release(30, 31, false), claim(40, 41, true)}},
+		"concurrent":         {ops: []history.Op{claim(0, 10, true), claim(0, 10, false), release(5, 20, true)}},
+		"two claims succeed": {ops: []history.Op{claim(0, 1, true), claim(10, 11, true)}, wrong: 1},
+		"different names":    {ops: []history.Op{claim(0, 1, true), {Kind: history.Claim, Path: "d", Start: 110 * second, End: 111 * second, Done: true, Took: true}}},
+		"a lost claim":       {ops: []history.Op{claim(0, 1, true), release(10, 11, false)}, wrong: 1},
+		"an undone release":  {ops: []history.Op{claim(0, 1, true), release(10, 11, true), claim(20, 21, false)}, wrong: 1},
+		"a failed release may take effect late": {
 			ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(20, 21, false), claim(30, 31, true)},
 		},
-		"or not at all": {ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(30, 31, false)}},
-		"but not twice": {
+		"a failed release may have no effect": {ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(30, 31, false)}},
+		"a failed release cannot take effect twice": {
 			ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(20, 21, true), claim(30, 31, true)}, wrong: 1,
 		},
-		"its answer was lost with the master": {ops: []history.Op{claim(51, 52, false), release(60, 61, true)}},
+		"a response was lost with the master": {ops: []history.Op{claim(51, 52, false), release(60, 61, true)}},
 		"the same without a fault":            {ops: []history.Op{claim(1, 2, false), release(10, 11, true)}, wrong: 1},
-		"it was repeated":                     {ops: []history.Op{claim(0, 1, true), release(51, 56, true), claim(53, 54, true), claim(60, 61, true)}},
-		"what was before a fault is true after it": {
+		"a release was retried":               {ops: []history.Op{claim(0, 1, true), release(51, 56, true), claim(53, 54, true), claim(60, 61, true)}},
+		"a claim survives a fault": {
 			ops: []history.Op{claim(0, 1, true), claim(60, 61, true)}, wrong: 1,
 		},
 	} {
@@ -201,7 +201,7 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// An operation that fails is an error, unless the fault happened meanwhile.
+// A failed operation counts as an error, unless it was in flight during a fault.
 func TestInterrupted(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
 	fault := history.Window{From: at(10), To: at(11)}
@@ -226,8 +226,8 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// Of what was under way during a fault some errors are MooseFS's own, and no others.
-func TestBroken(t *testing.T) {
+// During a fault, only the errors caused by MooseFS's retries are excused.
+func TestUnexpectedErrors(t *testing.T) {
 	fault := history.Window{From: time.Unix(10, 0), To: time.Unix(20, 0)}
 
 	for _, test := range []struct {
@@ -263,7 +263,7 @@ func TestGap(t *testing.T) {
 	require.Equal(t, time.Unix(0, 5), begin)
 	require.Equal(t, time.Unix(0, 13), history.FirstAcknowledged(ops, time.Unix(0, 4)))
 	require.True(t, history.FirstAcknowledged(ops, time.Unix(0, 14)).IsZero())
-	require.Equal(t, time.Duration(2), history.GapAround(ops, time.Unix(0, 1), time.Unix(0, 4)), "only what began before the end")
+	require.Equal(t, time.Duration(2), history.GapAround(ops, time.Unix(0, 1), time.Unix(0, 4)), "only gaps that start before the end count")
 	require.Len(t, history.Since(ops, time.Unix(0, 6)), 2)
 	require.False(t, history.Open(ops, time.Unix(0, 20)))
 
@@ -274,8 +274,8 @@ func TestGap(t *testing.T) {
 	require.True(t, history.AcknowledgedAfter(ops, time.Unix(0, 14)).IsZero())
 }
 
-// Nobody was kept from anything while all clients were thinking.
-func TestAGapBeginsWhenSomebodyWaits(t *testing.T) {
+// Time in which all clients pause is not part of a gap.
+func TestGapStartsWhenClientWaits(t *testing.T) {
 	thinks := []history.Op{
 		{Kind: history.Create, Start: 1, Done: true, End: 10},
 		{Kind: history.Create, Start: 16, Done: true, End: 18},
@@ -287,8 +287,8 @@ func TestAGapBeginsWhenSomebodyWaits(t *testing.T) {
 	require.Equal(t, time.Duration(2), history.GapAround(thinks, time.Unix(0, 9), time.Unix(0, 20)))
 
 	for name, waits := range map[string]history.Op{
-		"hangs":              {Kind: history.Create, Start: 12},
-		"is told of failure": {Kind: history.Create, Start: 12, Done: true, End: 17, Err: "EIO"},
+		"hangs": {Kind: history.Create, Start: 12},
+		"fails": {Kind: history.Create, Start: 12, Done: true, End: 17, Err: "EIO"},
 	} {
 		gap, begin = history.LongestGap(append(thinks[:2:2], waits))
 		require.Equal(t, time.Duration(6), gap, name)

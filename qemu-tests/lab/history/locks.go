@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// held is an interval in which a client surely had the lock.
+// lockInterval is an interval in which a client certainly held the lock.
 type held struct {
 	client   string
 	from, to int64
 }
 
-// Locks finds locks of the shared file that two clients had at the same time. A client has
-// one from when it was told so until it gives it back, or was last heard of: its end, or that
-// of its machine, frees it.
+// CheckLocks returns the cases in which two clients held the shared lock at the same time. A client holds the lock
+// from the acknowledgement until it unlocks, or until its last recorded operation, because the exit of the client or
+// of its machine releases the lock.
 func Locks(ops []Op) []string {
 	all := holds(ops)
 	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.from, b.from) })
@@ -24,10 +24,10 @@ func Locks(ops []Op) []string {
 	for i := 1; i < len(all); i++ {
 		before, lock := all[i-1], all[i]
 		if lock.from < before.to && lock.client != before.client {
-			wrong = append(wrong, fmt.Sprintf("%s got the lock of the shared file while %s had it", lock.client, before.client))
+			wrong = append(wrong, fmt.Sprintf("%s acquired the shared lock while %s held it", lock.client, before.client))
 		}
 
-		// Whoever has it for longer is held against the next.
+		// Compare the next interval with the one that ends later.
 		if before.to > lock.to {
 			all[i] = before
 		}
@@ -36,11 +36,11 @@ func Locks(ops []Op) []string {
 	return wrong
 }
 
-// holds are the intervals of all clients.
+// lockIntervals returns the intervals of all clients.
 func holds(ops []Op) []held {
 	var all []held
 
-	// since when a client has it, and until when it was surely there.
+	// since is when each client acquired the lock, and lastSeen the latest time at which it was certainly running.
 	since, there := map[string]int64{}, map[string]int64{}
 
 	end := func(client string) {

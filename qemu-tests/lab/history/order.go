@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// acknowledgedAt returns the moments of all acknowledgements, in order. A master may say
-// how it is before it lets clients in.
+// acknowledgedAt returns the times of all acknowledgements, in order. It excludes probes, because a master answers
+// them before it admits clients.
 func acknowledgedAt(ops []Op) []int64 {
 	var ends []int64
 
@@ -21,8 +21,8 @@ func acknowledgedAt(ops []Op) []int64 {
 	return ends
 }
 
-// FirstAcknowledged returns when the first operation that began after t was
-// acknowledged; zero when none was.
+// FirstAcknowledged returns the earliest acknowledgement of an operation that started at or after t, or the zero time
+// if there is none.
 func FirstAcknowledged(ops []Op, t time.Time) time.Time {
 	var first int64
 
@@ -54,13 +54,13 @@ func GapAround(ops []Op, from, to time.Time) time.Duration {
 	return longest
 }
 
-// Since are the operations that ended after t, or have not ended.
+// Since returns the operations that returned after t, or have not returned.
 func Since(ops []Op, t time.Time) []Op {
 	return slices.DeleteFunc(slices.Clone(ops), func(op Op) bool { return op.Done && op.End < t.UnixNano() })
 }
 
-// AcknowledgedAfter returns when the next acknowledgement after t was, of whatever
-// had begun by then; zero when there was none.
+// AcknowledgedAfter returns the time of the first acknowledgement after t, regardless of when its operation started,
+// or the zero time if there is none.
 func AcknowledgedAfter(ops []Op, t time.Time) time.Time {
 	ends := acknowledgedAt(ops)
 
@@ -72,7 +72,7 @@ func AcknowledgedAfter(ops []Op, t time.Time) time.Time {
 	return time.Unix(0, ends[i])
 }
 
-// Open reports whether an operation that began before t has no answer yet.
+// HasPending reports whether an operation that started before t has not returned yet.
 func Open(ops []Op, t time.Time) bool {
 	return slices.ContainsFunc(ops, func(op Op) bool { return !op.Done && op.Start < t.UnixNano() })
 }

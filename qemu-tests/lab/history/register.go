@@ -7,13 +7,13 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// access is a Put or a Get as the checker takes it.
+// access is a Put or a Get as input to the checker.
 type access struct {
 	put   bool
 	value string
 }
 
-// content is that of the file that all clients share: what was put there last.
+// registerModel models the shared file, whose content is the value of the last Put.
 var content = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, _ any) (bool, any) {
@@ -23,12 +23,12 @@ var content = porcupine.Model{
 	},
 }
 
-// Register holds what all clients read in the file that they share against what they put
-// there. No two puts are of the same value, and none happens twice: each renames a file of
-// its own. It returns what can't be true, and whether that could be decided upon in time.
+// CheckRegister checks that all clients' reads and writes of the shared file are linearizable. Every put has a unique
+// value and takes effect at most once, because each renames its own file. It returns the violations, and whether the
+// check finished before its timeout.
 func Register(ops []Op) (wrong []string, decided bool) {
 	puts := map[string]bool{"": true}
-	// read is when a value was known to have been read.
+	// read is the earliest time at which a read of each value returned.
 	read := map[string]int64{}
 
 	for _, op := range ops {
@@ -49,11 +49,12 @@ func Register(ops []Op) (wrong []string, decided bool) {
 
 		switch {
 		case op.Kind == Get && op.Acknowledged() && !puts[op.Hash]:
-			wrong = append(wrong, fmt.Sprintf("%s read %s in the shared file, which nobody had written", op.Client, op.Hash))
+			wrong = append(wrong, fmt.Sprintf("%s read %s from the shared file, which no client wrote", op.Client, op.Hash))
 		case (op.Kind == Put || op.Kind == Get) && op.Acknowledged():
 			calls = append(calls, call)
 		case op.Kind == Put && read[op.Hash] != 0:
-			// Nobody was told, but it has happened. Whatever wasn't read may as well have not.
+			// The put was not acknowledged, but it took effect. An unacknowledged put that was never read can be
+			// ignored.
 			call.Return = max(call.Call, read[op.Hash])
 			calls = append(calls, call)
 		}
@@ -63,18 +64,18 @@ func Register(ops []Op) (wrong []string, decided bool) {
 
 	result := porcupine.CheckOperationsTimeout(content, calls, decideTime)
 	if result == porcupine.Illegal {
-		wrong = append(wrong, fmt.Sprintf("no order of %d puts and gets of the shared file explains what clients read", len(calls)))
+		wrong = append(wrong, fmt.Sprintf("the results of %d puts and gets of the shared file are not linearizable", len(calls)))
 	}
 
 	return wrong, result != porcupine.Unknown
 }
 
-// backwards finds clients that read again what they knew to have been replaced. It takes no
-// times, so that less than late counts, too.
+// nonMonotonicReads finds clients that read a value again after they saw it replaced. It uses no timestamps, so it
+// also detects violations shorter than reportDelay.
 func backwards(ops []Op) []string {
 	var wrong []string
 
-	// known is which values a client has seen, with the last one last.
+	// known lists the values that each client has seen, in order.
 	known := map[string][]string{}
 
 	for _, op := range ops {

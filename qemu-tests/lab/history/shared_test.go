@@ -9,15 +9,14 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// by is what a client did, in seconds from far enough on that nothing begins before time
-// itself.
+// by returns a client's acknowledged operation. Times are in seconds, and offset so that none becomes negative.
 func by(client string, kind history.Kind, start, end int64, hash string) history.Op {
 	second := time.Second.Nanoseconds()
 
 	return history.Op{Client: client, Kind: kind, Start: (100 + start) * second, End: (100 + end) * second, Done: true, Hash: hash}
 }
 
-// unanswered is the same, of a client that was told nothing.
+// pending returns the operation as one that never returned.
 func unanswered(op history.Op) history.Op {
 	op.Done, op.End = false, 0
 
@@ -36,18 +35,18 @@ func TestRegister(t *testing.T) {
 		ops   []history.Op
 		wrong int
 	}{
-		"what was put last":         {ops: []history.Op{get("b", 0, 1, ""), put("a", 10, 11, "1"), get("b", 20, 21, "1"), put("b", 30, 31, "2"), get("a", 40, 41, "2")}},
-		"at the same time":          {ops: []history.Op{put("a", 0, 9, "1"), put("b", 0, 9, "2"), get("c", 0, 9, ""), get("c", 10, 12, "1")}},
-		"what was there before":     {ops: []history.Op{put("a", 0, 1, "1"), put("a", 10, 11, "2"), get("b", 20, 21, "1")}, wrong: 1},
-		"nothing any more":          {ops: []history.Op{put("a", 0, 1, "1"), get("b", 20, 21, "")}, wrong: 1},
-		"never written":             {ops: []history.Op{put("a", 0, 1, "1"), get("b", 20, 21, "3")}, wrong: 1},
-		"back, but later":           {ops: []history.Op{put("a", 0, 1, "1"), put("a", 5, 19, "2"), get("b", 8, 9, "2"), get("b", 13, 14, "1")}, wrong: 1},
-		"there and back":            {ops: []history.Op{put("a", 0, 1, "1"), put("a", 1, 9, "2"), get("b", 1, 2, "1"), get("b", 2, 3, "2"), get("b", 3, 4, "1")}, wrong: 1},
-		"unanswered, and done":      {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, ""), get("b", 40, 41, "1")}},
-		"unanswered, and not done":  {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, "")}},
-		"unanswered, and undone":    {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, "1"), get("c", 40, 41, "")}, wrong: 1},
-		"an answer that was a lie":  {ops: []history.Op{put("a", 0, 1, "1"), unanswered(put("a", 10, 0, "2")), get("b", 20, 21, "2"), get("c", 30, 31, "1")}, wrong: 1},
-		"a client that got nothing": {ops: []history.Op{put("a", 0, 1, "1"), unanswered(get("b", 10, 0, ""))}},
+		"latest value":                   {ops: []history.Op{get("b", 0, 1, ""), put("a", 10, 11, "1"), get("b", 20, 21, "1"), put("b", 30, 31, "2"), get("a", 40, 41, "2")}},
+		"concurrent":                     {ops: []history.Op{put("a", 0, 9, "1"), put("b", 0, 9, "2"), get("c", 0, 9, ""), get("c", 10, 12, "1")}},
+		"stale read":                     {ops: []history.Op{put("a", 0, 1, "1"), put("a", 10, 11, "2"), get("b", 20, 21, "1")}, wrong: 1},
+		"file disappears":                {ops: []history.Op{put("a", 0, 1, "1"), get("b", 20, 21, "")}, wrong: 1},
+		"never written":                  {ops: []history.Op{put("a", 0, 1, "1"), get("b", 20, 21, "3")}, wrong: 1},
+		"old value after a new one":      {ops: []history.Op{put("a", 0, 1, "1"), put("a", 5, 19, "2"), get("b", 8, 9, "2"), get("b", 13, 14, "1")}, wrong: 1},
+		"non-monotonic reads":            {ops: []history.Op{put("a", 0, 1, "1"), put("a", 1, 9, "2"), get("b", 1, 2, "1"), get("b", 2, 3, "2"), get("b", 3, 4, "1")}, wrong: 1},
+		"pending put takes effect":       {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, ""), get("b", 40, 41, "1")}},
+		"pending put has no effect":      {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, "")}},
+		"pending put is reverted":        {ops: []history.Op{unanswered(put("a", 0, 0, "1")), get("b", 30, 31, "1"), get("c", 40, 41, "")}, wrong: 1},
+		"stale read after a pending put": {ops: []history.Op{put("a", 0, 1, "1"), unanswered(put("a", 10, 0, "2")), get("b", 20, 21, "2"), get("c", 30, 31, "1")}, wrong: 1},
+		"pending get":                    {ops: []history.Op{put("a", 0, 1, "1"), unanswered(get("b", 10, 0, ""))}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wrong, decided := history.Register(test.ops)
@@ -66,12 +65,12 @@ func TestVersions(t *testing.T) {
 	}
 
 	require.Empty(t, history.Versions([]history.Op{ask("a", 1, 0, 1, 5), ask("b", 1, 10, 11, 5), ask("a", 2, 20, 21, 8)}))
-	require.Empty(t, history.Versions([]history.Op{ask("a", 1, 0, 9, 8), ask("b", 1, 3, 12, 5)}), "at the same time")
+	require.Empty(t, history.Versions([]history.Op{ask("a", 1, 0, 9, 8), ask("b", 1, 3, 12, 5)}), "concurrent probes")
 	require.Empty(t, history.Versions([]history.Op{ask("a", 1, 0, 1, 8), unanswered(ask("b", 1, 10, 0, 0))}))
 	require.Len(t, history.Versions([]history.Op{ask("a", 1, 0, 1, 8), ask("b", 1, 10, 11, 7)}), 1)
-	require.Len(t, history.Versions([]history.Op{ask("a", 1, 0, 1, 8), ask("a", 2, 1, 2, 7)}), 1, "one client asks one after the other")
+	require.Len(t, history.Versions([]history.Op{ask("a", 1, 0, 1, 8), ask("a", 2, 1, 2, 7)}), 1, "the probes of one client are sequential")
 
-	// Of a master that nobody could stop.
+	// A stale answer from a paused master is excused.
 	old := history.Window{From: time.Unix(109, 0), To: time.Unix(120, 0)}
 	require.Empty(t, history.Versions(history.Current([]history.Op{ask("a", 1, 0, 1, 8), ask("b", 1, 10, 11, 7)}, old)))
 }
@@ -90,17 +89,17 @@ func TestLocks(t *testing.T) {
 		ops   []history.Op
 		wrong int
 	}{
-		"one after the other":   {ops: []history.Op{lock("a", 0, 1, true), lock("b", 5, 6, false), unlock("a", 10, 11), lock("b", 10, 11, true), unlock("b", 20, 21)}},
-		"both":                  {ops: []history.Op{lock("a", 0, 1, true), lock("b", 5, 6, true), unlock("a", 10, 11), unlock("b", 20, 21)}, wrong: 1},
-		"within a long one":     {ops: []history.Op{lock("a", 0, 1, true), unlock("a", 90, 91), lock("b", 5, 6, true), unlock("b", 10, 11), lock("c", 20, 21, true), unlock("c", 30, 31)}, wrong: 2},
-		"of a client that died": {ops: []history.Op{lock("a", 0, 1, true), alive("a", 5), lock("b", 10, 11, true), alive("b", 20)}},
-		"of one that lives":     {ops: []history.Op{lock("a", 0, 1, true), alive("a", 30), lock("b", 10, 11, true), alive("b", 20)}, wrong: 1},
+		"sequential":                 {ops: []history.Op{lock("a", 0, 1, true), lock("b", 5, 6, false), unlock("a", 10, 11), lock("b", 10, 11, true), unlock("b", 20, 21)}},
+		"overlapping":                {ops: []history.Op{lock("a", 0, 1, true), lock("b", 5, 6, true), unlock("a", 10, 11), unlock("b", 20, 21)}, wrong: 1},
+		"two within a long interval": {ops: []history.Op{lock("a", 0, 1, true), unlock("a", 90, 91), lock("b", 5, 6, true), unlock("b", 10, 11), lock("c", 20, 21, true), unlock("c", 30, 31)}, wrong: 2},
+		"holder died":                {ops: []history.Op{lock("a", 0, 1, true), alive("a", 5), lock("b", 10, 11, true), alive("b", 20)}},
+		"holder is alive":            {ops: []history.Op{lock("a", 0, 1, true), alive("a", 30), lock("b", 10, 11, true), alive("b", 20)}, wrong: 1},
 	} {
 		t.Run(name, func(t *testing.T) { require.Len(t, history.Locks(test.ops), test.wrong) })
 	}
 }
 
-// What a client reads of its own is what it wrote, at any time.
+// A client always reads back what it wrote to its own files.
 func TestRead(t *testing.T) {
 	ops := []history.Op{done(history.Create, "a", "", "1"), done(history.Append, "a", "", "2"), done(history.Read, "a", "", "2")}
 	there := []history.Entry{{Path: "a", Hash: "2"}}

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Versions holds what masters said of the version of their metadata against each other: who
-// asks after an answer is never told of an older one.
+// CheckVersions checks that the metadata version is monotonic: a probe that starts after another has returned never
+// gets an older version.
 func Versions(ops []Op) []string {
 	var wrong []string
 
@@ -14,10 +14,10 @@ func Versions(ops []Op) []string {
 
 	for _, op := range asked {
 		for _, before := range asked {
-			// A client asks one question after the other.
+			// The probes of one client are sequential.
 			after := op.Start-late.Nanoseconds() > before.End || op.Client == before.Client && op.ID > before.ID
 			if after && op.Version < before.Version {
-				wrong = append(wrong, fmt.Sprintf("%s was told of version %d, and %s of %d before", op.Client, op.Version, before.Client, before.Version))
+				wrong = append(wrong, fmt.Sprintf("%s got version %d after %s got version %d", op.Client, op.Version, before.Client, before.Version))
 
 				break
 			}
@@ -27,8 +27,8 @@ func Versions(ops []Op) []string {
 	return wrong
 }
 
-// Current are the operations without the gets and questions that were under way in any of
-// the windows, in which a master may have answered that served no more.
+// WithoutStaleReads returns the operations without the gets and probes that were in flight during any of the windows,
+// in which a deposed master may have answered them.
 func Current(ops []Op, old ...Window) []Op {
 	return slices.DeleteFunc(slices.Clone(ops), func(op Op) bool { return (op.Kind == Get || op.Kind == Ask) && op.in(old) })
 }
