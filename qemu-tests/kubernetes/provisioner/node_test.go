@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"antler/api/events"
 	"antler/services/kubernetes/csidriver"
 	"antler/services/kubernetes/provisioner"
 	"antler/services/volume"
@@ -73,7 +74,7 @@ func serve(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
 		Driver:     &csidriver.ControllerServer{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, CheckLease: n.serving, DefaultCopies: 2},
 		CheckLease: n.serving, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
 		Counts: &n.counts, Backoff: provisioner.DefaultBackoff(), Interval: 500 * time.Millisecond, Now: time.Now,
-		Logger: zaptest.NewLogger(t), DeadNodes: n.deadNodes, Emit: func(string, string) {},
+		Logger: zaptest.NewLogger(t), DeadNodes: n.deadNodes, Emit: func(events.Kind, string) {},
 	})
 
 	t.Cleanup(n.end)
