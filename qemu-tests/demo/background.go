@@ -15,7 +15,7 @@ import (
 
 // up starts `demo serve` in the background and shows its log until the demo has finished. Ctrl-C stops both processes.
 func up(ctx context.Context) error {
-	if pid := running(); pid != 0 {
+	if pid := runningPID(); pid != 0 {
 		return fmt.Errorf("a demo is already running (process %d): stop it with `make demo-stop`", pid)
 	}
 
@@ -46,15 +46,15 @@ func up(ctx context.Context) error {
 		return fmt.Errorf("start the lab: %w", err)
 	}
 
-	ended := make(chan error, 1)
+	exited := make(chan error, 1)
 
-	go func() { ended <- background.Wait() }()
+	go func() { exited <- background.Wait() }()
 
-	return follow(ctx, background.Process, ended)
+	return follow(ctx, background.Process, exited)
 }
 
 // follow copies the log to the terminal until the background process signals that the demo has finished.
-func follow(ctx context.Context, background *os.Process, ended <-chan error) error {
+func follow(ctx context.Context, background *os.Process, exited <-chan error) error {
 	log, err := os.Open(path("log"))
 	if err != nil {
 		return err
@@ -72,10 +72,10 @@ func follow(ctx context.Context, background *os.Process, ended <-chan error) err
 			fmt.Println("stopping the machines")
 
 			_ = background.Signal(syscall.SIGTERM)
-			<-ended
+			<-exited
 
 			return errors.New("interrupted: nothing is left running")
-		case <-ended:
+		case <-exited:
 			_, _ = io.Copy(os.Stdout, log)
 
 			return fmt.Errorf("the demo failed and its machines were stopped; consoles and logs are in %s", dir)
@@ -92,7 +92,7 @@ func follow(ctx context.Context, background *os.Process, ended <-chan error) err
 
 // runningPID returns the process ID of a running demo, or 0. It checks the command line, because the ID may have been
 // reused.
-func running() int {
+func runningPID() int {
 	content, err := os.ReadFile(path("pid"))
 	if err != nil {
 		return 0
@@ -112,7 +112,7 @@ func running() int {
 }
 
 func down() error {
-	pid := running()
+	pid := runningPID()
 	if pid == 0 {
 		fmt.Println("no demo is running")
 
@@ -128,7 +128,7 @@ func down() error {
 	defer ticker.Stop()
 
 	for range 100 {
-		if running() == 0 {
+		if runningPID() == 0 {
 			fmt.Println("the demo's machines are stopped; its disks and logs are in", dir)
 
 			return nil

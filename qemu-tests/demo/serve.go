@@ -43,9 +43,9 @@ func serve(ctx context.Context) error {
 
 	d := &demo{cluster: cluster, seed: seed, figures: map[string]any{}}
 
-	err = d.show(ctx)
+	err = d.run(ctx)
 	if err != nil {
-		fmt.Printf("seed %d\n%s", seed, cluster.Tails())
+		fmt.Printf("seed %d\n%s", seed, cluster.ConsoleTails())
 
 		return err
 	}
@@ -66,23 +66,23 @@ type demo struct {
 	seed    uint64
 	figures map[string]any
 
-	serving  *lab.Machine
+	active   *lab.Machine
 	cutAt    time.Time
 	workload *lab.Workload
 }
 
-func (d *demo) show(ctx context.Context) error {
+func (d *demo) run(ctx context.Context) error {
 	for _, step := range []struct {
-		within time.Duration
-		do     func(context.Context) error
+		timeout time.Duration
+		do      func(context.Context) error
 	}{
-		{5 * time.Minute, d.boot},
+		{15 * time.Minute, d.boot},
 		{5 * time.Minute, d.write},
-		{5 * time.Minute, d.cut},
-		{5 * time.Minute, d.recover},
+		{5 * time.Minute, d.cutPower},
+		{15 * time.Minute, d.recover},
 		{5 * time.Minute, d.check},
 	} {
-		stepCtx, cancel := context.WithTimeout(ctx, step.within)
+		stepCtx, cancel := context.WithTimeout(ctx, step.timeout)
 		err := step.do(stepCtx)
 
 		cancel()
@@ -97,7 +97,7 @@ func (d *demo) show(ctx context.Context) error {
 		return err
 	}
 
-	d.cluster.Say("the cluster keeps running; the figures are in %s/reports/demo.json", build)
+	d.cluster.Logf("the cluster keeps running; the figures are in %s/reports/demo.json", build)
 	fmt.Printf(`
   export ANTLERCONFIG=%s
   build/bin/antlerctl status
@@ -109,14 +109,14 @@ func (d *demo) show(ctx context.Context) error {
 }
 
 // progressInterval is the time between two progress lines of a step.
-const silence = 10 * time.Second
+const progressInterval = 10 * time.Second
 
 // logProgress logs the result of what every progressInterval, until stop is called.
-func (d *demo) waits(what func() string) (stop func()) {
+func (d *demo) logProgress(what func() string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 
 	go func() {
-		ticker := time.NewTicker(silence)
+		ticker := time.NewTicker(progressInterval)
 		defer ticker.Stop()
 
 		for {
@@ -124,7 +124,7 @@ func (d *demo) waits(what func() string) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-ticker.C:
-				d.cluster.Say("%s", what())
+				d.cluster.Logf("%s", what())
 			}
 		}
 	}()
@@ -136,33 +136,33 @@ func (d *demo) boot(ctx context.Context) error {
 	c := d.cluster
 	begin := time.Now()
 
-	served := d.waits(func() string { return "waiting for an active master, which takes a few minutes" })
-	defer served()
+	stop := d.logProgress(func() string { return "waiting for an active master, which takes a few minutes" })
+	defer stop()
 
-	c.Say("booting n1 and n2 (replicas) and n3 (witness) with blank disks, emulating arm64")
+	c.Logf("booting n1 and n2 (replicas) and n3 (witness) with blank disks, emulating arm64")
 
 	err := c.PowerOn(ctx, c.Machines...)
 	if err != nil {
 		return err
 	}
 
-	d.serving, err = c.AwaitServing(ctx, "")
+	d.active, err = c.AwaitServing(ctx, "")
 	if err != nil {
 		return err
 	}
 
 	d.figures["boot_to_serving_s"] = time.Since(begin).Round(100 * time.Millisecond).Seconds()
-	served()
-	c.Say("%s is active; the cluster formed automatically", d.serving.Name)
+	stop()
+	c.Logf("%s is active; the cluster formed automatically", d.active.Name)
 
-	defer d.waits(func() string { return "waiting for both replicas and all three chunkservers" })()
+	defer d.logProgress(func() string { return "waiting for both replicas and all three chunkservers" })()
 
 	err = c.AwaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
 
-	c.Say("both replicas are up to date, three chunkservers are connected")
+	c.Logf("both replicas are up to date, three chunkservers are connected")
 
 	return nil
 }
@@ -170,36 +170,36 @@ func (d *demo) boot(ctx context.Context) error {
 func (d *demo) write(ctx context.Context) error {
 	c := d.cluster
 
-	dir, err := c.CreateVolume(ctx, d.serving, "demo", 1<<30)
+	dir, err := c.CreateVolume(ctx, d.active, "demo", 1<<30)
 	if err != nil {
 		return err
 	}
 
-	c.Say("created the volume demo (1 GiB); n3 writes files to it with fsync; the power is cut after 100 operations")
+	c.Logf("created the volume demo (1 GiB); n3 writes files to it with fsync; the power is cut after 100 operations")
 
-	d.workload, err = c.Machine("n3").Work(ctx, dir+"/files", d.seed, lab.AtEase())
+	d.workload, err = c.Machine("n3").StartWorkload(ctx, dir+"/files", d.seed, lab.LightLoad())
 	if err != nil {
 		return err
 	}
 
-	defer d.waits(func() string { return fmt.Sprintf("%d operations acknowledged so far", acknowledged(d.workload.Ops())) })()
+	defer d.logProgress(func() string { return fmt.Sprintf("%d operations acknowledged so far", acknowledged(d.workload.Ops())) })()
 
 	return d.workload.AwaitAcknowledged(ctx, time.Time{}, 100)
 }
 
-func (d *demo) cut(ctx context.Context) error {
+func (d *demo) cutPower(ctx context.Context) error {
 	c := d.cluster
 	marks := c.Marks()
 
-	c.Say("%d operations acknowledged so far; cutting the power of the active node %s", acknowledged(d.workload.Ops()), d.serving.Name)
+	c.Logf("%d operations acknowledged so far; cutting the power of the active node %s", acknowledged(d.workload.Ops()), d.active.Name)
 
-	at := c.PowerCut(d.serving)
+	at := c.PowerCut(d.active)
 	d.cutAt = at
 
-	stop := d.waits(func() string { return "waiting for the failover and for the client to resume" })
+	stop := d.logProgress(func() string { return "waiting for the failover and for the client to resume" })
 	defer stop()
 
-	serving, err := c.AwaitServing(ctx, d.serving.Name)
+	serving, err := c.AwaitServing(ctx, d.active.Name)
 	if err != nil {
 		return err
 	}
@@ -217,9 +217,9 @@ func (d *demo) cut(ctx context.Context) error {
 	events := append(c.EventsSince(marks, at), lab.Event{Time: first, Node: "n3", Kind: "client: first acknowledged write"})
 	timeline := lab.Timeline(at, events)
 
-	c.Say("%s is now active; timeline since the power cut:", serving.Name)
+	c.Logf("%s is now active; timeline since the power cut:", serving.Name)
 	lab.PrintTimeline(os.Stdout, timeline)
-	c.Say("the client's longest gap: %.1f s (on this machine, under emulation)", gap.Seconds())
+	c.Logf("the client's longest gap: %.1f s (on this machine, under emulation)", gap.Seconds())
 
 	d.figures["gap_ms"] = gap.Milliseconds()
 	d.figures["timeline"] = timeline
@@ -230,11 +230,11 @@ func (d *demo) cut(ctx context.Context) error {
 func (d *demo) recover(ctx context.Context) error {
 	c := d.cluster
 
-	c.Say("powering %s on again", d.serving.Name)
+	c.Logf("powering %s on again", d.active.Name)
 
-	defer d.waits(func() string { return fmt.Sprintf("waiting for %s to boot and resync", d.serving.Name) })()
+	defer d.logProgress(func() string { return fmt.Sprintf("waiting for %s to boot and resync", d.active.Name) })()
 
-	err := c.PowerOn(ctx, d.serving)
+	err := c.PowerOn(ctx, d.active)
 	if err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (d *demo) recover(ctx context.Context) error {
 		return err
 	}
 
-	c.Say("%s has resynced: both replicas are up to date again", d.serving.Name)
+	c.Logf("%s has resynced: both replicas are up to date again", d.active.Name)
 
 	return nil
 }
@@ -257,19 +257,19 @@ func (d *demo) check(ctx context.Context) error {
 		return err
 	}
 
-	c.Say("reading everything back")
+	c.Logf("reading everything back")
 
 	// Not n3, which has cached the data that it wrote.
 	reader := c.Machine("n1")
 
-	err = reader.ReadyAgent(ctx)
+	err = reader.MountAgent(ctx)
 	if err != nil {
 		return err
 	}
 
-	before := reader.Recorded()
-	stop := d.waits(func() string {
-		return fmt.Sprintf("still reading: %d files and directories so far", reader.Recorded()-before)
+	before := reader.MessageCount()
+	stop := d.logProgress(func() string {
+		return fmt.Sprintf("still reading: %d files and directories so far", reader.MessageCount()-before)
 	})
 	result, err := d.workload.Check(ctx, reader, history.Window{From: d.cutAt, To: d.cutAt})
 
@@ -282,17 +282,17 @@ func (d *demo) check(ctx context.Context) error {
 	lost := len(result.Lost) + len(result.Altered) + len(result.Undone)
 	d.figures["acknowledged"], d.figures["lost"], d.figures["errors"] = result.Acknowledged, lost, result.Errors
 	d.figures["interrupted"] = result.Interrupted
-	c.Say("%d operations acknowledged, %d lost, %d client errors", result.Acknowledged, lost, result.Errors)
+	c.Logf("%d operations acknowledged, %d lost, %d client errors", result.Acknowledged, lost, result.Errors)
 
 	if result.Interrupted > 0 {
-		c.Say("%d unacknowledged operations that were in flight during the power cut failed", result.Interrupted)
+		c.Logf("%d unacknowledged operations that were in flight during the power cut failed", result.Interrupted)
 	}
 
 	if !result.OK() {
 		return fmt.Errorf("lost %v, altered %v, undone %v", result.Lost, result.Altered, result.Undone)
 	}
 
-	if problems := c.TwoMasters(); len(problems) > 0 {
+	if problems := c.MasterOverlaps(); len(problems) > 0 {
 		return fmt.Errorf("two masters: %v", problems)
 	}
 
@@ -305,16 +305,16 @@ func (d *demo) check(ctx context.Context) error {
 
 // report writes build/reports/demo.json with the figures and, if the demo failed, the error.
 func (d *demo) report(failed error) error {
-	shown := lab.Case{
+	result := lab.Case{
 		Name: "Demo", Promise: "no acknowledged operation is lost in a power cut of the active node", Passed: failed == nil, Figures: d.figures,
 	}
 
 	if failed != nil {
-		shown.Failures = []string{failed.Error()}
+		result.Failures = []string{failed.Error()}
 	}
 
 	report := lab.Report{Name: "demo"}
-	report.Add(shown)
+	report.Add(result)
 
 	return report.Write(build+"/reports", io.Discard)
 }

@@ -145,11 +145,11 @@ func measure(t *testing.T, trial trial) outcome {
 	defer c.Close()
 	defer func() {
 		if t.Failed() {
-			fmt.Printf("seed %d\n%s", seed, c.Tails())
+			fmt.Printf("seed %d\n%s", seed, c.ConsoleTails())
 		}
 	}()
 
-	c.Say("--- CHANGELOG_SAVE_MODE = %d, on %s", trial.mode, trial.on)
+	c.Logf("--- CHANGELOG_SAVE_MODE = %d, on %s", trial.mode, trial.on)
 	require.NoError(t, c.PowerOn(ctx, c.Machines...))
 
 	serving, err := c.AwaitServing(ctx, "")
@@ -157,7 +157,7 @@ func measure(t *testing.T, trial trial) outcome {
 
 	// Status goes on warning of the other setting.
 	for _, m := range c.Machines {
-		require.NoError(t, c.AwaitMember(ctx, m.Name))
+		require.NoError(t, c.AwaitNodeHealthy(ctx, m.Name))
 	}
 
 	volume, err := c.CreateVolume(ctx, serving, "lab", 1<<30)
@@ -175,14 +175,14 @@ func measure(t *testing.T, trial trial) outcome {
 
 	// Only a replica that was found to be sound mends the other one.
 	if trial.promises() && trial.on == forgetful {
-		require.NoError(t, c.AwaitCompared(ctx, serving))
+		require.NoError(t, c.AwaitVerified(ctx, serving))
 	}
 
 	if trial.on == forgetful {
 		require.NoError(t, serving.LieAboutFlushes("replica"))
 	}
 
-	workload, err := c.Machine("n3").Work(ctx, volume+"/files", seed, lab.Load{Workers: workers})
+	workload, err := c.Machine("n3").StartWorkload(ctx, volume+"/files", seed, lab.Load{Workers: workers})
 	require.NoError(t, err)
 	require.NoError(t, workload.AwaitAcknowledged(ctx, time.Time{}, 20))
 
@@ -220,7 +220,7 @@ func measure(t *testing.T, trial trial) outcome {
 		lost += lostOn(whole, t, c, serving, workload)
 	}
 
-	c.Say("%d operations acknowledged in %s before the cut, %d of all are lost", before, cut.Sub(begin).Round(time.Second), lost)
+	c.Logf("%d operations acknowledged in %s before the cut, %d of all are lost", before, cut.Sub(begin).Round(time.Second), lost)
 
 	return outcome{acknowledged: before, lost: lost, perSecond: perSecond(float64(before), cut.Sub(begin))}
 }
@@ -238,7 +238,7 @@ func lostOn(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine, w
 
 	serving, err := c.AwaitServing(ctx, m.Name)
 	require.NoError(t, err)
-	require.NoError(t, c.AwaitCompared(ctx, serving))
+	require.NoError(t, c.AwaitVerified(ctx, serving))
 	require.NoError(t, c.Switchover(ctx, witness, m.Name))
 
 	result, err := workload.Check(ctx, m)
@@ -275,7 +275,7 @@ func restore(ctx context.Context, t *testing.T, c *lab.Cluster) {
 	require.NoError(t, err)
 
 	source := reply.GetSources()[0]
-	c.Say("nobody can serve: restoring %s, which reaches version %d", source.GetName(), source.GetVersion())
+	c.Logf("nobody can serve: restoring %s, which reaches version %d", source.GetName(), source.GetVersion())
 
 	output, err := exec.CommandContext(ctx, root+"bin/antlerctl", "-c", filepath.Join(c.Dir, "config/admin.yaml"),
 		"metadata", "restore", source.GetName(), "--lose-after", strconv.FormatUint(source.GetVersion(), 10), "--reason", "a disk lied").CombinedOutput()

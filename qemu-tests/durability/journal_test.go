@@ -85,7 +85,7 @@ func TestJournals(t *testing.T) {
 			}
 
 			n := r.changes(j.format, j.mount, kind)
-			c.Say("%5.0f changes: %s", n, j.name)
+			c.Logf("%5.0f changes: %s", n, j.name)
 			done[i] += n
 
 			if j.alone {

@@ -68,8 +68,8 @@ func TestRate(t *testing.T) {
 	require.NoError(t, err)
 
 	// While DRBD compares the replicas, emulated processors have time for little else.
-	c.Say("the replicas are compared first")
-	require.NoError(t, c.AwaitCompared(ctx, serving))
+	c.Logf("the replicas are compared first")
+	require.NoError(t, c.AwaitVerified(ctx, serving))
 
 	_, err = serving.Console().Run(ctx, "test -s "+filepath.Join(metadata.DataPath, files.Journal))
 	require.NoError(t, err, "the disks can write through their caches, so there should be a journal")
@@ -90,7 +90,7 @@ func TestRate(t *testing.T) {
 				require.NoError(t, reload(ctx, serving, mode))
 
 				n := count(ctx, t, c.Machine("n3"), "%s %s %d %s", r.kind, booted.Volume, r.clients, rateTime)
-				c.Say("%5.1f %s, %d at a time, mode %d", n, r.kind, r.clients, mode)
+				c.Logf("%5.1f %s, %d at a time, mode %d", n, r.kind, r.clients, mode)
 				done[i][mode] += n
 			}
 		}

@@ -105,10 +105,10 @@ func TestPlannedCrashStates(t *testing.T) {
 
 	for i, state := range crashStates {
 		s.serving = s.served()
-		s.cluster.Say("%s (%s serves)", state.name, s.serving.Name)
+		s.cluster.Logf("%s (%s serves)", state.name, s.serving.Name)
 
 		s.run(s.on, fmt.Sprintf("mkdir %s/%d && echo made", made, i))
-		s.cluster.Silence(s.serving)
+		s.cluster.MarkSuspended(s.serving)
 		crashed := s.harm(s.serving, "kill -STOP $(pidof antlerd); kill -KILL $(pidof mfsmaster); while pidof mfsmaster > /dev/null; do sleep 0.02; done; "+
 			"(cd "+metadata.DataPath+" && { "+state.made+"; } && chown --reference=. *); made=$?; kill -CONT $(pidof antlerd); (exit $made)")
 
@@ -132,7 +132,7 @@ func TestPlannedCrashStates(t *testing.T) {
 		}
 
 		s.answers(s.reader(), "ls "+made+" | wc -l", strconv.Itoa(i+1))
-		s.cluster.Say("served again after %.1f s", time.Since(crashed).Seconds())
+		s.cluster.Logf("served again after %.1f s", time.Since(crashed).Seconds())
 	}
 
 	s.result.Figures["states"] = len(crashStates)

@@ -75,7 +75,7 @@ func (s *scenario) awaitOff(m *lab.Machine) time.Time {
 	// It may go off a moment later, when nobody looks any more.
 	s.cluster.PowerCut(m)
 	s.must(err)
-	s.cluster.Say("%s: powered off after %.1f s", m.Name, off.Sub(began).Seconds())
+	s.cluster.Logf("%s: powered off after %.1f s", m.Name, off.Sub(began).Seconds())
 
 	return off
 }
@@ -120,7 +120,7 @@ const (
 func (s *scenario) locked(holder, peer *lab.Machine, file string) {
 	s.Helper()
 
-	s.must(peer.ReadyAgent(s.ctx))
+	s.must(peer.MountAgent(s.ctx))
 	// It ends its line when it has asked for both.
 	s.answers(holder, fmt.Sprintf(": > /run/lock.log; (%s lock %s keep >> /run/lock.log 2>&1 & echo $! > /run/lock.pid); "+
 		"until read -r line < /run/lock.log; do sleep 0.2; done; cat /run/lock.log", lab.Agent, file), locksTaken)

@@ -113,7 +113,7 @@ func fill(b *testing.B, files int) {
 		run(fmt.Sprintf("mfsmakesnapshot %[1]s/copy %[1]s/%[2]d", filled.dir, filled.copies))
 
 		if filled.copies%10 == 9 {
-			suite.cluster.Say("%d files", (filled.copies+1)*copyFiles)
+			suite.cluster.Logf("%d files", (filled.copies+1)*copyFiles)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func usage(b *testing.B, m *lab.Machine) cost {
 
 	c := cost{ticks: map[string]int{}}
 
-	c.written, err = m.Written(b.Context())
+	c.written, err = m.BytesWritten(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -127,7 +127,7 @@ func TestPlannedColdStarts(t *testing.T) {
 	s.stop()
 
 	for _, missing := range s.cluster.Machines {
-		s.cluster.Say("all lose their power; %s stays off", missing.Name)
+		s.cluster.Logf("all lose their power; %s stays off", missing.Name)
 
 		var others []*lab.Machine
 
@@ -200,9 +200,9 @@ func TestPlannedAddressOnTwoNodes(t *testing.T) {
 	peer := s.otherReplica()
 
 	from := s.serving.Console().Len()
-	claimed := s.harm(peer, "ip address add "+lab.Floating+"/24 dev enp0s1")
+	claimed := s.harm(peer, "ip address add "+lab.FloatingAddress+"/24 dev enp0s1")
 	s.must(lab.AwaitEvent(s.ctx, s.serving, from, "address.conflict"))
-	s.harm(peer, "ip address del "+lab.Floating+"/24 dev enp0s1")
+	s.harm(peer, "ip address del "+lab.FloatingAddress+"/24 dev enp0s1")
 
 	for _, event := range s.told("address.conflict") {
 		// The event names a cluster node by its IP address, and any other machine by its MAC address.
@@ -336,7 +336,7 @@ func TestPlannedUsedDisk(t *testing.T) {
 	content := checksum(s, path)
 
 	_, _ = s.shutDown(peer)
-	s.must(s.cluster.Swap(peer, "replica", path))
+	s.must(s.cluster.SwapDisk(peer, "replica", path))
 	s.powerOn(peer)
 
 	s.awaitReplica(peer, "a refused device", func(r replicaStatus) bool { return r.Phase == "refused" })
@@ -344,7 +344,7 @@ func TestPlannedUsedDisk(t *testing.T) {
 	s.servedBy(s.serving)
 
 	_, _ = s.shutDown(peer)
-	s.must(s.cluster.Swap(peer, "replica", path))
+	s.must(s.cluster.SwapDisk(peer, "replica", path))
 
 	if checksum(s, path) != content {
 		s.Errorf("the used disk was written to")

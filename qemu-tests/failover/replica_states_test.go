@@ -34,7 +34,7 @@ func TestPlannedReplicaStates(t *testing.T) {
 		s.serving = s.served()
 		sides := []replicaSide{{s.serving, state.serving, state.told}, {s.otherReplica(), state.standby, state.toldThere}}
 
-		s.cluster.Say("%s (%s serves)", state.name, s.serving.Name)
+		s.cluster.Logf("%s (%s serves)", state.name, s.serving.Name)
 
 		for _, side := range sides {
 			s.run(side.machine, "(drbdsetup events2 > /run/drbd.events 2>&1 & echo $! > /run/drbd.pid); echo begun")
@@ -87,7 +87,7 @@ func TestPlannedForcedPromotion(t *testing.T) {
 	s.neverSaw("metadata.mounted")
 	s.neverSaw("replication.resync-started")
 
-	s.cluster.Say("%s", s.says("--discard "+other.Name, "replication", "resolve", "--keep", s.serving.Name))
+	s.cluster.Logf("%s", s.says("--discard "+other.Name, "replication", "resolve", "--keep", s.serving.Name))
 	s.says("", "replication", "resolve", "--keep", s.serving.Name, "--discard", other.Name, "--reason", "a hand has slipped")
 	s.must(s.cluster.AwaitSettled(s.ctx))
 	s.says(other.Name+"/backup-replica-", "metadata", "sources")

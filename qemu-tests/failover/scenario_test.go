@@ -79,7 +79,7 @@ func beginWhen(t testing.TB, ready func(context.Context) error, promise string) 
 	s.must(ready(s.ctx))
 
 	s.serving = s.served()
-	s.cluster.Say("--- %s: %s (%s serves)", t.Name(), promise, s.serving.Name)
+	s.cluster.Logf("--- %s: %s (%s serves)", t.Name(), promise, s.serving.Name)
 
 	return s
 }
@@ -108,7 +108,7 @@ const someOps = 20
 func (s *scenario) start(on *lab.Machine) {
 	dir := fmt.Sprintf("%s/%s-%d", suite.volume, s.Name(), time.Now().UnixNano())
 
-	workload, err := on.Work(s.ctx, dir, suite.seed, lab.AtEase())
+	workload, err := on.StartWorkload(s.ctx, dir, suite.seed, lab.LightLoad())
 	s.must(err)
 
 	s.workload, s.on, s.stopped = workload, on, false
@@ -186,12 +186,12 @@ func (s *scenario) goesOn(fault time.Time, promised time.Duration) {
 
 	// A test of what may be lost must not fail because its machine is slow, so `make bench-failover`
 	// judges times.
-	if lab.Late(gap, promised) {
+	if lab.GapTooLong(gap, promised) {
 		s.Errorf("a client got nothing for %s, where %s are promised", gap.Round(time.Second), promised)
 	}
 
 	s.result.Figures["gap_ms"], s.result.Figures["gap_target_ms"] = gap.Milliseconds(), promised.Milliseconds()
-	s.cluster.Say("client's longest gap: %.1f s", gap.Seconds())
+	s.cluster.Logf("client's longest gap: %.1f s", gap.Seconds())
 }
 
 // wentOn checks that clients were served all along, whatever was changed meanwhile.
@@ -199,12 +199,12 @@ func (s *scenario) wentOn() {
 	s.Helper()
 
 	gap := history.GapAround(s.workload.Ops(), s.began, time.Now())
-	if lab.Late(gap, gapSwitchover) {
+	if lab.GapTooLong(gap, gapSwitchover) {
 		s.Errorf("a client got nothing for %s while it was changed, where %s are promised", gap.Round(time.Second), gapSwitchover)
 	}
 
 	s.result.Figures["gap_while_changed_ms"] = gap.Milliseconds()
-	s.cluster.Say("client's longest gap while it was changed: %.1f s", gap.Seconds())
+	s.cluster.Logf("client's longest gap while it was changed: %.1f s", gap.Seconds())
 }
 
 func (s *scenario) timeline(ops []history.Op) {
@@ -314,7 +314,7 @@ func (s *scenario) powerOn(machines ...*lab.Machine) {
 
 func (s *scenario) healthy() {
 	s.must(s.cluster.AwaitCopies(s.ctx))
-	s.cluster.Say("the cluster is healthy again")
+	s.cluster.Logf("the cluster is healthy again")
 }
 
 // nothingLost stops the workload and checks every acknowledged operation, and
@@ -322,10 +322,10 @@ func (s *scenario) healthy() {
 func (s *scenario) nothingLost() {
 	s.stop()
 
-	died := s.cluster.MasterDeaths(s.marks)
+	died := s.cluster.MasterExits(s.marks)
 
 	reader := s.reader()
-	s.must(reader.ReadyAgent(s.ctx))
+	s.must(reader.MountAgent(s.ctx))
 
 	result, err := s.workload.Check(s.ctx, reader, append(died, s.faults...)...)
 	s.must(err)
@@ -338,11 +338,11 @@ func (s *scenario) nothingLost() {
 	s.result.Figures["errors"] = result.Errors
 	s.result.Figures["interrupted"] = result.Interrupted
 	s.result.Figures["lost"] = len(result.Lost) + len(result.Altered) + len(result.Undone)
-	s.cluster.Say("%d acknowledged, the longest after %.1f s, %d errors, %d interrupted, %d never answered; lost %d, altered %d, undone %d",
-		result.Acknowledged, longest.Seconds(), result.Errors, result.Interrupted, result.Open, len(result.Lost), len(result.Altered), len(result.Undone))
+	s.cluster.Logf("%d acknowledged, the longest after %.1f s, %d errors, %d interrupted, %d never answered; lost %d, altered %d, undone %d",
+		result.Acknowledged, longest.Seconds(), result.Errors, result.Interrupted, result.Pending, len(result.Lost), len(result.Altered), len(result.Undone))
 
 	// So long waits one client alone for a chunk's lock to run out.
-	if gap := history.GapAround(s.workload.Ops(), s.began, time.Now()); lab.Late(longest-gap, 0) {
+	if gap := history.GapAround(s.workload.Ops(), s.began, time.Now()); lab.GapTooLong(longest-gap, 0) {
 		s.Errorf("one operation took %s, though others were answered after %s", longest.Round(time.Second), gap.Round(time.Second))
 	}
 
@@ -350,7 +350,7 @@ func (s *scenario) nothingLost() {
 		s.Errorf("the client was told %q of its %s of %s, from %s to %s", op.Err, op.Kind, op.Path, s.since(op.Start), s.since(op.End))
 	}
 
-	for _, op := range result.Broken {
+	for _, op := range result.Unexpected {
 		s.Errorf("the client was told %q of its %s of %s, which was under way during the fault", op.Err, op.Kind, op.Path)
 	}
 
@@ -358,7 +358,7 @@ func (s *scenario) nothingLost() {
 		s.Errorf("lost %v, altered %v, undone %v", result.Lost, result.Altered, result.Undone)
 	}
 
-	for _, problem := range slices.Concat(s.cluster.TwoMasters(), s.cluster.TwoOwners()) {
+	for _, problem := range slices.Concat(s.cluster.MasterOverlaps(), s.cluster.OwnerOverlaps()) {
 		s.once("two at the same time: " + problem)
 	}
 
@@ -412,10 +412,10 @@ func (s *scenario) end() {
 		}
 
 		s.timeline(s.workload.Ops())
-		s.workload.Abandon()
+		s.workload.Kill()
 	}
 
-	fmt.Print(s.cluster.Tails(), s.cluster.Logs(context.Background()))
+	fmt.Print(s.cluster.ConsoleTails(), s.cluster.Logs(context.Background()))
 	s.recover()
 
 	// Once more, where whoever reads the end of a log finds it.
@@ -442,17 +442,17 @@ func (s *scenario) recover() {
 		}
 
 		if err := s.cluster.PowerOn(ctx, m); err != nil {
-			s.cluster.Say("%v", err)
+			s.cluster.Logf("%v", err)
 		}
 	}
 
 	err := s.cluster.AwaitCopies(ctx)
 	if err == nil && s.workload != nil {
-		err = s.workload.AwaitGone(ctx)
+		err = s.workload.AwaitExit(ctx)
 	}
 
 	if err != nil {
 		suite.broken = s.Name()
-		s.cluster.Say("%v", err)
+		s.cluster.Logf("%v", err)
 	}
 }

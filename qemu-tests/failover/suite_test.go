@@ -95,7 +95,7 @@ func runSuite(ctx context.Context, m *testing.M) int {
 		fmt.Println("boot the cluster:", err)
 
 		if suite.cluster != nil {
-			fmt.Print(suite.cluster.Tails())
+			fmt.Print(suite.cluster.ConsoleTails())
 		}
 
 		return 1
@@ -116,7 +116,7 @@ func boot(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	image, err := lab.ChosenImage(root)
+	image, err := lab.SelectedImage(root)
 	if err != nil {
 		return err
 	}

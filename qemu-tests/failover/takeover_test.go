@@ -67,7 +67,7 @@ var takeovers = []takeover{
 	{
 		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, promised: gapSwitchover,
 		fault: (*scenario).switchOver,
-		steps: slices.Concat([]lab.Step{{Name: "saved", Kinds: []string{"metadata.saved"}, MayMiss: true}, {Name: "released", Kinds: []string{"authority.released"}}, granted},
+		steps: slices.Concat([]lab.Step{{Name: "saved", Kinds: []string{"metadata.saved"}, Optional: true}, {Name: "released", Kinds: []string{"authority.released"}}, granted},
 			onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 	},
 	{
@@ -144,7 +144,7 @@ func (k takeover) measure(b *testing.B, files, rounds int) []string {
 		r := k.round(s)
 		all = append(all, r)
 
-		s.cluster.Say("%s, round %d of %d: client's longest gap %.1f s, its longest operation %.1f s",
+		s.cluster.Logf("%s, round %d of %d: client's longest gap %.1f s, its longest operation %.1f s",
 			k.name, i+1, rounds, r.gap.Seconds(), r.longest.Seconds())
 	}
 
@@ -178,7 +178,7 @@ func (s *scenario) compared() {
 	ctx, cancel := context.WithTimeout(s.Context(), roundTime)
 	defer cancel()
 
-	s.must(s.cluster.AwaitCompared(ctx, s.served()))
+	s.must(s.cluster.AwaitVerified(ctx, s.served()))
 }
 
 // tell prints what the rounds took and puts it into the report. It returns the gap.
@@ -256,7 +256,7 @@ func (s *scenario) rested() time.Time {
 	time.Sleep(restTime)
 
 	over := time.Now()
-	for history.Open(s.workload.Ops(), over) {
+	for history.HasPending(s.workload.Ops(), over) {
 		s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now(), 1))
 	}
 
@@ -330,7 +330,7 @@ func (s *scenario) signalMaster(signal string) time.Time {
 	typed := s.harm(s.serving, command)
 
 	for _, line := range console.Lines(before) {
-		if strings.Contains(line.Text, lab.CommandBegins) {
+		if strings.Contains(line.Text, lab.CommandBeginMarker) {
 			return line.At
 		}
 	}

@@ -43,7 +43,7 @@ func TestPlannedVotersFewer(t *testing.T) {
 	s.fiveVoters()
 
 	stay, first, second := s.cluster.Machines[:3], s.cluster.Machine("n4"), s.cluster.Machine("n5")
-	s.must(s.cluster.NoVotes(first, second))
+	s.must(s.cluster.RemoveVotes(first, second))
 	s.configures(stay...)
 	s.changeVoters(nil, []string{"n4", "n5"})
 	s.configures(first, second)
@@ -70,11 +70,11 @@ func TestPlannedAddressChanges(t *testing.T) {
 	six := netip.MustParsePrefix("fd77::1" + m.Name[1:] + "/64")
 
 	// It has both until all others know.
-	s.must(s.cluster.Readdress(m, old, old, other, six))
+	s.must(s.cluster.SetAddress(m, old, old, other, six))
 	s.configures(m)
-	s.must(s.cluster.Readdress(m, other, old, other, six))
+	s.must(s.cluster.SetAddress(m, other, old, other, six))
 	s.configures(s.cluster.Machines...)
-	s.must(s.cluster.Readdress(m, other, other, six))
+	s.must(s.cluster.SetAddress(m, other, other, six))
 	s.configures(m)
 	s.changedAndServes(m)
 }
@@ -104,7 +104,7 @@ func TestPlannedReplicaMoves(t *testing.T) {
 	s.shutDown(to)
 	s.must(s.cluster.MoveReplica(from, to))
 	s.powerOn(to)
-	s.must(s.cluster.AwaitMember(s.ctx, to.Name))
+	s.must(s.cluster.AwaitNodeHealthy(s.ctx, to.Name))
 
 	s.configures(to, s.serving)
 
@@ -141,7 +141,7 @@ func TestPlannedFloatingAddressChanges(t *testing.T) {
 	const other = "10.77.0.9/24"
 
 	s.stop()
-	s.must(s.cluster.Refloat(netip.MustParsePrefix(other)))
+	s.must(s.cluster.SetFloatingAddress(netip.MustParsePrefix(other)))
 
 	args := []string{"node", "configure"}
 	for _, m := range s.cluster.Machines {
@@ -193,7 +193,7 @@ func (s *scenario) fiveVoters() {
 
 	three := s.cluster.Machines
 
-	s.must(s.cluster.Witnesses(s.ctx, "n4", "n5"))
+	s.must(s.cluster.AddWitnesses(s.ctx, "n4", "n5"))
 	s.configures(three...)
 	s.powerOn(s.cluster.Machine("n4"), s.cluster.Machine("n5"))
 	s.must(s.cluster.AwaitProblem(s.ctx, "AUTHORITY_FAILED", lab.AnyNode, "antlerctl voters"))
@@ -250,7 +250,7 @@ func (s *scenario) configures(machines ...*lab.Machine) {
 	}
 
 	for _, m := range machines {
-		s.cluster.Say("%s is given its new configuration", m.Name)
+		s.cluster.Logf("%s is given its new configuration", m.Name)
 	}
 
 	s.configure(machines[len(machines)-1], args...)

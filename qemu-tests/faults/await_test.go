@@ -22,25 +22,25 @@ func (r *run) awaitServed() {
 		r.Fatalf("%v", err)
 	}
 
-	r.cluster.Say("%s serves", serving.Name)
+	r.cluster.Logf("%s serves", serving.Name)
 }
 
-// awaitCompared waits until the replicas were found to be the same: see lab.AwaitCompared.
+// awaitCompared waits until the replicas were found to be the same: see lab.Cluster.AwaitVerified.
 func (r *run) awaitCompared() {
 	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
 	defer cancel()
 
-	if err := r.cluster.AwaitCompared(ctx, r.roles()[Serving]); err != nil {
+	if err := r.cluster.AwaitVerified(ctx, r.roles()[Serving]); err != nil {
 		r.Fatalf("%v", err)
 	}
 }
 
-// hurry the comparison of the replicas: see lab.Hurry.
+// hurry the comparison of the replicas: see lab.FastVerifyCommand.
 func (r *run) hurry() {
 	ctx, cancel := context.WithTimeout(r.ctx, commandTime)
 	defer cancel()
 
-	_, _ = r.roles()[Serving].Console().Run(ctx, lab.Hurry)
+	_, _ = r.roles()[Serving].Console().Run(ctx, lab.FastVerifyCommand)
 }
 
 // awaitDiffered waits until they are found not to be.

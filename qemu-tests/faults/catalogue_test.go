@@ -104,7 +104,7 @@ func (p *pass) onOneCluster(t *testing.T) {
 		}
 
 		p.done++
-		r.cluster.Say("%d of %d", p.done, len(p.rounds))
+		r.cluster.Logf("%d of %d", p.done, len(p.rounds))
 		r.round(p.rounds[p.done-1])
 	}
 

@@ -47,7 +47,7 @@ func (r *run) check(name, promise string) {
 
 // neverTwo masters, mounts of the metadata or owners of the address, and no dead kernels.
 func (r *run) neverTwo(figures map[string]any) {
-	for _, problem := range slices.Concat(r.cluster.TwoMasters(), r.cluster.TwoOwners()) {
+	for _, problem := range slices.Concat(r.cluster.MasterOverlaps(), r.cluster.OwnerOverlaps()) {
 		r.once("two at the same time: " + problem)
 	}
 
@@ -60,7 +60,7 @@ func (r *run) neverTwo(figures map[string]any) {
 	figures["late_stops"] = len(late)
 
 	for _, stop := range late {
-		r.cluster.Say("late: %s", stop)
+		r.cluster.Logf("late: %s", stop)
 	}
 }
 
@@ -87,7 +87,7 @@ func (r *run) otherSide() {
 		return
 	}
 
-	r.cluster.Say("%s serves: all is read again", target.Name)
+	r.cluster.Logf("%s serves: all is read again", target.Name)
 	r.readAgain(r.clients())
 }
 
@@ -113,7 +113,7 @@ func (r *run) verify(figures map[string]any) error {
 	console := r.roles()[Serving].Console()
 
 	// Antlerd may be at it, and takes its time.
-	_, err := console.Run(ctx, "until "+compare(r.serving)+"; do "+lab.Hurry+"; sleep 5; done; "+lab.Hurry)
+	_, err := console.Run(ctx, "until "+compare(r.serving)+"; do "+lab.FastVerifyCommand+"; sleep 5; done; "+lab.FastVerifyCommand)
 	if err != nil {
 		return fmt.Errorf("compare the replicas: %w", err)
 	}
@@ -146,7 +146,7 @@ func (r *run) differed(figures map[string]any) error {
 	for _, event := range r.cluster.EventsSince(nil, r.began) {
 		// Consoles tell from their beginning on.
 		if event.Kind == "replication.differed" && !event.Time.Before(r.liesFrom) {
-			r.cluster.Say("%s: %s", event.Node, event.Message)
+			r.cluster.Logf("%s: %s", event.Node, event.Message)
 
 			differed++
 		}

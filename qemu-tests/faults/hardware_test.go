@@ -59,7 +59,7 @@ func (r *run) nodeReplaced() {
 	from := time.Now()
 
 	r.powerCut(m)
-	require.NoError(r, r.cluster.Replace(r.ctx, m))
+	require.NoError(r, r.cluster.ReplaceMachine(r.ctx, m))
 	r.powerOn()
 	r.awaitProblem("AUTHORITY_FAILED", m.Name, "antlerctl node replace")
 
@@ -148,7 +148,7 @@ func (r *run) backToABackup() {
 
 	second := r.awaitBackup(serving, first.GetVersion())
 	require.NotEqual(r, first.GetName(), second.GetName())
-	r.cluster.Say("%s reaches %d, %s reaches %d", first.GetName(), first.GetVersion(), second.GetName(), second.GetVersion())
+	r.cluster.Logf("%s reaches %d, %s reaches %d", first.GetName(), first.GetVersion(), second.GetName(), second.GetVersion())
 
 	r.finishWork()
 
@@ -206,7 +206,7 @@ func (r *run) failover(node string) {
 		}
 
 		require.NoError(r, err)
-		r.cluster.Say("failover: %s", reply.GetProgress().GetEvent().GetMessage())
+		r.cluster.Logf("failover: %s", reply.GetProgress().GetEvent().GetMessage())
 	}
 }
 
@@ -231,7 +231,7 @@ func (r *run) formedAnew() {
 	}
 
 	r.neverTwo(map[string]any{})
-	require.NoError(r, r.cluster.Reform(r.ctx))
+	require.NoError(r, r.cluster.Reinstall(r.ctx))
 	r.powerOn()
 	r.awaitProblem("NOT_SERVING", lab.AnyNode, "metadata.awaitRestore")
 	r.do(serving, fmt.Sprintf("until [ -d %s ]; do sleep 1; done; mkdir -p %s && cp -r %s %s/carried", carried, config.DefaultBackupDir, carried, config.DefaultBackupDir))
@@ -288,7 +288,7 @@ func (r *run) awaitHeard(m *lab.Machine) {
 	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
 	defer cancel()
 
-	require.NoError(r, r.cluster.AwaitHeard(ctx, m.Name))
+	require.NoError(r, r.cluster.AwaitAlive(ctx, m.Name))
 }
 
 // dial connects to the witness, which passes on what others must carry out.

@@ -48,7 +48,7 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 	case HeavyLoss:
 		return r.link(on, true, lab.Rule{Drop: 0.5})
 	case Disorder:
-		return r.link(on, true, lab.Rule{Jitter: 20 * time.Millisecond, Twice: 0.1})
+		return r.link(on, true, lab.Rule{Jitter: 20 * time.Millisecond, Duplicate: 0.1})
 	case Isolated:
 		others := r.cluster.Others(on[0])
 		r.cluster.Switch.Cut(on[0].Name, others...)
@@ -172,7 +172,7 @@ func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 func (r *run) switchover(target string) {
 	err := r.cluster.SwitchoverNow(r.ctx, r.cluster.Machine("n3"), target)
 	if err != nil {
-		r.cluster.Say("the switchover to %s is told to have failed: %v", target, err)
+		r.cluster.Logf("the switchover to %s is told to have failed: %v", target, err)
 	}
 }
 
@@ -256,7 +256,7 @@ func (r *run) harm(m *lab.Machine, command string) {
 	case err != nil && r.whole:
 		r.Fatalf("%s: not done: %v", m.Name, err)
 	case err != nil:
-		r.cluster.Say("%s: not done: %v", m.Name, err)
+		r.cluster.Logf("%s: not done: %v", m.Name, err)
 		r.missed++
 	}
 }
@@ -272,9 +272,9 @@ func (r *run) stop(m *lab.Machine, program string) (heal func()) {
 // endsItself waits until nothing is left on the machine that another node may have next, though antlerd
 // stands still there: it must be gone by itself before that.
 func (r *run) endsItself(m *lab.Machine) {
-	r.cluster.Unminded(m)
-	r.harm(m, "while pidof mfsmaster || ip -4 -o address | grep -F ' "+lab.Floating+"/'; do sleep 0.1; done > /dev/null")
-	r.cluster.Silence(m)
+	r.cluster.MarkAntlerdStopped(m)
+	r.harm(m, "while pidof mfsmaster || ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
+	r.cluster.MarkSuspended(m)
 }
 
 func (r *run) pause(m *lab.Machine, d time.Duration) {
@@ -285,7 +285,7 @@ func (r *run) pause(m *lab.Machine, d time.Duration) {
 	// No time passes in the machine: what its master answers when it goes on is as old as its
 	// lease.
 	if d > time.Second {
-		r.cluster.Silence(m)
+		r.cluster.MarkSuspended(m)
 	}
 
 	if err := m.Pause(); err != nil {

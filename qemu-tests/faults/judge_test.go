@@ -46,7 +46,7 @@ func (r *run) inTime(f Fault, gap time.Duration, anew bool) {
 		return
 	}
 
-	over := gap - promised*time.Duration(lab.Patience())
+	over := gap - promised*time.Duration(lab.TimeoutMultiplier())
 
 	if r.lateBy == nil {
 		r.lateBy = map[Kind][]time.Duration{}
@@ -58,7 +58,7 @@ func (r *run) inTime(f Fault, gap time.Duration, anew bool) {
 		r.late = append(r.late, over)
 	}
 
-	if lab.Late(gap, promised) {
+	if lab.GapTooLong(gap, promised) {
 		r.Errorf("%s: no client was told anything for %s, where %s are promised", f, gap.Round(time.Second), promised)
 	}
 }
@@ -66,7 +66,7 @@ func (r *run) inTime(f Fault, gap time.Duration, anew bool) {
 // nobodyLeftWaiting fails where one client waited for much longer than the faults, or the others, explain: so does
 // one that waits for a chunk's lock to run out.
 func (r *run) nobodyLeftWaiting(longest, explained time.Duration) {
-	if lab.Late(longest-explained, 0) {
+	if lab.GapTooLong(longest-explained, 0) {
 		r.Errorf("one operation took %s, where the faults explain %s", longest.Round(time.Second), explained.Round(time.Second))
 	}
 }

@@ -108,7 +108,7 @@ func (r *run) gone(ctx context.Context, w *lab.Workload) {
 		return
 	}
 
-	r.cluster.Say("%s: its client is gone: the machine has reset itself", m.Name)
+	r.cluster.Logf("%s: its client is gone: the machine has reset itself", m.Name)
 }
 
 func (r *run) stopClients() {
@@ -143,7 +143,7 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 		total.Acknowledged += result.Acknowledged
 		total.Interrupted += result.Interrupted
 		total.Errors += result.Errors
-		total.Open += result.Open
+		total.Pending += result.Pending
 		total.Lost = append(total.Lost, result.Lost...)
 
 		r.noErrors(w, result)
@@ -156,22 +156,22 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 		}
 
 		if !result.OK() {
-			r.cluster.Say("%s: at first lost %v, altered %v, undone %v", w.Machine().Name, result.Lost, result.Altered, result.Undone)
+			r.cluster.Logf("%s: at first lost %v, altered %v, undone %v", w.Machine().Name, result.Lost, result.Altered, result.Undone)
 			suspects = append(suspects, w)
 		}
 	}
 
 	figures["acknowledged"], figures["interrupted"], figures["errors"] = total.Acknowledged, total.Interrupted, total.Errors
-	figures["never_answered"], figures["unreadable_at_first"], figures["clients"] = total.Open, len(total.Lost), len(r.clients())
-	r.cluster.Say("%d acknowledged by %d clients, %d interrupted, %d errors, %d never answered; unreadable at first %d",
-		total.Acknowledged, len(r.clients()), total.Interrupted, total.Errors, total.Open, len(total.Lost))
+	figures["never_answered"], figures["unreadable_at_first"], figures["clients"] = total.Pending, len(total.Lost), len(r.clients())
+	r.cluster.Logf("%d acknowledged by %d clients, %d interrupted, %d errors, %d never answered; unreadable at first %d",
+		total.Acknowledged, len(r.clients()), total.Interrupted, total.Errors, total.Pending, len(total.Lost))
 
 	return suspects
 }
 
 // noErrors fails where the client was told of one that nothing excuses. Mounts wait for a master for a day: no fault here lasts as long.
 func (r *run) noErrors(w *lab.Workload, result history.Result) {
-	for _, op := range slices.Concat(result.Broken, result.Failed) {
+	for _, op := range slices.Concat(result.Unexpected, result.Failed) {
 		r.Errorf("a client on %s was told %q of its %s of %s", w.Machine().Name, op.Err, op.Kind, op.Path)
 	}
 }
@@ -192,7 +192,7 @@ func (r *run) checkOf(w *lab.Workload) (history.Result, error) {
 // excused is when a client's request may have failed, or have been carried out twice: while a fault lasted, or
 // a master died, whatever of.
 func (r *run) excused() []history.Window {
-	return append(r.cluster.MasterDeaths(r.marks), r.windows...)
+	return append(r.cluster.MasterExits(r.marks), r.windows...)
 }
 
 // readAgain is the last word, when everything has been mended.
@@ -216,27 +216,27 @@ func (r *run) readAgain(workloads []*lab.Workload) {
 func (r *run) shared(figures map[string]any) {
 	ops := r.ops()
 
-	wrong, undecided := history.Claims(ops, r.excused()...)
+	wrong, undecided := history.CheckClaims(ops, r.excused()...)
 	if undecided > 0 {
 		r.Errorf("of %d names it was not decided in time whether what clients were told can be true", undecided)
 	}
 
-	current := history.Current(ops, r.old...)
+	current := history.WithoutStaleReads(ops, r.old...)
 
-	old, decided := history.Register(current)
+	old, decided := history.CheckRegister(current)
 	if !decided {
 		r.Errorf("it was not decided in time whether what clients read in the shared file can be true")
 	}
 
-	old = append(old, history.Versions(current)...)
+	old = append(old, history.CheckVersions(current)...)
 
-	for _, what := range slices.Concat(wrong, old, history.Locks(ops)) {
+	for _, what := range slices.Concat(wrong, old, history.CheckLocks(ops)) {
 		r.Errorf("%s", what)
 	}
 
 	if len(r.old) > 0 {
-		reads, _ := history.Register(ops)
-		figures["old_answers"] = len(reads) + len(history.Versions(ops)) - len(old)
+		reads, _ := history.CheckRegister(ops)
+		figures["old_answers"] = len(reads) + len(history.CheckVersions(ops)) - len(old)
 	}
 
 	kinds, locked := map[history.Kind]int{}, 0
@@ -246,7 +246,7 @@ func (r *run) shared(figures map[string]any) {
 			kinds[op.Kind]++
 		}
 
-		if op.Kind == history.Lock && op.Took {
+		if op.Kind == history.Lock && op.Applied {
 			locked++
 		}
 	}

@@ -88,7 +88,7 @@ func (r *run) keep() error {
 
 	// The run's own context may have ended.
 	fmt.Printf("failed: seed %d; consoles and records are kept in %s\n", r.seed, dir)
-	fmt.Print(r.cluster.Tails(), r.cluster.Logs(context.Background()))
+	fmt.Print(r.cluster.ConsoleTails(), r.cluster.Logs(context.Background()))
 
-	return r.cluster.KeepEvidence(dir)
+	return r.cluster.SaveArtifacts(dir)
 }

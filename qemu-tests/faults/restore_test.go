@@ -54,7 +54,7 @@ func (r *run) restore(request *antlerv1.RestoreRequest) (last *antlerv1.RestoreR
 
 		last = reply
 		for _, line := range reply.GetPlan().GetGivenUp() {
-			r.cluster.Say("given up: %s", line)
+			r.cluster.Logf("given up: %s", line)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (r *run) bestSource() *antlerv1.MetadataSource {
 	reply := r.sources()
 
 	for _, s := range reply.GetSources() {
-		r.cluster.Say("source %s: version %d, lacks %d: %s", s.GetName(), s.GetVersion(), s.GetLostChanges(), s.GetNote()+s.GetProblem())
+		r.cluster.Logf("source %s: version %d, lacks %d: %s", s.GetName(), s.GetVersion(), s.GetLostChanges(), s.GetNote()+s.GetProblem())
 	}
 
 	best := reply.GetSources()[0]
@@ -140,7 +140,7 @@ func (r *run) sources() *antlerv1.ListSourcesResponse {
 			return reply
 		}
 
-		r.cluster.Say("sources: %v are silent", reply.GetSilent())
+		r.cluster.Logf("sources: %v are silent", reply.GetSilent())
 		r.pass(time.Second)
 	}
 }

@@ -82,7 +82,7 @@ func (r *run) round(plan Round) {
 		Name: fmt.Sprintf("Round%d", r.before+r.rounds), Promise: what,
 		Figures: map[string]any{"at_s": int(time.Since(r.began).Seconds()), "hold_ms": plan.Hold.Milliseconds()},
 	}
-	r.cluster.Say("--- round %d: %s, for %s", r.before+r.rounds, what, plan.Hold)
+	r.cluster.Logf("--- round %d: %s, for %s", r.before+r.rounds, what, plan.Hold)
 
 	roles, from, marks := r.roles(), time.Now(), r.cluster.Marks()
 	apart := r.whole && plan.Settle
@@ -140,7 +140,7 @@ func (r *run) round(plan Round) {
 		r.nobodyLeftWaiting(longest, max(gap, healed.Sub(from)))
 	}
 
-	r.cluster.Say("clients' longest gap %.1f s, their longest operation %.1f s", gap.Seconds(), longest.Seconds())
+	r.cluster.Logf("clients' longest gap %.1f s, their longest operation %.1f s", gap.Seconds(), longest.Seconds())
 
 	result.Figures["longest_op_ms"] = longest.Milliseconds()
 	result.Figures["missed"] = r.missed
@@ -224,7 +224,7 @@ func (r *run) settle(after string) {
 	}
 
 	// Also whoever connects now is answered, whatever has become of the clocks.
-	r.cluster.HangUp()
+	r.cluster.CloseConnections()
 
 	at := time.Now()
 
@@ -252,8 +252,8 @@ func (r *run) settle(after string) {
 	}
 
 	r.serving = r.cluster.Machine(status.GetServing().GetNode())
-	r.cluster.GoesOn(r.serving, status.GetServing().GetEpoch(), at)
-	r.cluster.Say("healed: %s serves in epoch %d, meta version %d", r.serving.Name, status.GetServing().GetEpoch(), version)
+	r.cluster.MarkServing(r.serving, status.GetServing().GetEpoch(), at)
+	r.cluster.Logf("healed: %s serves in epoch %d, meta version %d", r.serving.Name, status.GetServing().GetEpoch(), version)
 
 	for _, m := range r.cluster.Machines {
 		if w := r.working[m.Name]; w != nil && !w.Alive(ctx) {
@@ -283,10 +283,10 @@ func (r *run) goesOn(after string) {
 	}
 
 	waited := time.Since(since).Round(time.Second)
-	r.cluster.Say("all clients are answered after %s", waited)
+	r.cluster.Logf("all clients are answered after %s", waited)
 
 	// Of several faults no gap is promised, but it ends with them.
-	if lab.Late(waited, 0) {
+	if lab.GapTooLong(waited, 0) {
 		r.Errorf("after %s: a client waited %s more when the cluster had healed", after, waited)
 	}
 }
@@ -294,7 +294,7 @@ func (r *run) goesOn(after string) {
 // over notes that the client at work on the machine is no more.
 func (r *run) over(m *lab.Machine) {
 	if w := r.working[m.Name]; w != nil {
-		w.Over()
+		w.Seal()
 		r.past = append(r.past, w)
 		delete(r.working, m.Name)
 	}
@@ -315,7 +315,7 @@ func (r *run) work(ctx context.Context, m *lab.Machine) {
 	seed := r.seed + uint64(r.started)
 
 	// A machine that boots beside others that never rest takes twice as long.
-	w, err := m.Work(ctx, dir, seed, lab.Load{Workers: 1, Think: time.Second, Mixed: true})
+	w, err := m.StartWorkload(ctx, dir, seed, lab.Load{Workers: 1, Think: time.Second, Mixed: true})
 	if err != nil {
 		r.Fatalf("%v", err)
 	}

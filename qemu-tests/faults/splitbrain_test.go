@@ -55,7 +55,7 @@ func (r *run) splitBrain() {
 	// The second one may tell of it before the first is heard of.
 	r.awaitSplitBrain()
 	r.awaitHeard(first)
-	r.cluster.Say("%s and %s are apart", first.Name, second.Name)
+	r.cluster.Logf("%s and %s are apart", first.Name, second.Name)
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 
@@ -94,7 +94,7 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 	require.Equal(r, first.Name, plan.GetDiscard().GetNode())
 
 	for _, line := range slices.Concat(plan.GetKeep().GetStory(), plan.GetDiscard().GetStory(), plan.GetGivenUp()) {
-		r.cluster.Say("split brain: %s", line)
+		r.cluster.Logf("split brain: %s", line)
 	}
 
 	// Who wrote what, until when.

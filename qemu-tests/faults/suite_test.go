@@ -173,7 +173,7 @@ func TestRandomFaults(t *testing.T) {
 	r.boot()
 
 	for {
-		r.cluster.Say("seed %d: `make soak SEED=%d ONLY='%s'` repeats the plan", r.seed, r.seed, only)
+		r.cluster.Logf("seed %d: `make soak SEED=%d ONLY='%s'` repeats the plan", r.seed, r.seed, only)
 
 		for planner, n := NewPlanner(r.seed), 0; n < chapter && time.Since(r.began) < duration; n++ {
 			round, err := planner.NextOf(only)
@@ -231,7 +231,7 @@ func (r *run) boot() {
 }
 
 func (r *run) options() lab.Options {
-	image, err := lab.ChosenImage(root)
+	image, err := lab.SelectedImage(root)
 	require.NoError(r, err)
 
 	return lab.Options{

@@ -45,7 +45,7 @@ func TestFirstBootOnAUsedDisk(t *testing.T) {
 
 	before := sum(t, path)
 
-	require.NoError(r, cluster.Swap(m, "replica", path))
+	require.NoError(r, cluster.SwapDisk(m, "replica", path))
 	require.NoError(r, cluster.PowerOn(ctx, cluster.Machines...))
 	r.awaitProblem("REPLICA_FAILED", m.Name, "ext4")
 	r.neverServed()
@@ -54,7 +54,7 @@ func TestFirstBootOnAUsedDisk(t *testing.T) {
 		cluster.PowerCut(m)
 	}
 
-	require.NoError(r, cluster.Swap(m, "replica", path))
+	require.NoError(r, cluster.SwapDisk(m, "replica", path))
 	require.Equal(r, before, sum(t, path), "the used disk was written to")
 
 	r.cluster, err = cluster.Boot(ctx)

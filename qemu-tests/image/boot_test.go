@@ -44,7 +44,7 @@ func newNodes(ctx context.Context, t *testing.T, from string, options lab.Option
 	t.Cleanup(c.Close)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(c.Tails())
+			t.Log(c.ConsoleTails())
 		}
 	})
 
@@ -86,7 +86,7 @@ func TestFlashedCard(t *testing.T) {
 		status, err := m.ReadBoot(ctx, bootconfig.StatusFile)
 		require.NoError(t, err)
 		require.Contains(t, status, wrong.want, name)
-		c.Say("refused %s, and the card says so", name)
+		c.Logf("refused %s, and the card says so", name)
 	}
 
 	require.NoError(t, m.WriteBoot(ctx, bootconfig.File, right))

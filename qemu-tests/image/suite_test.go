@@ -60,7 +60,7 @@ func seconds(since time.Time) float64 {
 func written(ctx context.Context, t *testing.T, m *lab.Machine, figures map[string]any, when string, before map[string]int64) map[string]int64 {
 	t.Helper()
 
-	now, err := m.Written(ctx)
+	now, err := m.BytesWritten(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

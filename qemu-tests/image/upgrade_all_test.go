@@ -30,7 +30,7 @@ func TestUpgradeOfAllNodes(t *testing.T) {
 	booted, err := c.Boot(ctx)
 	require.NoError(t, err)
 
-	made := c.StartMaking(ctx, "w")
+	made := c.StartVolumeWorkload(ctx, "w")
 	require.NoError(t, made.AwaitMore(ctx, 3))
 
 	begin := time.Now()

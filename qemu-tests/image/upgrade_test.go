@@ -89,7 +89,7 @@ func TestUpgrade(t *testing.T) {
 		require.NotEmpty(t, back.GetLastUpgrade())
 		require.Equal(t, bad.timedOut, strings.Contains(back.GetLastUpgrade(), shortTrial), back.GetLastUpgrade())
 
-		require.NoError(t, m.ReadyAgent(ctx))
+		require.NoError(t, m.MountAgent(ctx))
 		node.healthy(ctx)
 	}
 
@@ -137,7 +137,7 @@ func (u upgraded) system(ctx context.Context) *antlerv1.GetSystemResponse {
 
 // upgrade runs `antlerctl node upgrade` with the image, whose path is absolute or relative to the source tree.
 func (u upgraded) upgrade(ctx context.Context, image string) (lab.UpgradeResult, error) {
-	u.c.Say("upgrading to %s", image)
+	u.c.Logf("upgrading to %s", image)
 
 	if !filepath.IsAbs(image) {
 		image = root + image
@@ -146,7 +146,7 @@ func (u upgraded) upgrade(ctx context.Context, image string) (lab.UpgradeResult,
 	var result lab.UpgradeResult
 
 	err := u.c.CLI(antlerctl).RunJSON(ctx, &result, "node", "upgrade", image, "-n", u.m.Name)
-	u.c.Say("result: %+v, error: %v", result, err)
+	u.c.Logf("result: %+v, error: %v", result, err)
 
 	return result, err
 }

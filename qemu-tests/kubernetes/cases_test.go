@@ -210,7 +210,7 @@ func (k *trial) powerCut() {
 
 	gap, _ := history.LongestGap(workload.Ops())
 	k.result.Figures["gap_ms"] = gap.Milliseconds()
-	k.cluster.Say("the pod's longest gap: %.1f s", gap.Seconds())
+	k.cluster.Logf("the pod's longest gap: %.1f s", gap.Seconds())
 
 	// Claims are served by the next node, and it knows who uses what.
 	next := d.create("claim-during-failover", 64*mib, nil)

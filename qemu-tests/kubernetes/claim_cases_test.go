@@ -47,7 +47,7 @@ func (k *trial) claims() {
 	begin = time.Now()
 
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).DeleteCollection(k.ctx, metav1.DeleteOptions{}, metav1.ListOptions{}))
-	k.must(k.plane.NoneLeft(k.ctx))
+	k.must(k.plane.AwaitNoVolumes(k.ctx))
 
 	k.result.Figures["deleted_ms"] = time.Since(begin).Milliseconds()
 
@@ -78,7 +78,7 @@ func (k *trial) retained() {
 	pv := k.claim(claim)
 
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, "retained", metav1.DeleteOptions{}))
-	k.await("the persistent volume is released", func() error { return k.plane.VolumeReleased(k.ctx, pv.Name) })
+	k.await("the persistent volume is released", func() error { return k.plane.CheckVolumeReleased(k.ctx, pv.Name) })
 
 	// One that came and went after it shows that nothing is pending.
 	k.unclaim("after", k.claim(k.claimOf("after", "64Mi", corev1.ReadWriteMany)))
@@ -87,8 +87,8 @@ func (k *trial) retained() {
 		k.fail("the retained volume is gone")
 	}
 
-	k.must(k.plane.LetGo(k.ctx, pv.Name))
-	k.await("the persistent volume is gone", func() error { return k.plane.VolumeGone(k.ctx, pv.Name) })
+	k.must(k.plane.SetReclaimDelete(k.ctx, pv.Name))
+	k.await("the persistent volume is gone", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
 }
 
 // stormClaims is what CLAIMS= says, or 500.
@@ -113,15 +113,15 @@ func (k *trial) stormClaims() int {
 func (k *trial) claimStorm() {
 	claims := k.stormClaims()
 
-	k.must(k.plane.NoneLeft(k.ctx))
+	k.must(k.plane.AwaitNoVolumes(k.ctx))
 
 	begin := time.Now()
 
-	storm, err := k.plane.Storm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim {
+	storm, err := k.plane.StartStorm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim {
 		return k.claimOf(name, "16Mi", corev1.ReadWriteMany)
 	})
 	k.must(err)
-	k.must(storm.Created())
+	k.must(storm.AwaitCreated())
 
 	_, err = storm.AwaitBound(k.ctx, claims/3)
 	k.must(err)
@@ -146,9 +146,9 @@ func (k *trial) claimStorm() {
 
 	k.result.Figures["claims"], k.result.Figures["all_bound_ms"] = claims, time.Since(begin).Milliseconds()
 	k.percentiles("bound", took)
-	k.cluster.Say("all %d claims are bound after %.0f s", claims, time.Since(begin).Seconds())
+	k.cluster.Logf("all %d claims are bound after %.0f s", claims, time.Since(begin).Seconds())
 
-	handles, err := k.plane.OneVolumeEach(k.ctx, claims)
+	handles, err := k.plane.CheckOneVolumePerClaim(k.ctx, claims)
 	k.must(err)
 
 	k.must(k.cluster.PowerOn(k.ctx, k.serving))
@@ -159,7 +159,7 @@ func (k *trial) claimStorm() {
 	begin = time.Now()
 
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).DeleteCollection(k.ctx, metav1.DeleteOptions{}, metav1.ListOptions{}))
-	k.must(k.plane.NoneLeft(k.ctx))
+	k.must(k.plane.AwaitNoVolumes(k.ctx))
 
 	k.result.Figures["all_deleted_ms"] = time.Since(begin).Milliseconds()
 }

@@ -46,7 +46,7 @@ func (k *trial) podDeadNode() {
 
 	moved := time.Since(cut)
 	k.result.Figures["moved_ms"] = moved.Milliseconds()
-	k.cluster.Say("the pod runs on n2 %.0f s after the cut", moved.Seconds())
+	k.cluster.Logf("the pod runs on n2 %.0f s after the cut", moved.Seconds())
 
 	if dead := config.DefaultDeadAfter; moved < dead || moved > dead+movedWithin {
 		k.fail("the pod ran elsewhere after %s, not within %s to %s", moved, dead, dead+movedWithin)

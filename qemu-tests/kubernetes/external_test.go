@@ -96,8 +96,8 @@ func TestExternalStorage(t *testing.T) {
 
 	k.begin()
 	k.kubelets()
-	k.must(s.plane.DefineSnapshots(k.ctx, os.Getenv("ANTLER_CRDS")))
-	k.must(s.plane.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
+	k.must(s.plane.InstallSnapshotCRDs(k.ctx, os.Getenv("ANTLER_CRDS")))
+	k.must(s.plane.CreateSnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 
 	_, err := s.plane.Admin.StorageV1().VolumeAttributesClasses().Create(k.ctx, &storagev1.VolumeAttributesClass{
 		ObjectMeta: metav1.ObjectMeta{Name: "moosefs-attributes"}, DriverName: csidriver.DriverName, Parameters: map[string]string{"trashTime": "1h"},
@@ -175,7 +175,7 @@ func (x external) images() {
 		x.importImages(x.cluster.Machine(node), archive)
 	}
 
-	x.cluster.Say("the suite's images: %v", slices.Sorted(maps.Keys(entrypoints)))
+	x.cluster.Logf("the suite's images: %v", slices.Sorted(maps.Keys(entrypoints)))
 }
 
 // importImages carries an archive into a machine, which it fetches from this host.
@@ -243,7 +243,7 @@ func (x external) tell(from io.Reader) {
 		case strings.HasPrefix(line, "External Storage "):
 			name = line
 		case strings.HasPrefix(line, "• "), strings.HasPrefix(line, "S [SKIPPED]"):
-			x.cluster.Say("%s %s", strings.TrimPrefix(line, "• "), name)
+			x.cluster.Logf("%s %s", strings.TrimPrefix(line, "• "), name)
 		}
 	}
 

@@ -49,7 +49,7 @@ func (k *trial) snapshotsAtOnce() {
 
 	for _, group := range taken {
 		first, second := k.inSnapshot(group.GetSnapshots()[0]), k.inSnapshot(group.GetSnapshots()[1])
-		k.cluster.Say("%s: the log goes to %d, the pages to %d", group.GetGroupSnapshotId(), first, second)
+		k.cluster.Logf("%s: the log goes to %d, the pages to %d", group.GetGroupSnapshotId(), first, second)
 
 		if second > first || first == 0 {
 			k.fail("in %s the pages are at %d and the log at %d", group.GetGroupSnapshotId(), second, first)

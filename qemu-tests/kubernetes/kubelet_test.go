@@ -53,7 +53,7 @@ func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			fmt.Print(plane.Tails())
+			fmt.Print(plane.LogTails())
 		}
 
 		plane.Close()
@@ -124,7 +124,7 @@ func (k *trial) startKubelet(m *lab.Machine, index int) error {
 		}
 	}
 
-	k.cluster.Say("%s: kubelet is started", m.Name)
+	k.cluster.Logf("%s: kubelet is started", m.Name)
 
 	return nil
 }

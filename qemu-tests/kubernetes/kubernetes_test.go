@@ -86,7 +86,7 @@ func TestKubernetes(t *testing.T) {
 			t.Cleanup(func() {
 				k.result.Passed = !t.Failed()
 				report.Add(k.result)
-				s.cluster.Say("%s passed: %v %v %q", c.name, k.result.Passed, k.result.Figures, k.result.Failures)
+				s.cluster.Logf("%s passed: %v %v %q", c.name, k.result.Passed, k.result.Figures, k.result.Failures)
 
 				// Also of a run that is ended before all cases have had their turn.
 				if err := report.Write(root+"reports", io.Discard); err != nil {
@@ -94,12 +94,12 @@ func TestKubernetes(t *testing.T) {
 				}
 
 				if t.Failed() {
-					fmt.Print(s.cluster.Tails())
+					fmt.Print(s.cluster.ConsoleTails())
 					s.clear(t)
 				}
 			})
 
-			s.cluster.Say("--- %s: %s", c.name, c.promise)
+			s.cluster.Logf("--- %s: %s", c.name, c.promise)
 			k.begin()
 			c.run(k)
 			k.must(s.cluster.AwaitCopies(ctx))
@@ -158,11 +158,11 @@ func boot(ctx context.Context, t *testing.T) *suite {
 	}
 
 	if err != nil {
-		fmt.Print(cluster.Tails())
+		fmt.Print(cluster.ConsoleTails())
 	}
 
 	require.NoError(t, err)
-	cluster.Say("booted in %.0f s", time.Since(started).Seconds())
+	cluster.Logf("booted in %.0f s", time.Since(started).Seconds())
 
 	return &suite{cluster: cluster, plane: plane}
 }
@@ -242,11 +242,11 @@ func (k *trial) run(format string, args ...any) string {
 func (k *trial) work(dir string) *lab.Workload {
 	k.Helper()
 
-	workload, err := k.pods.Work(k.ctx, dir+"/files", k.cluster.Seed, lab.AtEase())
+	workload, err := k.pods.StartWorkload(k.ctx, dir+"/files", k.cluster.Seed, lab.LightLoad())
 	k.must(err)
 	k.Cleanup(func() {
 		if k.Failed() {
-			workload.Abandon()
+			workload.Kill()
 		}
 	})
 	k.must(workload.AwaitAcknowledged(k.ctx, time.Time{}, 50))
@@ -264,7 +264,7 @@ func (k *trial) check(workload *lab.Workload, faults ...history.Window) {
 	// What is read is to come from MooseFS, and not from this kernel's memory of what was written.
 	k.run("sync; echo 3 > /proc/sys/vm/drop_caches")
 
-	result, err := workload.Check(k.ctx, k.pods, append(faults, k.cluster.MasterDeaths(k.marks)...)...)
+	result, err := workload.Check(k.ctx, k.pods, append(faults, k.cluster.MasterExits(k.marks)...)...)
 	k.must(err)
 
 	k.result.Figures["acknowledged"] = result.Acknowledged
@@ -276,7 +276,7 @@ func (k *trial) check(workload *lab.Workload, faults ...history.Window) {
 		k.fail("the pod got %d errors", result.Errors)
 	}
 
-	for _, op := range result.Broken {
+	for _, op := range result.Unexpected {
 		k.fail("the pod was told %q of its %s of %s, which was under way during the fault", op.Err, op.Kind, op.Path)
 	}
 

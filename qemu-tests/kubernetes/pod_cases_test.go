@@ -61,7 +61,7 @@ func (k *trial) podOwnMount() {
 	k.kubelets()
 	k.ownMountsClass()
 
-	pv := k.claim(controlplane.Claim("own", ownClass, "64Mi", corev1.ReadWriteOnce))
+	pv := k.claim(controlplane.NewClaim("own", ownClass, "64Mi", corev1.ReadWriteOnce))
 
 	for _, node := range []string{"n3", "n2"} {
 		k.pod("of-"+node, node, "own", "df -P /data | awk 'NR==2 {print $2}'")
@@ -202,7 +202,7 @@ func (k *trial) podUndelete() {
 		k.fail("the directory has %q after its persistent volume was deleted", said)
 	}
 
-	k.must(k.plane.NoneLeft(k.ctx))
+	k.must(k.plane.AwaitNoVolumes(k.ctx))
 }
 
 // byHand makes a persistent volume that nobody provisioned, and returns what a pod says that
@@ -240,7 +240,7 @@ func (k *trial) byHand(name, handle string, attributes map[string]string, script
 func (k *trial) writer(name, claim string, pv *corev1.PersistentVolume) *lab.Workload {
 	k.Helper()
 
-	workload := k.pods.Follow(lab.MountPath + volume.PathOf(nameOf(pv)) + "/files")
+	workload := k.pods.FollowWorkload(lab.MountPath + volume.PathOf(nameOf(pv)) + "/files")
 
 	// The port to the host is one of the machine's devices.
 	privileged := true
@@ -266,7 +266,7 @@ func (k *trial) endWriter(name string, workload *lab.Workload, faults ...history
 	}
 
 	k.unpod(name)
-	k.must(workload.AwaitEnd(k.ctx))
+	k.must(workload.AwaitStopped(k.ctx))
 	k.check(workload, faults...)
 }
 
@@ -315,7 +315,7 @@ func (k *trial) podPowerCut() {
 	gap, _ := history.LongestGap(workload.Ops())
 	k.result.Figures["gap_ms"] = gap.Milliseconds()
 	k.result.Figures["longest_op_ms"] = history.LongestOp(workload.Ops()).Milliseconds()
-	k.cluster.Say("the pod's longest gap: %.1f s", gap.Seconds())
+	k.cluster.Logf("the pod's longest gap: %.1f s", gap.Seconds())
 
 	next, err := k.cluster.AwaitServing(k.ctx, k.serving.Name)
 	k.must(err)

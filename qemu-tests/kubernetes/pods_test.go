@@ -45,7 +45,7 @@ func (k *trial) ownMountsClass() {
 }
 
 func (k *trial) claimOf(name, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
-	return controlplane.Claim(name, sharedClass, size, mode)
+	return controlplane.NewClaim(name, sharedClass, size, mode)
 }
 
 // claim makes a claim and returns its persistent volume once it is bound.
@@ -96,7 +96,7 @@ func (k *trial) eventsOf(name string) string {
 func (k *trial) unclaim(name string, pv *corev1.PersistentVolume) {
 	k.Helper()
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, name, metav1.DeleteOptions{}))
-	k.await("persistent volume "+pv.Name+" is gone", func() error { return k.plane.VolumeGone(k.ctx, pv.Name) })
+	k.await("persistent volume "+pv.Name+" is gone", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
 }
 
 // resize asks for a claim's new size.
@@ -236,7 +236,7 @@ func (k *trial) once(name, node, claim, script string) string {
 
 	k.pod(name, node, claim, script)
 	said := k.printed(name)
-	k.cluster.Say("pod %s on %s: ended after %.0f s: %q", name, node, time.Since(begin).Seconds(), said)
+	k.cluster.Logf("pod %s on %s: ended after %.0f s: %q", name, node, time.Since(begin).Seconds(), said)
 	k.unpod(name)
 
 	return said
@@ -257,7 +257,7 @@ func (s *suite) clear(t *testing.T) {
 	err := errors.Join(
 		core.Pods(namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
 		core.PersistentVolumeClaims(namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
-		s.plane.NoneLeft(ctx))
+		s.plane.AwaitNoVolumes(ctx))
 	if err != nil {
 		t.Logf("clear away what is left: %v", err)
 	}

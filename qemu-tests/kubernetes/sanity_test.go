@@ -33,7 +33,7 @@ func (k *trial) sanity() {
 		case "passed":
 		case "pending":
 			// csi-test itself has switched it off.
-			k.cluster.Say("pending in csi-test: %s", name)
+			k.cluster.Logf("pending in csi-test: %s", name)
 		default:
 			k.fail("%s: %s: %s", state, name, problem)
 		}

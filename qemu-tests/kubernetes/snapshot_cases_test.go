@@ -21,8 +21,8 @@ func (k *trial) podSnapshot() {
 		k.FailNow()
 	}
 
-	k.must(k.plane.DefineSnapshots(k.ctx, crds))
-	k.must(k.plane.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
+	k.must(k.plane.InstallSnapshotCRDs(k.ctx, crds))
+	k.must(k.plane.CreateSnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 
 	pv := k.claim(k.claimOf("source", "64Mi", corev1.ReadWriteMany))
 
@@ -32,7 +32,7 @@ func (k *trial) podSnapshot() {
 
 	begin := time.Now()
 
-	k.must(k.plane.Snapshot(k.ctx, "monday", "moosefs", "source"))
+	k.must(k.plane.CreateSnapshot(k.ctx, "monday", "moosefs", "source"))
 
 	_, err := k.plane.AwaitSnapshot(k.ctx, "monday")
 	k.must(err)

@@ -41,7 +41,7 @@ func Dial(client *config.Client, node string) (*grpc.ClientConn, error) {
 
 // statusTimeout is how long one node may take to return the status before the next node is asked. A TLS handshake
 // alone takes 100 ms under emulation.
-const answerWithin = 5 * time.Second
+const statusTimeout = 5 * time.Second
 
 // callTimeout bounds a call to one particular node, which may be busy.
 const callTimeout = time.Minute
@@ -83,7 +83,7 @@ func (c *Cluster) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) {
 // emulated processor of a node that the test is waiting for. That connection may date from the machine's previous
 // boot.
 func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterStatus, error) {
-	if conn := m.answered.Swap(nil); conn != nil {
+	if conn := m.statusConn.Swap(nil); conn != nil {
 		// Reconnect only if the connection is broken, so that a paused machine costs one timeout and not two.
 		if answer, err := m.statusOver(ctx, conn); status.Code(err) != codes.Unavailable {
 			return answer, err
@@ -100,11 +100,11 @@ func (c *Cluster) statusOf(ctx context.Context, m *Machine) (*antlerv1.ClusterSt
 
 // statusOver gets the status over conn. It keeps the connection for the next call on success, and closes it otherwise.
 func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antlerv1.ClusterStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 
 	response, err := antlerv1.NewClusterServiceClient(conn).GetStatus(ctx, &antlerv1.GetStatusRequest{})
-	if err != nil || !m.answered.CompareAndSwap(nil, conn) {
+	if err != nil || !m.statusConn.CompareAndSwap(nil, conn) {
 		_ = conn.Close()
 	}
 
@@ -112,14 +112,14 @@ func (m *Machine) statusOver(ctx context.Context, conn *grpc.ClientConn) (*antle
 }
 
 // CloseConnections closes the cached connections, so that the next Status reconnects.
-func (c *Cluster) HangUp() {
+func (c *Cluster) CloseConnections() {
 	for _, m := range c.Machines {
-		m.hangUp()
+		m.closeConnection()
 	}
 }
 
-func (m *Machine) hangUp() {
-	if conn := m.answered.Swap(nil); conn != nil {
+func (m *Machine) closeConnection() {
+	if conn := m.statusConn.Swap(nil); conn != nil {
 		_ = conn.Close()
 	}
 }

@@ -46,7 +46,7 @@ func (c *Cluster) AwaitLeader(ctx context.Context, name string) error {
 }
 
 // AwaitAlive waits until the status reports the node as alive.
-func (c *Cluster) AwaitHeard(ctx context.Context, name string) error {
+func (c *Cluster) AwaitAlive(ctx context.Context, name string) error {
 	return c.await(ctx, name+" to be reachable", func(status *antlerv1.ClusterStatus) string {
 		for _, node := range status.GetNodes() {
 			if node.GetName() == name && node.GetAlive() {
@@ -66,7 +66,7 @@ func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 			return ""
 		}
 
-		return problems(status)
+		return describeProblems(status)
 	})
 }
 
@@ -81,16 +81,16 @@ const (
 // AwaitSettled waits until all nodes, services and replicas are healthy. It ignores chunks that MooseFS has yet to
 // repair or re-replicate.
 func (c *Cluster) AwaitSettled(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "the cluster to recover", chunksWithoutCopy, chunksEndangered)
+	return c.awaitHealthyExcept(ctx, "the cluster to recover", chunksWithoutCopy, chunksEndangered)
 }
 
 // AwaitCopies is AwaitSettled, and also waits until every chunk that was created has all its copies.
 func (c *Cluster) AwaitCopies(ctx context.Context) error {
-	return c.awaitAllBut(ctx, "all chunks to be fully replicated", chunksWithoutCopy)
+	return c.awaitHealthyExcept(ctx, "all chunks to be fully replicated", chunksWithoutCopy)
 }
 
 // AwaitNodeHealthy waits until the cluster reports the node as healthy, regardless of other nodes' problems.
-func (c *Cluster) AwaitMember(ctx context.Context, name string) error {
+func (c *Cluster) AwaitNodeHealthy(ctx context.Context, name string) error {
 	return c.await(ctx, name+" to become healthy", func(status *antlerv1.ClusterStatus) string {
 		return health.NodeProblem(status, name)
 	})
@@ -103,11 +103,11 @@ func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 	})
 }
 
-func (c *Cluster) awaitAllBut(ctx context.Context, what string, ignored ...string) error {
+func (c *Cluster) awaitHealthyExcept(ctx context.Context, what string, ignored ...string) error {
 	return c.await(ctx, what, func(status *antlerv1.ClusterStatus) string {
 		for _, p := range status.GetProblems() {
 			if !slices.Contains(ignored, p.GetReason()) {
-				return problems(status)
+				return describeProblems(status)
 			}
 		}
 
@@ -119,7 +119,7 @@ func (c *Cluster) awaitAllBut(ctx context.Context, what string, ignored ...strin
 	})
 }
 
-func problems(status *antlerv1.ClusterStatus) string {
+func describeProblems(status *antlerv1.ClusterStatus) string {
 	text := status.GetHealth().String()
 	for _, p := range status.GetProblems() {
 		text += fmt.Sprintf("; %s %s: %s", p.GetReason(), p.GetNode(), p.GetSummary())
@@ -132,17 +132,17 @@ func problems(status *antlerv1.ClusterStatus) string {
 const pollInterval = time.Second
 
 // GapTooLong reports whether a gap in client service exceeds the promised time by more than a slow host explains.
-func Late(gap, promised time.Duration) bool { return gap > max(4*promised, time.Minute) }
+func GapTooLong(gap, promised time.Duration) bool { return gap > max(4*promised, time.Minute) }
 
 // logInterval is how often a long wait logs what it is waiting for.
-const sayEvery = 20 * time.Second
+const logInterval = 20 * time.Second
 
 // await polls the status until unmet returns "".
 func (c *Cluster) await(ctx context.Context, what string, unmet func(*antlerv1.ClusterStatus) string) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 
-	last, said := "no node responded", time.Now()
+	last, logged := "no node responded", time.Now()
 
 	for {
 		status, err := c.Status(ctx)
@@ -155,9 +155,9 @@ func (c *Cluster) await(ctx context.Context, what string, unmet func(*antlerv1.C
 			last = err.Error()
 		}
 
-		if time.Since(said) > sayEvery {
-			c.Say("waiting for %s: %s", what, last)
-			said = time.Now()
+		if time.Since(logged) > logInterval {
+			c.Logf("waiting for %s: %s", what, last)
+			logged = time.Now()
 		}
 
 		select {

@@ -45,7 +45,7 @@ func (c *Cluster) Boot(ctx context.Context) (*Booted, error) {
 	}
 
 	booted.ToServing = time.Since(begin)
-	c.Say("%s is active", serving.Name)
+	c.Logf("%s is active", serving.Name)
 
 	if err = c.AwaitHealthy(ctx); err != nil {
 		return booted, err

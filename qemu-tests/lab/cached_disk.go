@@ -24,7 +24,7 @@ type cachedDisk struct {
 	file     *os.File
 	size     int64
 	listener net.Listener
-	chance   *rand.Rand
+	random   *rand.Rand
 	// flushTime is the duration of a flush, in nanoseconds.
 	flushTime *atomic.Int64
 
@@ -41,7 +41,7 @@ const cacheBlock = 4096
 func (m *Machine) SlowFlushes(each time.Duration) { m.flushTime.Store(int64(each)) }
 
 // openCached serves the disk image at path on a Unix socket.
-func openCached(path, socket string, chance *rand.Rand, flushTime *atomic.Int64) (*cachedDisk, error) {
+func openCached(path, socket string, random *rand.Rand, flushTime *atomic.Int64) (*cachedDisk, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func openCached(path, socket string, chance *rand.Rand, flushTime *atomic.Int64)
 	if err == nil {
 		_ = os.Remove(socket)
 
-		d := &cachedDisk{file: file, size: info.Size(), chance: chance, flushTime: flushTime, cache: map[int64][]byte{}}
+		d := &cachedDisk{file: file, size: info.Size(), random: random, flushTime: flushTime, cache: map[int64][]byte{}}
 
 		d.listener, err = net.Listen("unix", socket)
 		if err == nil {
@@ -81,14 +81,14 @@ func (d *cachedDisk) accept() {
 }
 
 // powerCut writes back a random half of the cached blocks, drops the others, and closes the disk.
-func (d *cachedDisk) cut() error {
+func (d *cachedDisk) powerCut() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	err := d.listener.Close()
 
 	for number := range d.cache {
-		if d.chance.IntN(2) == 0 {
+		if d.random.IntN(2) == 0 {
 			delete(d.cache, number)
 		}
 	}
@@ -99,7 +99,7 @@ func (d *cachedDisk) cut() error {
 // The greeting consists of NBDMAGIC, the oldstyle magic, the size, the flags and reserved bytes.
 const (
 	nbdGreeting = "NBDMAGIC\x00\x00\x42\x02\x81\x86\x12\x53"
-	nbdRoom     = 124
+	nbdReserved = 124
 	// NBD_FLAG_HAS_FLAGS, SEND_FLUSH, SEND_FUA, SEND_TRIM and SEND_WRITE_ZEROES.
 	nbdFlags = 1 | 1<<2 | 1<<3 | 1<<5 | 1<<6
 
@@ -116,7 +116,7 @@ const (
 	_
 	nbdZeros
 
-	nbdThrough = 1
+	nbdFUA = 1
 )
 
 // nbdRequest is a request header in its wire format.
@@ -129,7 +129,7 @@ type nbdRequest struct {
 }
 
 func (d *cachedDisk) serve(conn net.Conn) error {
-	greeting := append([]byte(nbdGreeting), make([]byte, 8+4+nbdRoom)...)
+	greeting := append([]byte(nbdGreeting), make([]byte, 8+4+nbdReserved)...)
 	binary.BigEndian.PutUint64(greeting[16:], uint64(d.size))
 	binary.BigEndian.PutUint32(greeting[24:], nbdFlags)
 
@@ -156,13 +156,13 @@ func (d *cachedDisk) serve(conn net.Conn) error {
 			}
 		}
 
-		if request.Type == nbdFlush || request.Flags&nbdThrough != 0 {
+		if request.Type == nbdFlush || request.Flags&nbdFUA != 0 {
 			time.Sleep(time.Duration(d.flushTime.Load()))
 		}
 
 		reply := binary.BigEndian.AppendUint32(nil, nbdReplyMagic)
 
-		if d.do(request, data) != nil {
+		if d.handle(request, data) != nil {
 			reply = binary.BigEndian.AppendUint32(reply, uint32(unix.EIO))
 		} else {
 			reply = binary.BigEndian.AppendUint32(reply, 0)
@@ -181,7 +181,7 @@ func (d *cachedDisk) serve(conn net.Conn) error {
 }
 
 // handle executes a request. data is the payload of a write, or the buffer of a read.
-func (d *cachedDisk) do(request nbdRequest, data []byte) error {
+func (d *cachedDisk) handle(request nbdRequest, data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
@@ -190,11 +190,11 @@ func (d *cachedDisk) do(request nbdRequest, data []byte) error {
 		return d.read(data, request.At)
 	case nbdWrite:
 		err := d.write(data, request.At)
-		if err != nil || request.Flags&nbdThrough == 0 {
+		if err != nil || request.Flags&nbdFUA == 0 {
 			return err
 		}
 
-		return d.through(request.At, int64(request.Length))
+		return d.flushRange(request.At, int64(request.Length))
 	case nbdFlush:
 		return d.flush()
 	case nbdTrim, nbdZeros:
@@ -207,7 +207,7 @@ func (d *cachedDisk) do(request nbdRequest, data []byte) error {
 func (d *cachedDisk) read(data []byte, at int64) error {
 	_, err := d.file.ReadAt(data, at)
 
-	d.each(at, int64(len(data)), func(number, in, from, to int64) {
+	d.forEachBlock(at, int64(len(data)), func(number, in, from, to int64) {
 		if block := d.cache[number]; block != nil {
 			copy(data[from:to], block[in:])
 		}
@@ -218,7 +218,7 @@ func (d *cachedDisk) read(data []byte, at int64) error {
 
 // forEachBlock calls block for every block that the range touches, with the offset in that block and the corresponding
 // part of the range.
-func (*cachedDisk) each(at, length int64, block func(number, in, from, to int64)) {
+func (*cachedDisk) forEachBlock(at, length int64, block func(number, in, from, to int64)) {
 	for from := int64(0); from < length; {
 		in := (at + from) % cacheBlock
 		to := min(length, from+cacheBlock-in)
@@ -230,7 +230,7 @@ func (*cachedDisk) each(at, length int64, block func(number, in, from, to int64)
 func (d *cachedDisk) write(data []byte, at int64) error {
 	var failed error
 
-	d.each(at, int64(len(data)), func(number, in, from, to int64) {
+	d.forEachBlock(at, int64(len(data)), func(number, in, from, to int64) {
 		block := d.cache[number]
 		if block == nil {
 			block = make([]byte, cacheBlock)
@@ -250,10 +250,10 @@ func (d *cachedDisk) write(data []byte, at int64) error {
 }
 
 // flushRange writes back the cached blocks of the range.
-func (d *cachedDisk) through(at, length int64) error {
+func (d *cachedDisk) flushRange(at, length int64) error {
 	var failed error
 
-	d.each(at, length, func(number, _, _, _ int64) {
+	d.forEachBlock(at, length, func(number, _, _, _ int64) {
 		if block := d.cache[number]; block != nil {
 			_, err := d.file.WriteAt(block, number*cacheBlock)
 			failed = errors.Join(failed, err)
@@ -281,7 +281,7 @@ func (d *cachedDisk) flush() error {
 
 // zero zeroes the range durably, bypassing the cache.
 func (d *cachedDisk) zero(at, length int64) error {
-	err := d.through(at, length)
+	err := d.flushRange(at, length)
 	if err != nil {
 		return err
 	}

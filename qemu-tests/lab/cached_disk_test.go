@@ -27,7 +27,7 @@ func TestCachedDiskLosesOnlyUnflushedWrites(t *testing.T) {
 	conn, err := net.Dial("unix", socket)
 	require.NoError(t, err)
 
-	greeting := make([]byte, len(nbdGreeting)+8+4+nbdRoom)
+	greeting := make([]byte, len(nbdGreeting)+8+4+nbdReserved)
 	_, err = io.ReadFull(conn, greeting)
 	require.NoError(t, err)
 	require.EqualValues(t, blocks*cacheBlock, binary.BigEndian.Uint64(greeting[16:]))
@@ -59,7 +59,7 @@ func TestCachedDiskLosesOnlyUnflushedWrites(t *testing.T) {
 		}
 
 		if n >= blocks/2 && n%2 == 0 {
-			flags = nbdThrough
+			flags = nbdFUA
 		}
 
 		ask(nbdWrite, flags, n*cacheBlock+512, 512, string(bytes.Repeat([]byte("x"), 512)))
@@ -68,7 +68,7 @@ func TestCachedDiskLosesOnlyUnflushedWrites(t *testing.T) {
 	ask(nbdZeros, 0, 3*cacheBlock, cacheBlock, "")
 	require.Equal(t, ".x", ask(nbdRead, 0, 63*cacheBlock+511, 2, ""))
 	require.Equal(t, "\x00", ask(nbdRead, 0, 3*cacheBlock+512, 1, ""))
-	require.NoError(t, disk.cut())
+	require.NoError(t, disk.powerCut())
 
 	left, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -80,20 +79,20 @@ type Cluster struct {
 
 	start time.Time
 	// reinstalled is when the cluster was last reinstalled, which restarts its epochs: see Reinstall.
-	reformed time.Time
+	reinstalled time.Time
 	// labEvents are the lab's own events, by machine.
-	cuts map[string][]Event
+	labEvents map[string][]Event
 }
 
 // FloatingAddress is the floating IPv4 address of the cluster's master.
-const Floating = "10.77.0.10"
+const FloatingAddress = "10.77.0.10"
 
 // MountPath is the node-wide mount on every machine.
 const MountPath = constants.MountPath
 
 // New creates the machines and their disks. It does not start them.
 func New(ctx context.Context, options Options) (*Cluster, error) {
-	c := &Cluster{Options: options, Switch: NewSwitch(options.Seed), start: time.Now(), cuts: map[string][]Event{}}
+	c := &Cluster{Options: options, Switch: NewSwitch(options.Seed), start: time.Now(), labEvents: map[string][]Event{}}
 
 	c.Caches = c.Caches || os.Getenv("CACHES") != ""
 
@@ -139,9 +138,9 @@ func New(ctx context.Context, options Options) (*Cluster, error) {
 
 func (c *Cluster) addMachine(index int, tools string) error {
 	m := &Machine{
-		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsD: tools, console: newConsole(),
+		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsDisk: tools, console: newConsole(),
 		reachHost: c.ReachHost, onePort: c.OnePort, memory: cmp.Or(c.MemoryMiB, c.Image.memory()),
-		replica: cmp.Or(c.ReplicaSize, ReplicaSize), chance: rand.New(rand.NewPCG(c.Seed, uint64(index))), caches: c.Caches,
+		replica: cmp.Or(c.ReplicaSize, ReplicaSize), random: rand.New(rand.NewPCG(c.Seed, uint64(index))), caches: c.Caches,
 	}
 	m.Dir = filepath.Join(c.Dir, m.Name)
 
@@ -193,7 +192,7 @@ func freePort() (int, error) {
 }
 
 // Logf prints a progress line, prefixed with the time since the cluster was created.
-func (c *Cluster) Say(format string, args ...any) {
+func (c *Cluster) Logf(format string, args ...any) {
 	fmt.Fprintf(c.Progress, "%7.1f s  %s\n", time.Since(c.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -233,8 +232,8 @@ func (c *Cluster) Close() {
 // PowerCut cuts the machine's power, records that as an event, and returns the time of the cut.
 func (c *Cluster) PowerCut(m *Machine) time.Time {
 	at := m.PowerCut()
-	c.cuts[m.Name] = append(c.cuts[m.Name], Event{Time: at, Node: m.Name, Kind: powerCutKind, Message: "power cut"})
-	c.Say("%s: power cut", m.Name)
+	c.labEvents[m.Name] = append(c.labEvents[m.Name], Event{Time: at, Node: m.Name, Kind: powerCutKind, Message: "power cut"})
+	c.Logf("%s: power cut", m.Name)
 
 	return at
 }
@@ -261,21 +260,21 @@ func (c *Cluster) PowerOn(ctx context.Context, machines ...*Machine) error {
 
 		// Talos has no console shell.
 		if !c.Image.talos {
-			err = m.ReadyAgent(ctx)
+			err = m.MountAgent(ctx)
 		}
 
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, tail(m))
 		}
 
-		c.Say("%s: antlerd is running", m.Name)
+		c.Logf("%s: antlerd is running", m.Name)
 	}
 
 	return nil
 }
 
 // MountAgent mounts the disk with the agent, unless it is already mounted. A reboot unmounts it.
-func (m *Machine) ReadyAgent(ctx context.Context) error {
+func (m *Machine) MountAgent(ctx context.Context) error {
 	_, err := m.console.Run(ctx, "[ -x "+Agent+" ] || { mkdir -p "+ProgramDir+" && mount -t squashfs -o ro /dev/disk/by-id/virtio-lab "+ProgramDir+"; }")
 	if err != nil {
 		return fmt.Errorf("mount the agent on %s: %w", m.Name, err)
@@ -295,7 +294,7 @@ func tail(m *Machine) string {
 }
 
 // ConsoleTails returns the last lines of every console.
-func (c *Cluster) Tails() string {
+func (c *Cluster) ConsoleTails() string {
 	var b strings.Builder
 
 	for _, m := range c.Machines {
@@ -323,7 +322,7 @@ func (c *Cluster) EventsSince(marks map[string]int, since time.Time) []Event {
 		events = append(events, m.console.Events(marks[m.Name])...)
 		events = append(events, m.console.resets(marks[m.Name], m.Name)...)
 
-		for _, cut := range c.cuts[m.Name] {
+		for _, cut := range c.labEvents[m.Name] {
 			if !cut.Time.Before(since) {
 				events = append(events, cut)
 			}
@@ -331,69 +330,4 @@ func (c *Cluster) EventsSince(marks map[string]int, since time.Time) []Event {
 	}
 
 	return events
-}
-
-// MasterOverlaps returns the violations of "never two masters at a time" in the cluster's lifetime.
-func (c *Cluster) TwoMasters() []string {
-	_, intervals := c.servingIntervals()
-
-	return Overlaps(intervals)
-}
-
-// LastServed returns the last interval in which the machine's master could accept writes, and false if there is none.
-func (c *Cluster) LastServed(m *Machine) (Serving, bool) {
-	intervals := ServingIntervals(c.eventsOf(m))
-	if len(intervals) == 0 {
-		return Serving{}, false
-	}
-
-	return intervals[len(intervals)-1], true
-}
-
-// OwnerOverlaps returns the cases in the cluster's lifetime in which two nodes had the metadata mounted, or held the
-// floating address, at the same time.
-func (c *Cluster) TwoOwners() []string {
-	var events [][]Event
-	for _, m := range c.Machines {
-		events = append(events, c.eventsOf(m))
-	}
-
-	return Owners(events...)
-}
-
-// KernelFaults returns the console lines of all kernel panics, oopses and warnings in the cluster's lifetime. Without
-// this check they would go unnoticed: a machine that reboots looks healthy again a minute later.
-func (c *Cluster) KernelFaults() []string {
-	var out []string
-
-	for _, m := range c.Machines {
-		for _, line := range m.console.Lines(0) {
-			if kernelFault(line.Text) {
-				out = append(out, fmt.Sprintf("%s %s: %s", line.At.Format("15:04:05.000"), m.Name, line.Text))
-			}
-		}
-	}
-
-	return out
-}
-
-// LateStops returns the masters in the cluster's lifetime that outlived their epoch.
-func (c *Cluster) LateStops() []string { return LateStops(c.servingIntervals()) }
-
-func (c *Cluster) servingIntervals() (all []Event, intervals []Serving) {
-	for _, m := range c.Machines {
-		events := c.eventsOf(m)
-		all = append(all, events...)
-		intervals = append(intervals, ServingIntervals(events)...)
-	}
-
-	return all, intervals
-}
-
-// eventsOf returns a machine's events since the last reinstall, including the lab's own, in order.
-func (c *Cluster) eventsOf(m *Machine) []Event {
-	events := slices.Concat(undelayed(m.console.Events(0)), m.console.resets(0, m.Name), c.cuts[m.Name])
-	sortEvents(events)
-
-	return slices.DeleteFunc(events, func(e Event) bool { return e.Time.Before(c.reformed) })
 }

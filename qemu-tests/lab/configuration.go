@@ -134,7 +134,7 @@ func clusterFile(options Options) *gen.ClusterFile {
 		Metadata:   config.Metadata{Backup: options.Backup},
 		Kubernetes: options.Kubernetes,
 		Floating: []netip.Prefix{
-			netip.MustParsePrefix(Floating + "/24"), netip.MustParsePrefix("fd77::10/64"),
+			netip.MustParsePrefix(FloatingAddress + "/24"), netip.MustParsePrefix("fd77::10/64"),
 		},
 		Networks: []netip.Prefix{netip.MustParsePrefix("10.77.0.0/24"), netip.MustParsePrefix("fd77::/64")},
 	}

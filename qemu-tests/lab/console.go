@@ -147,7 +147,7 @@ func (c *Console) key(key rune) error {
 }
 
 // CommandBeginMarker is part of the line that Run makes the shell print just before a command.
-const CommandBegins = "lab-begin-"
+const CommandBeginMarker = "lab-begin-"
 
 // Run runs a command in the root shell and returns everything that the console printed meanwhile. A nonzero exit
 // status is an error.
@@ -161,13 +161,13 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 		return "", errors.New("the machine has never been powered on")
 	}
 
-	marks := newMarks(serial)
+	markers := newMarkers(serial)
 
 	// The markers are typed in two pieces that the shell joins, so that the terminal's echo does not match them. The
 	// second line is typed only after echo is off, because its echo could appear anywhere in the output.
 	_, err := fmt.Fprintf(conn, "stty -echo; for i in 1 2 3; do echo lab-''begin-%d.; done; %s\n", serial, command)
 	if err == nil {
-		_, err = c.Wait(ctx, from, marks.begin.MatchString)
+		_, err = c.Wait(ctx, from, markers.begin.MatchString)
 	}
 
 	if err == nil {
@@ -178,14 +178,14 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 		return "", fmt.Errorf("type %q at the console: %w", command, err)
 	}
 
-	last, err := c.Wait(ctx, from, marks.end.MatchString)
+	last, err := c.Wait(ctx, from, markers.end.MatchString)
 	if err != nil {
 		return "", fmt.Errorf("console: %q did not finish: %w", command, err)
 	}
 
-	output := marks.between(c.Lines(from))
+	output := markers.between(c.Lines(from))
 
-	if status := marks.end.FindStringSubmatch(last.Text)[1]; status != "0" {
+	if status := markers.end.FindStringSubmatch(last.Text)[1]; status != "0" {
 		return output, fmt.Errorf("console: %q failed with status %s: %s", command, status, output)
 	}
 
@@ -195,17 +195,17 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 // markers delimit the output of a command. The kernel may print in the middle of a marker: for example, it warns of
 // the unclosed watchdog when antlerd is killed. Each marker is therefore printed three times, and one intact copy is
 // enough.
-type marks struct{ begin, end *regexp.Regexp }
+type markers struct{ begin, end *regexp.Regexp }
 
-func newMarks(serial int) marks {
-	return marks{
-		begin: regexp.MustCompile(fmt.Sprintf(`%s%d\.`, CommandBegins, serial)),
+func newMarkers(serial int) markers {
+	return markers{
+		begin: regexp.MustCompile(fmt.Sprintf(`%s%d\.`, CommandBeginMarker, serial)),
 		end:   regexp.MustCompile(fmt.Sprintf(`lab-end-%d (\d+)\.`, serial)),
 	}
 }
 
 // between returns the output between the markers.
-func (m marks) between(lines []ConsoleLine) string {
+func (m markers) between(lines []ConsoleLine) string {
 	var b strings.Builder
 
 	inside := false

@@ -22,7 +22,7 @@ func TestOutputBetweenMarkers(t *testing.T) {
 				lines = append(lines, ConsoleLine{Text: text})
 			}
 
-			got := newMarks(2).between(lines)
+			got := newMarkers(2).between(lines)
 			assert.Equal(t, "answer: 7\n", got)
 		})
 	}

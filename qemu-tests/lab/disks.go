@@ -19,7 +19,7 @@ type disk struct {
 	name     string
 	readOnly bool
 	// device is the QEMU device type. The default is virtio.
-	on string
+	device string
 	// cached gives the disk a volatile write cache.
 	cached bool
 }
@@ -40,8 +40,8 @@ const (
 	systemSize = 3 << 30
 	// ReplicaSize is the default size of a replica disk in bytes. It is the minimum that Antler accepts, because every
 	// reconnect triggers an online verify of the whole disk, and a switchover waits for that.
-	ReplicaSize = config.MinReplicaSize
-	chunks      = 4 << 30
+	ReplicaSize   = config.MinReplicaSize
+	chunkDiskSize = 4 << 30
 	// bootOffset is the start of the image's FAT partition: see image/disk.go.
 	bootOffset = 1 << 20
 )
@@ -83,7 +83,7 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 		{file: system, serial: "system", cache: "unsafe"},
 		{file: filepath.Join(m.Dir, "chunks.img"), serial: "chunks", cache: "unsafe"},
 	}
-	sizes := map[string]int64{"chunks.img": chunks}
+	sizes := map[string]int64{"chunks.img": chunkDiskSize}
 
 	if withReplica {
 		m.disks = append(m.disks, m.replicaDisk())
@@ -101,13 +101,13 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 }
 
 func (m *Machine) replicaDisk() disk {
-	d := disk{file: filepath.Join(m.Dir, "replica.img"), serial: "replica", cache: "unsafe", on: nvme, cached: m.caches}
+	d := disk{file: filepath.Join(m.Dir, "replica.img"), serial: "replica", cache: "unsafe", device: nvme, cached: m.caches}
 	if m.caches {
-		d.cache, d.on = "writeback", scsi
+		d.cache, d.device = "writeback", scsi
 	}
 
 	if m.image.talos {
-		d.on = virtio
+		d.device = virtio
 	}
 
 	return d

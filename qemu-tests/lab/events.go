@@ -72,7 +72,7 @@ func AwaitEvent(ctx context.Context, m *Machine, from int, kind string) error {
 }
 
 // uptimeStamp matches the seconds since boot in a console line of the kernel or of a service.
-var stamped = regexp.MustCompile(`\[ *(\d+\.\d+)\] `)
+var uptimeStamp = regexp.MustCompile(`\[ *(\d+\.\d+)\] `)
 
 // consoleLag is how late a busy host may read a console line.
 const consoleLag = 10 * time.Second
@@ -88,12 +88,12 @@ func (c *Console) resets(from int, node string) []Event {
 
 	// Start at the last stamped line before the mark, which may be the only one of the previous boot.
 	lines, begin := c.Lines(0), from
-	for begin > 0 && (begin == from || !stamped.MatchString(lines[begin].Text)) {
+	for begin > 0 && (begin == from || !uptimeStamp.MatchString(lines[begin].Text)) {
 		begin--
 	}
 
 	for i, line := range lines[begin:] {
-		found := stamped.FindStringSubmatch(line.Text)
+		found := uptimeStamp.FindStringSubmatch(line.Text)
 		if found == nil {
 			continue
 		}
@@ -118,7 +118,7 @@ func (c *Console) resets(from int, node string) []Event {
 
 // Interval is a period in which a node's master could accept writes, or in which the node held another exclusive
 // resource.
-type Serving struct {
+type Interval struct {
 	Node     string
 	Epoch    uint64
 	From, To time.Time
@@ -127,26 +127,26 @@ type Serving struct {
 // ServingIntervals returns the intervals in which a node's master could accept writes, given that node's events in
 // order. An interval lasts from the master's start until it is stopped or killed, its replica is demoted, or one of
 // nodeLost occurs. A zero To means that the master still serves.
-func ServingIntervals(events []Event) []Serving {
+func ServingIntervals(events []Event) []Interval {
 	// Either of two events starts an interval, because kernel output may corrupt one of them on the console.
 	return intervals(events, []string{"metadata.master-started", "metadata.master-answering"}, "metadata.master-stopped", "metadata.master-killed", "replication.demoted")
 }
 
 // nodeLost are the event kinds that end every interval of a node.
-var gone = []string{"node.fence", powerCutKind, resetKind, silentKind}
+var nodeLost = []string{"node.fence", powerCutKind, resetKind, suspendedKind}
 
 // intervals returns the periods from an event with a kind in begins to the next with a kind in ends or nodeLost.
-func intervals(events []Event, begins []string, ends ...string) []Serving {
+func intervals(events []Event, begins []string, ends ...string) []Interval {
 	var (
-		found []Serving
-		open  *Serving
+		found []Interval
+		open  *Interval
 	)
 
 	for _, event := range events {
 		switch {
 		case slices.Contains(begins, event.Kind) && open == nil:
-			open = &Serving{Node: event.Node, Epoch: event.Epoch, From: event.Time}
-		case open != nil && (slices.Contains(ends, event.Kind) || slices.Contains(gone, event.Kind)):
+			open = &Interval{Node: event.Node, Epoch: event.Epoch, From: event.Time}
+		case open != nil && (slices.Contains(ends, event.Kind) || slices.Contains(nodeLost, event.Kind)):
 			open.To = event.Time
 			found = append(found, *open)
 			open = nil
@@ -162,16 +162,16 @@ func intervals(events []Event, begins []string, ends ...string) []Serving {
 
 // Kinds of the lab's own events.
 const (
-	powerCutKind = "lab.power-cut"
-	resetKind    = "lab.reset"
-	silentKind   = "lab.antlerd-stopped"
+	powerCutKind  = "lab.power-cut"
+	resetKind     = "lab.reset"
+	suspendedKind = "lab.antlerd-stopped"
 	// antlerdStoppedKind is recorded by MarkAntlerdStopped, suspendedKind by MarkSuspended.
-	unmindedKind = "lab.antlerd-stands-still"
+	antlerdStoppedKind = "lab.antlerd-stands-still"
 )
 
 // Overlaps returns the safety violations in the serving intervals of all nodes: two nodes at the same time, or two
 // nodes in the same epoch.
-func Overlaps(intervals []Serving) []string {
+func Overlaps(intervals []Interval) []string {
 	var problems []string
 
 	sort.Slice(intervals, func(i, j int) bool { return intervals[i].From.Before(intervals[j].From) })
@@ -188,7 +188,7 @@ func Overlaps(intervals []Serving) []string {
 
 			if a.To.IsZero() || a.To.After(b.From) {
 				problems = append(problems, fmt.Sprintf("%s served in epoch %d until %s, %s in epoch %d from %s",
-					a.Node, a.Epoch, clock(a.To), b.Node, b.Epoch, clock(b.From)))
+					a.Node, a.Epoch, formatTime(a.To), b.Node, b.Epoch, formatTime(b.From)))
 			}
 		}
 	}
@@ -199,29 +199,29 @@ func Overlaps(intervals []Serving) []string {
 // exclusiveResources are the resources besides the master that only one node may hold at a time, with the event kinds
 // that acquire and release each. A restarted antlerd either removes a floating address that it finds, or emits
 // address.added again.
-var only = []struct {
+var exclusiveResources = []struct {
 	what, begins string
 	ends         []string
 }{
-	{"had the metadata mounted", "metadata.mounted", []string{"metadata.unmounted", unmindedKind}},
+	{"had the metadata mounted", "metadata.mounted", []string{"metadata.unmounted", antlerdStoppedKind}},
 	{"had the floating address", "address.added", []string{"address.removed", "node.started"}},
 }
 
 // OwnerOverlaps returns the cases in which two nodes held one of exclusiveResources at the same time. Each argument is
 // the events of one node, in order.
-func Owners(events ...[]Event) []string {
+func OwnerOverlaps(events ...[]Event) []string {
 	var problems []string
 
-	for _, thing := range only {
-		var all []Serving
+	for _, resource := range exclusiveResources {
+		var all []Interval
 		for _, node := range events {
-			all = append(all, intervals(node, []string{thing.begins}, thing.ends...)...)
+			all = append(all, intervals(node, []string{resource.begins}, resource.ends...)...)
 		}
 
 		for _, a := range all {
 			for _, b := range all {
 				if a.Node != b.Node && a.From.Before(b.From) && (a.To.IsZero() || a.To.After(b.From)) {
-					problems = append(problems, fmt.Sprintf("%s %s until %s, %s from %s", a.Node, thing.what, clock(a.To), b.Node, clock(b.From)))
+					problems = append(problems, fmt.Sprintf("%s %s until %s, %s from %s", a.Node, resource.what, formatTime(a.To), b.Node, formatTime(b.From)))
 				}
 			}
 		}
@@ -232,7 +232,7 @@ func Owners(events ...[]Event) []string {
 
 // LateStops returns the masters that were still running when another node was granted a later epoch. The timing table
 // guarantees that there are none while antlerd runs. Writes are safe even if there are, because DRBD suspends them.
-func LateStops(events []Event, intervals []Serving) []string {
+func LateStops(events []Event, intervals []Interval) []string {
 	grants := map[uint64]Event{}
 
 	for _, event := range events {
@@ -252,7 +252,7 @@ func LateStops(events []Event, intervals []Serving) []string {
 			}
 
 			late = append(late, fmt.Sprintf("epoch %d was granted to %s at %s, while the master of %s ran until %s",
-				grant.Epoch, grant.Node, clock(grant.Time), s.Node, clock(s.To)))
+				grant.Epoch, grant.Node, formatTime(grant.Time), s.Node, formatTime(s.To)))
 		}
 	}
 
@@ -261,7 +261,7 @@ func LateStops(events []Event, intervals []Serving) []string {
 	return late
 }
 
-func clock(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "now"
 	}
@@ -275,18 +275,18 @@ func sortEvents(events []Event) {
 
 // masterExitKinds are the event kinds that mark the exit of a master. They include a reset, because a node that cannot
 // kill its master in time self-fences and emits no further event.
-var masterDied = []string{"metadata.master-killed", "metadata.master-stopped", resetKind}
+var masterExitKinds = []string{"metadata.master-killed", "metadata.master-stopped", resetKind}
 
 // MasterExits returns the times at which a master exited since the marks, for any reason: a machine that is starved of
 // processor time loses its lease without an injected fault.
-func (c *Cluster) MasterDeaths(marks map[string]int) []history.Window {
+func (c *Cluster) MasterExits(marks map[string]int) []history.Window {
 	var deaths []history.Window
 
 	for _, m := range c.Machines {
 		from := marks[m.Name]
 
 		for _, event := range append(m.console.Events(from), m.console.resets(from, m.Name)...) {
-			if slices.Contains(masterDied, event.Kind) {
+			if slices.Contains(masterExitKinds, event.Kind) {
 				deaths = append(deaths, history.Window{From: event.Time, To: event.Time})
 			}
 		}

@@ -85,7 +85,7 @@ func TestOwnerOverlaps(t *testing.T) {
 		"earlier owner lost power":     {n2: []Event{at(0, "n2", "metadata.mounted"), at(0, "n2", "address.added"), at(1, "n2", powerCutKind)}},
 		"earlier owner never released": {n2: []Event{at(0, "n2", "address.added")}, problems: 1},
 	} {
-		t.Run(name, func(t *testing.T) { require.Len(t, Owners(n1, test.n2), test.problems) })
+		t.Run(name, func(t *testing.T) { require.Len(t, OwnerOverlaps(n1, test.n2), test.problems) })
 	}
 }
 

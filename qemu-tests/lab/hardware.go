@@ -16,9 +16,9 @@ import (
 
 // ReplaceMachine replaces a powered-off machine with a new one. It has the same name and configuration, a freshly
 // flashed system disk and blank data disks.
-func (c *Cluster) Replace(ctx context.Context, m *Machine) error {
+func (c *Cluster) ReplaceMachine(ctx context.Context, m *Machine) error {
 	i := slices.Index(c.Machines, m)
-	c.Say("%s: replaced by a new machine with blank disks", m.Name)
+	c.Logf("%s: replaced by a new machine with blank disks", m.Name)
 
 	return m.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, i < 2)
 }
@@ -29,7 +29,7 @@ func (c *Cluster) ReplaceDisk(m *Machine, serial string, size int64) error {
 		return fmt.Errorf("replace a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
-	c.Say("%s: disk %s replaced by a blank one", m.Name, serial)
+	c.Logf("%s: disk %s replaced by a blank one", m.Name, serial)
 
 	return blank(filepath.Join(m.Dir, serial+".img"), size)
 }
@@ -47,24 +47,24 @@ func (c *Cluster) NewReplicaDisk(m *Machine, serial string) error {
 	replica := &c.node(m).Replica
 	replica.Device = strings.TrimSuffix(replica.Device, "replica") + serial
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 // SwapDisk exchanges the disk with the serial in a powered-off machine for the image file at path. Afterwards path
 // holds the old disk.
-func (c *Cluster) Swap(m *Machine, serial, path string) error {
+func (c *Cluster) SwapDisk(m *Machine, serial, path string) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
 		return fmt.Errorf("swap a disk of %s: no disk has the serial %s", m.Name, serial)
 	}
 
-	c.Say("%s: disk %s swapped for another one", m.Name, serial)
+	c.Logf("%s: disk %s swapped for another one", m.Name, serial)
 
 	return unix.Renameat2(unix.AT_FDCWD, path, unix.AT_FDCWD, m.disks[i].file, unix.RENAME_EXCHANGE)
 }
 
 // reconfigure regenerates the configuration with the cluster's existing secrets.
-func (c *Cluster) configureAnew(file *gen.ClusterFile) error {
+func (c *Cluster) reconfigure(file *gen.ClusterFile) error {
 	secrets, err := gen.LoadSecrets(filepath.Join(c.Dir, "config", gen.SecretsFile))
 	if err != nil {
 		return err
@@ -77,15 +77,15 @@ func (c *Cluster) configureAnew(file *gen.ClusterFile) error {
 
 // Reinstall reflashes all machines, which must be powered off, as a cluster with the same identity that waits for a
 // restore. Only the chunk disks of the old cluster are kept.
-func (c *Cluster) Reform(ctx context.Context) error {
-	c.Say("reinstalling all machines, and keeping their chunk disks")
+func (c *Cluster) Reinstall(ctx context.Context) error {
+	c.Logf("reinstalling all machines, and keeping their chunk disks")
 
-	c.reformed = time.Now()
+	c.reinstalled = time.Now()
 
 	file := clusterFile(c.Options)
 	file.Metadata.AwaitRestore = true
 
-	err := c.configureAnew(file)
+	err := c.reconfigure(file)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ type Machine struct {
 	loader    string
 	index     int
 	disks     []disk
-	toolsD    string
+	toolsDisk string
 	reachHost bool
 	onePort   bool
 	memory    int
@@ -49,14 +49,14 @@ type Machine struct {
 	caches bool
 	// flushTime is the duration of each flush of a cached disk, in nanoseconds: see SlowFlushes.
 	flushTime atomic.Int64
-	chance    *rand.Rand
+	random    *rand.Rand
 
 	qemu    *exec.Cmd
 	exited  chan struct{}
 	console *Console
 	records *recordPort
 	// statusConn is the connection of the last successful status call. It is nil while a call uses it.
-	answered atomic.Pointer[grpc.ClientConn]
+	statusConn atomic.Pointer[grpc.ClientConn]
 }
 
 // Loader is U-Boot for QEMU's virt machine, from Debian's u-boot-qemu. Like a board's boot loader, it reads the boot
@@ -74,7 +74,7 @@ type Image struct {
 
 // SelectedImage returns the image in the subdirectory of build that IMAGE names. The default is "image", from `make
 // image`; `make image-pi5` builds one with a different kernel.
-func ChosenImage(build string) (Image, error) {
+func SelectedImage(build string) (Image, error) {
 	return OpenImage(filepath.Join(build, cmp.Or(os.Getenv("IMAGE"), "image")))
 }
 
@@ -131,7 +131,7 @@ func (m *Machine) PowerOn() error {
 		}
 
 		for _, d := range caches {
-			if err = d.cut(); err != nil {
+			if err = d.powerCut(); err != nil {
 				_, _ = fmt.Fprintln(os.Stderr, m.Name, "failed to write back its disk cache:", err)
 			}
 		}
@@ -156,7 +156,7 @@ func (m *Machine) openCaches() ([]*cachedDisk, error) {
 			continue
 		}
 
-		served, err := openCached(d.file, m.socket(d), m.chance, &m.flushTime)
+		served, err := openCached(d.file, m.socket(d), m.random, &m.flushTime)
 		if err != nil {
 			return nil, err
 		}
@@ -208,7 +208,7 @@ func (m *Machine) arguments() []string {
 		"-object", fmt.Sprintf("memory-backend-ram,id=ram,size=%dM,prealloc=on", m.memory), "-machine", "memory-backend=ram",
 		"-nodefaults", "-display", "none", "-rtc", "base=" + clock,
 	}
-	arguments = append(arguments, m.ports()...)
+	arguments = append(arguments, m.networkArguments()...)
 	arguments = append(arguments,
 		"-device", "virtio-rng-pci",
 		"-device", "i6300esb", "-action", "watchdog=reset",
@@ -230,7 +230,7 @@ func (m *Machine) arguments() []string {
 		arguments = append(arguments, "-kernel", m.image.Kernel, "-initrd", m.image.Initrd, "-append", m.image.Cmdline+" "+KernelArguments())
 	}
 
-	for i, d := range append(m.disks, disk{file: m.toolsD, serial: "lab", cache: "unsafe", readOnly: true}) {
+	for i, d := range append(m.disks, disk{file: m.toolsDisk, serial: "lab", cache: "unsafe", readOnly: true}) {
 		drive := fmt.Sprintf("if=none,id=disk%d,format=raw,node-name=%s,cache=%s,file.node-name=%s", i, formatNode(d.serial), d.cache, fileNode(d.serial))
 		if d.cached {
 			drive += ",file.driver=nbd,file.server.type=unix,file.server.path=" + m.socket(d)
@@ -242,11 +242,11 @@ func (m *Machine) arguments() []string {
 			drive += ",readonly=on"
 		}
 
-		if d.on == scsi {
+		if d.device == scsi {
 			arguments = append(arguments, "-device", "virtio-scsi-pci,id=scsi")
 		}
 
-		arguments = append(arguments, "-drive", drive, "-device", fmt.Sprintf("%s,drive=disk%d,serial=%s", cmp.Or(d.on, virtio), i, cmp.Or(d.name, d.serial)))
+		arguments = append(arguments, "-drive", drive, "-device", fmt.Sprintf("%s,drive=disk%d,serial=%s", cmp.Or(d.device, virtio), i, cmp.Or(d.name, d.serial)))
 	}
 
 	return arguments
@@ -268,7 +268,7 @@ func KernelArguments() string {
 }
 
 // TimeoutMultiplier returns the factor by which PATIENCE multiplies the nodes' timeouts.
-func Patience() int {
+func TimeoutMultiplier() int {
 	n, err := strconv.Atoi(os.Getenv("PATIENCE"))
 	if err != nil {
 		return 1
@@ -279,7 +279,7 @@ func Patience() int {
 
 // networkArguments returns the QEMU arguments for two interfaces: one on the cluster network, and one on the access
 // network, which is never cut.
-func (m *Machine) ports() []string {
+func (m *Machine) networkArguments() []string {
 	restrict := "on"
 	if m.reachHost {
 		restrict = "off"
@@ -343,7 +343,7 @@ func (m *Machine) AwaitOff(ctx context.Context) error {
 	case <-m.exited:
 		return nil
 	case <-ctx.Done():
-		return errors.Join(fmt.Errorf("%s did not power off: %w: its console lists the blocked tasks", m.Name, ctx.Err()), m.TellBlocked())
+		return errors.Join(fmt.Errorf("%s did not power off: %w: its console lists the blocked tasks", m.Name, ctx.Err()), m.DumpBlockedTasks())
 	}
 }
 
@@ -356,7 +356,7 @@ func (m *Machine) PowerCut() time.Time {
 		<-m.exited
 	}
 
-	m.hangUp()
+	m.closeConnection()
 
 	return now
 }

@@ -15,7 +15,7 @@ import (
 // configuration of all machines. The test must then apply each machine's new configuration.
 
 // AddWitnesses creates the named machines as nodes that only vote.
-func (c *Cluster) Witnesses(ctx context.Context, names ...string) error {
+func (c *Cluster) AddWitnesses(ctx context.Context, names ...string) error {
 	options := c.Options
 	options.Nodes += len(names)
 
@@ -29,7 +29,7 @@ func (c *Cluster) Witnesses(ctx context.Context, names ...string) error {
 		}
 	}
 
-	err := c.configureAnew(c.file)
+	err := c.reconfigure(c.file)
 	if err != nil {
 		return err
 	}
@@ -45,13 +45,13 @@ func (c *Cluster) Witnesses(ctx context.Context, names ...string) error {
 }
 
 // RemoveVotes turns witnesses into non-voting members.
-func (c *Cluster) NoVotes(witnesses ...*Machine) error {
+func (c *Cluster) RemoveVotes(witnesses ...*Machine) error {
 	for _, m := range witnesses {
 		node := c.node(m)
 		node.Roles[slices.Index(node.Roles, config.RoleWitness)] = config.RoleMetalogger
 	}
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 // MoveReplica swaps the roles of a metadata node and a powered-off witness, and attaches a blank replica disk to the
@@ -66,36 +66,36 @@ func (c *Cluster) MoveReplica(from, to *Machine) error {
 	plugged := to.replicaDisk()
 	to.disks = append(to.disks, plugged)
 
-	c.Say("%s: attaching a blank disk", to.Name)
+	c.Logf("%s: attaching a blank disk", to.Name)
 
 	err := blank(plugged.file, to.replica)
 	if err != nil {
 		return fmt.Errorf("attach a disk to %s: %w", to.Name, err)
 	}
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 // SetAddress assigns the machine the addresses in has, of which known is the one that the other nodes use.
-func (c *Cluster) Readdress(m *Machine, known netip.Prefix, has ...netip.Prefix) error {
+func (c *Cluster) SetAddress(m *Machine, known netip.Prefix, has ...netip.Prefix) error {
 	node := c.node(m)
 	node.Address, node.Network.Addresses = known.Addr(), has
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 // SetFloatingAddress changes the cluster's floating IPv4 address. Mixed workloads keep probing FloatingAddress.
-func (c *Cluster) Refloat(address netip.Prefix) error {
+func (c *Cluster) SetFloatingAddress(address netip.Prefix) error {
 	c.file.Floating[0] = address
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 // ScheduleBackups sets the schedule of metadata backups. The zero value disables them.
 func (c *Cluster) ScheduleBackups(backup config.Backup) error {
 	c.file.Metadata.Backup = backup
 
-	return c.configureAnew(c.file)
+	return c.reconfigure(c.file)
 }
 
 func (c *Cluster) node(m *Machine) *gen.Node { return &c.file.Nodes[slices.Index(c.Machines, m)] }

@@ -38,7 +38,7 @@ func (c *Cluster) AwaitStatus(ctx context.Context, what string, condition func(*
 			return ""
 		}
 
-		return problems(status)
+		return describeProblems(status)
 	})
 }
 

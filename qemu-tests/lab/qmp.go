@@ -34,7 +34,7 @@ func (m *Machine) qmp(command string, arguments map[string]any) error {
 			return fmt.Errorf("monitor of %s: %w", m.Name, err)
 		}
 
-		if err = answer(decoder); err != nil {
+		if err = readResponse(decoder); err != nil {
 			return fmt.Errorf("monitor of %s: %s: %w", m.Name, request.Execute, err)
 		}
 	}
@@ -107,7 +107,7 @@ func (m *Machine) LieAboutFlushes(serial string) error {
 
 // DumpBlockedTasks makes the kernel print the stacks of all uninterruptible tasks on the console. It needs no shell,
 // because it sends SysRq keys after a serial break: 8 raises the log level, and w dumps the tasks.
-func (m *Machine) TellBlocked() error {
+func (m *Machine) DumpBlockedTasks() error {
 	for _, key := range "8w" {
 		err := m.qmp("chardev-send-break", map[string]any{"id": "console"})
 		if err != nil {
@@ -131,7 +131,7 @@ func formatNode(serial string) string { return serial + "-disk" }
 func fileNode(serial string) string   { return serial + "-file" }
 
 // readResponse reads the response to a command, and skips the asynchronous events before it.
-func answer(decoder *json.Decoder) error {
+func readResponse(decoder *json.Decoder) error {
 	for {
 		var message struct {
 			Return *json.RawMessage `json:"return"`

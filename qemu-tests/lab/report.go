@@ -74,7 +74,7 @@ func (r *Report) Write(dir string, w io.Writer) error {
 
 	path := filepath.Join(dir, r.Name+".json")
 
-	content, err := json.MarshalIndent(&Report{Name: r.Name, Cases: append(r.others(path), r.Cases...)}, "", "  ")
+	content, err := json.MarshalIndent(&Report{Name: r.Name, Cases: append(r.earlierCases(path), r.Cases...)}, "", "  ")
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)
 	}
@@ -110,7 +110,7 @@ func (r *Report) Write(dir string, w io.Writer) error {
 
 // earlierCases returns the cases in the existing file that a Partial run did not repeat. A missing or invalid file has
 // none.
-func (r *Report) others(path string) []Case {
+func (r *Report) earlierCases(path string) []Case {
 	var last Report
 
 	content, err := os.ReadFile(path)

@@ -11,7 +11,7 @@ type Step struct {
 	Name  string
 	Kinds []string
 	// Optional steps may be absent from a failover, and then count as taking no time.
-	MayMiss bool
+	Optional bool
 }
 
 // StepTimes returns the duration of each step: the first is measured from zero, and each later one from the end of the
@@ -28,7 +28,7 @@ func StepTimes(zero time.Time, events []Event, steps []Step) ([]time.Duration, e
 		i := slices.IndexFunc(events, func(e Event) bool {
 			return slices.Contains(step.Kinds, e.Kind) && !e.Time.Before(zero)
 		})
-		if i < 0 && step.MayMiss {
+		if i < 0 && step.Optional {
 			times = append(times, 0)
 
 			continue

@@ -13,7 +13,7 @@ func TestStepTimes(t *testing.T) {
 		return Event{Time: zero.Add(time.Duration(ms) * time.Millisecond), Node: node, Kind: kind}
 	}
 	steps := []Step{
-		{Name: "saved", Kinds: []string{"metadata.saved"}, MayMiss: true},
+		{Name: "saved", Kinds: []string{"metadata.saved"}, Optional: true},
 		{Name: "noticed", Kinds: []string{"authority.granted"}},
 		{Name: "promoted", Kinds: []string{"replication.promoted"}},
 		{Name: "started", Kinds: []string{"metadata.master-started", "metadata.adopted"}},

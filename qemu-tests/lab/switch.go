@@ -27,22 +27,22 @@ type Rule struct {
 	// Each frame is delayed by Delay plus a random fraction of Jitter.
 	Delay, Jitter time.Duration
 	// Duplicate is the fraction of frames that are delivered twice, from 0 to 1.
-	Twice float64
+	Duplicate float64
 }
 
 // Switch is the network between the machines: an Ethernet switch that applies a Rule to each direction. It learns MAC
 // addresses, because otherwise every frame between the replicas would wake every emulator. Each machine's QEMU
 // connects to its own Unix socket with `-netdev stream`, and reconnects after each power cut.
 type Switch struct {
-	mu     sync.Mutex
-	ports  map[string]*port
-	rules  map[Link]Rule
-	learnt map[station]*port
-	random *rand.Rand
+	mu      sync.Mutex
+	ports   map[string]*port
+	rules   map[Link]Rule
+	learned map[macAddress]*port
+	random  *rand.Rand
 }
 
 // macAddress is an Ethernet address. A frame starts with the destination address, followed by the source address.
-type station [6]byte
+type macAddress [6]byte
 
 // queueLength is the number of frames queued for a machine before further ones are dropped, as on a real switch. A
 // paused machine must not block the others.
@@ -52,25 +52,25 @@ type port struct {
 	name     string
 	listener net.Listener
 
-	mu   sync.Mutex
-	line *line
+	mu      sync.Mutex
+	current *connection
 }
 
 // connection is a machine's connection from power-on to the power cut. Frames that are still queued then are lost, and
 // not delivered to the next connection.
-type line struct {
-	conn  net.Conn
-	queue chan []byte
-	cut   chan struct{}
+type connection struct {
+	conn   net.Conn
+	queue  chan []byte
+	closed chan struct{}
 }
 
 // NewSwitch returns a switch without ports. seed determines the random faults.
 func NewSwitch(seed uint64) *Switch {
 	return &Switch{
-		ports:  map[string]*port{},
-		rules:  map[Link]Rule{},
-		learnt: map[station]*port{},
-		random: rand.New(rand.NewPCG(seed, seed)),
+		ports:   map[string]*port{},
+		rules:   map[Link]Rule{},
+		learned: map[macAddress]*port{},
+		random:  rand.New(rand.NewPCG(seed, seed)),
 	}
 }
 
@@ -190,10 +190,10 @@ func (s *Switch) forward(from *port, frame []byte) {
 			continue
 		}
 
-		s.carry(frame, to, rule)
+		s.deliver(frame, to, rule)
 
-		if rule.Twice > 0 && s.random.Float64() < rule.Twice {
-			s.carry(frame, to, rule)
+		if rule.Duplicate > 0 && s.random.Float64() < rule.Duplicate {
+			s.deliver(frame, to, rule)
 		}
 	}
 }
@@ -201,19 +201,19 @@ func (s *Switch) forward(from *port, frame []byte) {
 // learn records the port of the frame's source, and returns the port of its destination. That is nil for an address
 // that has sent nothing, which includes all multicast addresses. The caller holds the lock.
 func (s *Switch) learn(from *port, frame []byte) *port {
-	const size = len(station{})
+	const size = len(macAddress{})
 
 	if len(frame) < 2*size {
 		return nil
 	}
 
-	s.learnt[station(frame[size:])] = from
+	s.learned[macAddress(frame[size:])] = from
 
-	return s.learnt[station(frame)]
+	return s.learned[macAddress(frame)]
 }
 
 // deliver sends the frame after the rule's delay. The caller holds the lock.
-func (s *Switch) carry(frame []byte, to *port, rule Rule) {
+func (s *Switch) deliver(frame []byte, to *port, rule Rule) {
 	delay := rule.Delay
 	if rule.Jitter > 0 {
 		delay += time.Duration(s.random.Int64N(int64(rule.Jitter)))
@@ -232,21 +232,21 @@ func (p *port) send(frame []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.line == nil {
+	if p.current == nil {
 		return
 	}
 
 	select {
-	case p.line.queue <- frame:
+	case p.current.queue <- frame:
 	default:
 	}
 }
 
 // drain writes queued frames to the machine until the connection is closed.
-func (l *line) drain() {
+func (l *connection) drain() {
 	for {
 		select {
-		case <-l.cut:
+		case <-l.closed:
 			return
 		case frame := <-l.queue:
 			// An error means that the machine lost power, which pump detects too.
@@ -260,14 +260,14 @@ func (p *port) attach(conn net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.line != nil {
-		p.line.conn.Close()
-		close(p.line.cut)
-		p.line = nil
+	if p.current != nil {
+		p.current.conn.Close()
+		close(p.current.closed)
+		p.current = nil
 	}
 
 	if conn != nil {
-		p.line = &line{conn: conn, queue: make(chan []byte, queueLength), cut: make(chan struct{})}
-		go p.line.drain()
+		p.current = &connection{conn: conn, queue: make(chan []byte, queueLength), closed: make(chan struct{})}
+		go p.current.drain()
 	}
 }

@@ -30,7 +30,7 @@ func plug(t *testing.T, s *Switch, name string) net.Conn {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 
-		return p.line != nil
+		return p.current != nil
 	}, 5*time.Second, time.Millisecond)
 
 	return conn

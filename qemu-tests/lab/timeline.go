@@ -10,7 +10,7 @@ import (
 )
 
 // TimelineEntry is one line of a timeline.
-type Moment struct {
+type TimelineEntry struct {
 	// After is the time since the fault.
 	After time.Duration
 	Node  string
@@ -18,7 +18,7 @@ type Moment struct {
 }
 
 // MarshalJSON encodes After in milliseconds.
-func (m Moment) MarshalJSON() ([]byte, error) {
+func (m TimelineEntry) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		AfterMS int64  `json:"after_ms"`
 		Node    string `json:"node,omitempty"`
@@ -27,8 +27,8 @@ func (m Moment) MarshalJSON() ([]byte, error) {
 }
 
 // Timeline returns the events in order, with their times relative to zero.
-func Timeline(zero time.Time, events []Event) []Moment {
-	moments := make([]Moment, 0, len(events))
+func Timeline(zero time.Time, events []Event) []TimelineEntry {
+	entries := make([]TimelineEntry, 0, len(events))
 
 	for _, event := range events {
 		what := event.Kind
@@ -36,19 +36,19 @@ func Timeline(zero time.Time, events []Event) []Moment {
 			what += ": " + event.Message
 		}
 
-		moments = append(moments, Moment{After: event.Time.Sub(zero), Node: event.Node, What: what})
+		entries = append(entries, TimelineEntry{After: event.Time.Sub(zero), Node: event.Node, What: what})
 	}
 
-	sort.SliceStable(moments, func(i, j int) bool { return moments[i].After < moments[j].After })
+	sort.SliceStable(entries, func(i, j int) bool { return entries[i].After < entries[j].After })
 
-	return moments
+	return entries
 }
 
 // PrintTimeline prints a timeline as a table.
-func PrintTimeline(w io.Writer, moments []Moment) {
+func PrintTimeline(w io.Writer, entries []TimelineEntry) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 
-	for _, m := range moments {
+	for _, m := range entries {
 		fmt.Fprintf(table, "%+.3f s\t%s\t  %s\n", m.After.Seconds(), m.Node, m.What)
 	}
 

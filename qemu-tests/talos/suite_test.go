@@ -134,7 +134,7 @@ func begin(t *testing.T, promise string) (context.Context, *lab.Cluster, map[str
 		if t.Failed() {
 			suite.broken = t.Name()
 
-			fmt.Print(suite.cluster.Tails())
+			fmt.Print(suite.cluster.ConsoleTails())
 		}
 	})
 

@@ -67,7 +67,7 @@ func TestTheFloatingAddressIsNotTheNodes(t *testing.T) {
 	for _, kind := range []string{"nodeips", "etcdspecs"} {
 		has := talosctl(ctx, t, serving, "get", kind, "-o", "yaml")
 		require.Contains(t, has, own, kind)
-		require.NotContains(t, has, lab.Floating, kind)
+		require.NotContains(t, has, lab.FloatingAddress, kind)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestAPowerCutOfTheServingNodeLosesNothing(t *testing.T) {
 	serving, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	made := c.StartMaking(ctx, "w1")
+	made := c.StartVolumeWorkload(ctx, "w1")
 
 	require.NoError(t, made.AwaitMore(ctx, 5))
 
@@ -171,7 +171,7 @@ func TestAChangedConfigurationRestartsAntlerdAlone(t *testing.T) {
 	require.NoError(t, err)
 
 	before := masterOf(ctx, t, c, serving)
-	made := c.StartMaking(ctx, "w2")
+	made := c.StartVolumeWorkload(ctx, "w2")
 
 	require.NoError(t, made.AwaitMore(ctx, 3))
 
@@ -258,7 +258,7 @@ func TestAnUpgradeNodeByNode(t *testing.T) {
 	serving, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	made := c.StartMaking(ctx, "w3")
+	made := c.StartVolumeWorkload(ctx, "w3")
 
 	for _, name := range append(c.Others(serving), serving.Name) {
 		m := c.Machine(name)
@@ -284,7 +284,7 @@ func TestAnUpgradeNodeByNode(t *testing.T) {
 	acknowledged, longest := made.Stop()
 	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
 
-	require.False(t, lab.Late(longest, 8*time.Second), "nobody was answered for %s", longest)
+	require.False(t, lab.GapTooLong(longest, 8*time.Second), "nobody was answered for %s", longest)
 
 	next, err := c.AwaitServing(ctx, serving.Name)
 	require.NoError(t, err)

@@ -116,17 +116,17 @@ func (s *suite) checkWorkloads(ctx context.Context) error {
 
 	// MooseFS repeats a request that was in flight when the master stopped, and may then return EEXIST or ENOENT for
 	// an operation that it has carried out (docs/limits.md). No other error is excused.
-	masterStops := s.cluster.MasterDeaths(s.marks)
+	masterStops := s.cluster.MasterExits(s.marks)
 
 	for _, workload := range s.workloads {
-		s.cluster.Say("reading back %d operations of %s", len(workload.Ops()), workload.Machine().Name)
+		s.cluster.Logf("reading back %d operations of %s", len(workload.Ops()), workload.Machine().Name)
 
 		result, err := workload.Check(ctx, s.active, masterStops...)
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
 
-		wrong, failures := slices.Concat(result.Lost, result.Altered, result.Undone), slices.Concat(result.Failed, result.Broken)
+		wrong, failures := slices.Concat(result.Lost, result.Altered, result.Undone), slices.Concat(result.Failed, result.Unexpected)
 
 		for _, problem := range wrong {
 			errs = append(errs, errors.New(problem))

@@ -30,13 +30,13 @@ func (s *suite) upgradeUnderLoad(ctx context.Context, m, client *lab.Machine) er
 		return err
 	}
 
-	workload, err := client.Work(ctx, s.workDir+"/during-"+m.Name, uint64(len(s.workloads)+1), load)
+	workload, err := client.StartWorkload(ctx, s.workDir+"/during-"+m.Name, uint64(len(s.workloads)+1), load)
 	if err != nil {
 		return err
 	}
 
 	s.workloads = append(s.workloads, workload)
-	s.cluster.Say("%s: the workload runs", client.Name)
+	s.cluster.Logf("%s: the workload runs", client.Name)
 
 	err = workload.AwaitAcknowledged(ctx, time.Time{}, opsBefore)
 	if err != nil {
@@ -58,11 +58,11 @@ func (s *suite) upgradeUnderLoad(ctx context.Context, m, client *lab.Machine) er
 		return err
 	}
 
-	workload.Over()
+	workload.Seal()
 
 	gap, _ := history.LongestGap(workload.Ops())
 	s.figures["node"], s.figures["operations"], s.figures["gap_ms"] = m.Name, len(workload.Ops()), gap.Milliseconds()
-	s.cluster.Say("%d operations during the upgrade of %s; the longest gap was %.1f s", len(workload.Ops()), m.Name, gap.Seconds())
+	s.cluster.Logf("%d operations during the upgrade of %s; the longest gap was %.1f s", len(workload.Ops()), m.Name, gap.Seconds())
 
 	return nil
 }
@@ -78,7 +78,7 @@ func (s *suite) upgrade(ctx context.Context, m *lab.Machine) error {
 			return err
 		}
 
-		s.cluster.Say("%s: upgrading to %s: write, verify, reboot, trial", m.Name, s.currentVersion)
+		s.cluster.Logf("%s: upgrading to %s: write, verify, reboot, trial", m.Name, s.currentVersion)
 
 		err = s.current.RunJSON(ctx, &result, "node", "upgrade", s.currentImage, "-n", m.Name)
 		if err == nil {
@@ -89,7 +89,7 @@ func (s *suite) upgrade(ctx context.Context, m *lab.Machine) error {
 			return err
 		}
 
-		s.cluster.Say("%s: retrying: %v", m.Name, err)
+		s.cluster.Logf("%s: retrying: %v", m.Name, err)
 		time.Sleep(retryDelay)
 	}
 
@@ -98,10 +98,10 @@ func (s *suite) upgrade(ctx context.Context, m *lab.Machine) error {
 		return fmt.Errorf("antlerctl node upgrade reported %+v, want %+v", result, want)
 	}
 
-	s.cluster.Say("%s: upgraded", m.Name)
+	s.cluster.Logf("%s: upgraded", m.Name)
 
 	// The reboot has unmounted the agent.
-	return m.ReadyAgent(ctx)
+	return m.MountAgent(ctx)
 }
 
 // awaitUpgradable waits until the node may restart. Meanwhile it speeds up the online verify, which would otherwise
@@ -115,7 +115,7 @@ func (s *suite) awaitUpgradable(ctx context.Context, m *lab.Machine) error {
 
 		// A busy DRBD rejects the option, and a reconnect resets it, so it is set on every attempt.
 		attempt, cancel := context.WithTimeout(ctx, progressInterval)
-		_, _ = active.Console().Run(attempt, lab.Hurry)
+		_, _ = active.Console().Run(attempt, lab.FastVerifyCommand)
 		err = s.cluster.AwaitUpgradable(attempt, m.Name)
 
 		cancel()
@@ -156,7 +156,7 @@ func (s *suite) checkSystems(ctx context.Context, version, slot string) error {
 func (s *suite) checkOneMaster(context.Context) error {
 	var errs []error
 
-	for _, problem := range slices.Concat(s.cluster.TwoMasters(), s.cluster.TwoOwners(), s.cluster.KernelFaults()) {
+	for _, problem := range slices.Concat(s.cluster.MasterOverlaps(), s.cluster.OwnerOverlaps(), s.cluster.KernelFaults()) {
 		errs = append(errs, errors.New(problem))
 	}
 

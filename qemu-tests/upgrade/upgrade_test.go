@@ -162,9 +162,9 @@ func (s *suite) close(t *testing.T) {
 	}
 
 	if s.cluster != nil && t.Failed() {
-		fmt.Print(s.cluster.Tails(), s.cluster.Logs(context.Background()))
+		fmt.Print(s.cluster.ConsoleTails(), s.cluster.Logs(context.Background()))
 
-		if err := s.cluster.KeepEvidence(currentBuild + "reports/upgrade"); err != nil {
+		if err := s.cluster.SaveArtifacts(currentBuild + "reports/upgrade"); err != nil {
 			t.Error(err)
 		}
 	}
@@ -261,7 +261,7 @@ func (s *suite) retry(ctx context.Context, try func() error) error {
 			return err
 		}
 
-		s.cluster.Say("retrying: %v", err)
+		s.cluster.Logf("retrying: %v", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func (k *trial) retained() {
 
 	_, pv := k.bind("retained")
 	k.remove("retained")
-	await(k.ctx, k.T, "the persistent volume is released", func() error { return k.VolumeReleased(k.ctx, pv.Name) })
+	await(k.ctx, k.T, "the persistent volume is released", func() error { return k.CheckVolumeReleased(k.ctx, pv.Name) })
 
 	// A second claim that came and went after it shows that nothing is pending.
 	k.make(k.claimOf("after", "moosefs"))
@@ -82,7 +82,7 @@ func (k *trial) retained() {
 	_, err := k.volumeOf(pv)
 	require.NoError(k, err, "it stays")
 
-	require.NoError(k, k.LetGo(k.ctx, pv.Name))
+	require.NoError(k, k.SetReclaimDelete(k.ctx, pv.Name))
 	k.awaitNoVolume(pv.Name)
 
 	_, err = k.volumeOf(pv)
@@ -198,7 +198,7 @@ func (k *trial) cloned() {
 	require.Equal(k, "content", string(content))
 
 	small := k.claimOf("small", "moosefs")
-	small.Spec.DataSource, small.Spec.Resources.Requests = claim.Spec.DataSource, controlplane.Sized("512Mi")
+	small.Spec.DataSource, small.Spec.Resources.Requests = claim.Spec.DataSource, controlplane.StorageRequest("512Mi")
 	k.make(small)
 	k.awaitEvent("small", "ProvisioningFailed", strconv.Itoa(1<<30), strconv.Itoa(512<<20))
 

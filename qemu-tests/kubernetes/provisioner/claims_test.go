@@ -25,7 +25,7 @@ import (
 var errNotYet = errors.New("not yet")
 
 func (k *trial) claimOf(name, class string) *corev1.PersistentVolumeClaim {
-	return controlplane.Claim(name, class, "1Gi", corev1.ReadWriteMany)
+	return controlplane.NewClaim(name, class, "1Gi", corev1.ReadWriteMany)
 }
 
 func (k *trial) make(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
@@ -80,7 +80,7 @@ func (k *trial) remove(name string) {
 
 func (k *trial) awaitNoVolume(name string) {
 	k.Helper()
-	await(k.ctx, k.T, "persistent volume "+name+" is gone", func() error { return k.VolumeGone(k.ctx, name) })
+	await(k.ctx, k.T, "persistent volume "+name+" is gone", func() error { return k.CheckVolumeGone(k.ctx, name) })
 }
 
 // volumeOf is the volume that a persistent volume is of.

@@ -20,9 +20,9 @@ const snapshotGroup = "snapshot.storage.k8s.io"
 func (k *trial) snapshotted() {
 	crds := os.Getenv("ANTLER_CRDS")
 	require.NotEmpty(k, crds, "ANTLER_CRDS: is not set: run `make test-provisioner`")
-	require.NoError(k, k.DefineSnapshots(k.ctx, crds))
-	require.NoError(k, k.SnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
-	require.NoError(k, k.SnapshotClass(k.ctx, "others", "else.csi", "Delete"))
+	require.NoError(k, k.InstallSnapshotCRDs(k.ctx, crds))
+	require.NoError(k, k.CreateSnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
+	require.NoError(k, k.CreateSnapshotClass(k.ctx, "others", "else.csi", "Delete"))
 
 	k.make(k.claimOf("source", "moosefs"))
 
@@ -32,7 +32,7 @@ func (k *trial) snapshotted() {
 
 	begin := time.Now()
 
-	require.NoError(k, k.Snapshot(k.ctx, "s", "moosefs", "source"))
+	require.NoError(k, k.CreateSnapshot(k.ctx, "s", "moosefs", "source"))
 
 	content, err := k.AwaitSnapshot(k.ctx, "s")
 	require.NoError(k, err)
@@ -54,7 +54,7 @@ func (k *trial) snapshotted() {
 	require.Equal(k, "one", string(restored))
 
 	// Another one follows it, so that what is left of the first would be seen.
-	require.NoError(k, k.Snapshot(k.ctx, "wrong", "moosefs", "no-such-claim"))
+	require.NoError(k, k.CreateSnapshot(k.ctx, "wrong", "moosefs", "no-such-claim"))
 	k.awaitEvent("wrong", "SnapshotFailed", "no-such-claim")
 	require.NoError(k, k.Admin.RESTClient().Delete().AbsPath("/apis", snapshotGroup, "v1/namespaces", namespace, "volumesnapshots/wrong").Do(k.ctx).Error())
 	require.NoError(k, k.RemoveSnapshot(k.ctx, "s"))
@@ -69,19 +69,19 @@ func (k *trial) snapshotted() {
 
 // retained is a snapshot that outlives all that Kubernetes knows of it, and is made known again.
 func (k *trial) snapshotRetained() {
-	require.NoError(k, k.SnapshotClass(k.ctx, "keep", csidriver.DriverName, "Retain"))
+	require.NoError(k, k.CreateSnapshotClass(k.ctx, "keep", csidriver.DriverName, "Retain"))
 	k.make(k.claimOf("source", "moosefs"))
 
 	_, pv := k.bind("source")
 	require.NoError(k, os.WriteFile(filepath.Join(k.at(pv), "f"), []byte("one"), 0o600))
-	require.NoError(k, k.Snapshot(k.ctx, "kept", "keep", "source"))
+	require.NoError(k, k.CreateSnapshot(k.ctx, "kept", "keep", "source"))
 
 	content, err := k.AwaitSnapshot(k.ctx, "kept")
 	require.NoError(k, err)
 	require.NoError(k, k.RemoveRetained(k.ctx, "kept"))
 	k.remove("source")
 
-	require.NoError(k, k.SnapshotByHand(k.ctx, "again", csidriver.DriverName, content.Status.SnapshotHandle))
+	require.NoError(k, k.CreateStaticSnapshot(k.ctx, "again", csidriver.DriverName, content.Status.SnapshotHandle))
 
 	_, err = k.AwaitSnapshot(k.ctx, "again")
 	require.NoError(k, err)

@@ -19,11 +19,11 @@ func (k *trial) storm() {
 		gap    = time.Second
 	)
 
-	require.NoError(k, k.NoneLeft(k.ctx))
+	require.NoError(k, k.AwaitNoVolumes(k.ctx))
 
 	begin, before := time.Now(), k.n1.counts.Provisioned.Load()
 
-	storm, err := k.Storm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim { return k.claimOf(name, "moosefs") })
+	storm, err := k.StartStorm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim { return k.claimOf(name, "moosefs") })
 	require.NoError(k, err)
 
 	await(k.ctx, k.T, "a third is provisioned", func() error {
@@ -35,7 +35,7 @@ func (k *trial) storm() {
 	})
 
 	k.n1.lease.Store(false)
-	require.NoError(k, storm.Created())
+	require.NoError(k, storm.AwaitCreated())
 
 	// What was on its way when the lease ended arrives in this time.
 	time.Sleep(gap)
@@ -63,7 +63,7 @@ func (k *trial) storm() {
 
 // noDuplicates holds claims, persistent volumes and volumes against each other.
 func (k *trial) noDuplicates(n *node, claims int) {
-	handles, err := k.OneVolumeEach(k.ctx, claims)
+	handles, err := k.CheckOneVolumePerClaim(k.ctx, claims)
 	require.NoError(k, err)
 
 	volumes, err := n.store.List(k.ctx)
@@ -82,7 +82,7 @@ func (k *trial) clearAway(n *node) {
 	begin := time.Now()
 
 	require.NoError(k, k.Admin.CoreV1().PersistentVolumeClaims(namespace).DeleteCollection(k.ctx, metav1.DeleteOptions{}, metav1.ListOptions{}))
-	require.NoError(k, k.NoneLeft(k.ctx))
+	require.NoError(k, k.AwaitNoVolumes(k.ctx))
 
 	k.result.Figures["all_deleted_ms"] = time.Since(begin).Milliseconds()
 

@@ -102,7 +102,7 @@ func start(t *testing.T) *suite {
 		plane.Close()
 
 		if t.Failed() {
-			t.Log(plane.Tails())
+			t.Log(plane.LogTails())
 		}
 	})
 

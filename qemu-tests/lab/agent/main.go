@@ -104,7 +104,7 @@ func openHost() (*host, error) {
 	return nil, errors.New("no virtio-serial port is named antler.lab")
 }
 
-func (h *host) tell(message history.Message) error {
+func (h *host) send(message history.Message) error {
 	line, err := json.Marshal(message)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func work(h *host, dir, seed, workers, think, master string) error {
 
 	group.Wait()
 
-	return h.tell(history.Message{End: "work"})
+	return h.send(history.Message{End: "work"})
 }
 
 // parseThink parses a think time of the form [MIN:]MAX.
@@ -206,12 +206,12 @@ func walk(h *host, dir string, heads map[string]int) error {
 		if err != nil {
 			entry.Err = err.Error()
 
-			return h.tell(history.Message{Entry: &entry})
+			return h.send(history.Message{Entry: &entry})
 		}
 
 		if !entry.Dir {
 			content, readErr := readTail(path, 0)
-			entry.Hash, entry.Xattr = history.Hash(content), attribute(path)
+			entry.Hash, entry.Xattr = history.Hash(content), xattrHash(path)
 
 			if n, asked := heads[relative]; asked {
 				entry.Head = history.Hash(content[:min(n, len(content))])
@@ -222,13 +222,13 @@ func walk(h *host, dir string, heads map[string]int) error {
 			}
 		}
 
-		return h.tell(history.Message{Entry: &entry})
+		return h.send(history.Message{Entry: &entry})
 	})
 	if err != nil {
 		return err
 	}
 
-	return h.tell(history.Message{End: "walk"})
+	return h.send(history.Message{End: "walk"})
 }
 
 // readTail opens a file with the flags and reads at most its last history.TailSize bytes.
@@ -244,7 +244,7 @@ func readTail(path string, flags int) ([]byte, error) {
 		return nil, err
 	}
 
-	from := max(0, info.Size()-history.Tail)
+	from := max(0, info.Size()-history.TailSize)
 	// One extra byte reveals a file that has grown since the Stat.
 	content := make([]byte, info.Size()-from+1)
 
@@ -257,10 +257,10 @@ func readTail(path string, flags int) ([]byte, error) {
 }
 
 // xattrHash returns the hash of the file's extended attribute, or "" if it has none.
-func attribute(path string) string {
+func xattrHash(path string) string {
 	value := make([]byte, 256)
 
-	n, err := unix.Getxattr(path, history.Attribute, value)
+	n, err := unix.Getxattr(path, history.XattrName, value)
 	if err != nil {
 		return ""
 	}

@@ -32,13 +32,13 @@ func order(log, page string) error {
 	for i := 1; ; i++ {
 		begun := time.Now()
 
-		err = put(first, i)
+		err = writeNumber(first, i)
 		if err == nil {
 			err = first.Sync()
 		}
 
 		if err == nil {
-			err = put(second, i)
+			err = writeNumber(second, i)
 		}
 
 		if err == nil && i == 1 {
@@ -62,7 +62,7 @@ func order(log, page string) error {
 }
 
 // writeNumber writes a number at the start of a file.
-func put(file *os.File, number int) error {
+func writeNumber(file *os.File, number int) error {
 	_, err := file.WriteAt(fmt.Appendf(nil, "%08d\n", number), 0)
 
 	return err

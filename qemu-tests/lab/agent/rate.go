@@ -13,7 +13,7 @@ import (
 )
 
 // changelogLine has the typical length of a line in mfsmaster's changelog.
-const change = "1234567: 1766400000|CREATE(2345,a-file-of-the-workload,f,0,420,18,0,0,0):2346\n"
+const changelogLine = "1234567: 1766400000|CREATE(2345,a-file-of-the-workload,f,0,420,18,0,0,0):2346\n"
 
 // measure repeats one kind of operation for a fixed time and prints the count. It appends lines, overwrites blocks,
 // changes names or writes small files.
@@ -52,7 +52,7 @@ func lines(path string, limit time.Duration) error {
 	defer file.Close()
 
 	return rate(1, limit, func(int) (int, error) {
-		_, err := file.WriteString(change)
+		_, err := file.WriteString(changelogLine)
 
 		return 1, errors.Join(err, file.Sync())
 	})
@@ -85,7 +85,7 @@ func blocks(path string, limit time.Duration) error {
 		return err
 	}
 
-	copy(block, change)
+	copy(block, changelogLine)
 
 	at := int64(0)
 
@@ -126,7 +126,7 @@ func files(dir string) (int, error) {
 		return 0, err
 	}
 
-	_, err = file.WriteString(change)
+	_, err = file.WriteString(changelogLine)
 
 	return 1, errors.Join(err, file.Sync(), file.Close(), os.Remove(file.Name()))
 }
@@ -145,7 +145,7 @@ func rate(workers int, limit time.Duration, do func(worker int) (int, error)) er
 					return err
 				}
 
-				done[worker] += float64(n) * within(end.Sub(from), time.Since(from))
+				done[worker] += float64(n) * completedFraction(end.Sub(from), time.Since(from))
 			}
 
 			return nil
@@ -166,7 +166,7 @@ func rate(workers int, limit time.Duration, do func(worker int) (int, error)) er
 
 // completedFraction returns the fraction of an operation that fell within the remaining time. Counting the last
 // operation in full would favor slow systems, and omitting it would favor fast ones.
-func within(left, took time.Duration) float64 {
+func completedFraction(left, took time.Duration) float64 {
 	if took <= left {
 		return 1
 	}

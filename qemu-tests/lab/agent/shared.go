@@ -27,7 +27,7 @@ func (w *worker) claim(release bool) {
 	name := fmt.Sprintf("c%d", w.random.IntN(sharedNames))
 	path := filepath.Join(sharedDir(w.root), name)
 	op := history.Op{Kind: history.Claim, Path: name}
-	do, answered := func() error {
+	do, expected := func() error {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		if err != nil {
 			return err
@@ -37,14 +37,14 @@ func (w *worker) claim(release bool) {
 	}, fs.ErrExist
 
 	if release {
-		op.Kind, do, answered = history.Release, func() error { return os.Remove(path) }, fs.ErrNotExist
+		op.Kind, do, expected = history.Release, func() error { return os.Remove(path) }, fs.ErrNotExist
 	}
 
 	w.call(&op, func() error {
 		err := do()
-		op.Took = err == nil
+		op.Applied = err == nil
 
-		if errors.Is(err, answered) && w.mounted() {
+		if errors.Is(err, expected) && w.mounted() {
 			return nil
 		}
 
@@ -53,7 +53,7 @@ func (w *worker) claim(release bool) {
 }
 
 // sharedStep performs one random operation on the shared objects.
-func (w *worker) share() {
+func (w *worker) sharedStep() {
 	switch w.random.IntN(10) {
 	case 0, 1:
 		w.claim(false)
@@ -64,9 +64,9 @@ func (w *worker) share() {
 	case 5, 6:
 		w.get()
 	case 7, 8:
-		w.turnLock()
+		w.toggleLock()
 	default:
-		w.ask()
+		w.probe()
 	}
 }
 
@@ -119,7 +119,7 @@ func (w *worker) get() {
 }
 
 // toggleLock releases the lock if the worker holds it, and otherwise tries to take it without blocking.
-func (w *worker) turnLock() {
+func (w *worker) toggleLock() {
 	if w.lock != nil {
 		op := history.Op{Kind: history.Unlock, Path: "lock"}
 
@@ -143,7 +143,7 @@ func (w *worker) turnLock() {
 
 		err = unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
-			op.Took, w.lock = true, file
+			op.Applied, w.lock = true, file
 
 			return nil
 		}
@@ -159,8 +159,8 @@ func (w *worker) turnLock() {
 }
 
 // probe asks the master for its metadata version, which needs no authentication.
-func (w *worker) ask() {
-	op := history.Op{Kind: history.Ask}
+func (w *worker) probe() {
+	op := history.Op{Kind: history.Probe}
 
 	w.call(&op, func() error {
 		info, err := protocol.Probe(context.Background(), w.master)

@@ -60,7 +60,7 @@ func newWorker(h *host, root string, seed uint64, number int, ids *counter, mast
 func (w *worker) run(stopped <-chan struct{}, minPause, maxPause time.Duration) {
 	w.mkdir()
 
-	for pause := time.Duration(0); !over(stopped, pause); {
+	for pause := time.Duration(0); !sleepOrStop(stopped, pause); {
 		begin := time.Now()
 		w.step()
 		pause = max(minPause, min(time.Since(begin), maxPause))
@@ -68,7 +68,7 @@ func (w *worker) run(stopped <-chan struct{}, minPause, maxPause time.Duration) 
 }
 
 // sleepOrStop waits for the pause, and reports whether the workers were stopped before or during it.
-func over(stopped <-chan struct{}, pause time.Duration) bool {
+func sleepOrStop(stopped <-chan struct{}, pause time.Duration) bool {
 	if pause == 0 {
 		select {
 		case <-stopped:
@@ -89,7 +89,7 @@ func over(stopped <-chan struct{}, pause time.Duration) bool {
 // step performs one random operation, most often a create. Renames, unlinks and appends need existing files.
 func (w *worker) step() {
 	if w.master != "" && w.random.IntN(3) == 0 {
-		w.rarer()
+		w.mixedStep()
 
 		return
 	}
@@ -111,7 +111,7 @@ func (w *worker) step() {
 }
 
 // mixedStep performs one of the additional operations of a mixed workload.
-func (w *worker) rarer() {
+func (w *worker) mixedStep() {
 	choice := w.random.IntN(20)
 
 	switch {
@@ -124,14 +124,14 @@ func (w *worker) rarer() {
 	case choice < 9 && w.dir != "":
 		w.createLarge()
 	default:
-		w.share()
+		w.sharedStep()
 	}
 }
 
 // call reports the operation to the host, performs it, and reports the result. It returns whether it succeeded.
 func (w *worker) call(op *history.Op, do func() error) bool {
 	op.ID, op.Worker = w.ids.next(), w.number
-	_ = w.host.tell(history.Message{Op: op})
+	_ = w.host.send(history.Message{Op: op})
 
 	err := do()
 
@@ -140,7 +140,7 @@ func (w *worker) call(op *history.Op, do func() error) bool {
 		op.Err = err.Error()
 	}
 
-	_ = w.host.tell(history.Message{Op: op})
+	_ = w.host.send(history.Message{Op: op})
 
 	if err != nil {
 		// On a dead mount every operation fails immediately.
@@ -162,13 +162,13 @@ func (w *worker) mkdir() {
 func (w *worker) create() {
 	path := filepath.Join(w.dir, fmt.Sprintf("f%08x", w.random.Uint32()))
 
-	if content := w.bytes(1 + w.random.IntN(4096)); w.made(path, 0, content) {
+	if content := w.bytes(1 + w.random.IntN(4096)); w.createFile(path, 0, content) {
 		w.files = append(w.files, file{path, content})
 	}
 }
 
 // chunkSize is the size of a MooseFS chunk in bytes.
-const chunk = 64 << 20
+const chunkSize = 64 << 20
 
 // createLarge creates a file of several 64 KiB blocks, which is never modified again. Occasionally the file reaches
 // into a second chunk. Most of the first chunk is then a hole, because replication reads all of its data.
@@ -176,15 +176,15 @@ func (w *worker) createLarge() {
 	path := filepath.Join(w.dir, fmt.Sprintf("l%08x", w.random.Uint32()))
 
 	if w.random.IntN(20) == 0 {
-		w.made(path, chunk-history.Tail/2, w.bytes(history.Tail))
+		w.createFile(path, chunkSize-history.TailSize/2, w.bytes(history.TailSize))
 
 		return
 	}
 
-	w.made(path, 0, w.bytes(64<<10+w.random.IntN(448<<10)))
+	w.createFile(path, 0, w.bytes(64<<10+w.random.IntN(448<<10)))
 }
 
-func (w *worker) made(path string, at int64, content []byte) bool {
+func (w *worker) createFile(path string, at int64, content []byte) bool {
 	op := history.Op{Kind: history.Create, Path: path, Hash: history.Hash(content), Size: len(content)}
 
 	if w.call(&op, func() error { return w.write(path, os.O_CREATE|os.O_EXCL, at, content) }) {
@@ -231,7 +231,7 @@ func (w *worker) xattr() {
 	f, value := w.take(), w.bytes(1+w.random.IntN(64))
 	op := history.Op{Kind: history.Xattr, Path: f.path, Hash: history.Hash(value)}
 
-	if w.call(&op, func() error { return unix.Setxattr(filepath.Join(w.root, f.path), history.Attribute, value, 0) }) {
+	if w.call(&op, func() error { return unix.Setxattr(filepath.Join(w.root, f.path), history.XattrName, value, 0) }) {
 		w.files = append(w.files, f)
 	}
 }

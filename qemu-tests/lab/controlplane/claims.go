@@ -12,18 +12,18 @@ import (
 )
 
 // NewClaim returns a PersistentVolumeClaim of the StorageClass, for a test to create.
-func Claim(name, class, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
+func NewClaim(name, class, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: Namespace},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, AccessModes: []corev1.PersistentVolumeAccessMode{mode},
-			Resources: corev1.VolumeResourceRequirements{Requests: Sized(size)},
+			Resources: corev1.VolumeResourceRequirements{Requests: StorageRequest(size)},
 		},
 	}
 }
 
 // StorageRequest returns the resource list for a claim of that size.
-func Sized(size string) corev1.ResourceList {
+func StorageRequest(size string) corev1.ResourceList {
 	return corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)}
 }
 
@@ -38,7 +38,7 @@ func (c *ControlPlane) EventsOf(ctx context.Context, name string) ([]corev1.Even
 }
 
 // CheckVolumeGone returns an error while a PersistentVolume with the name exists.
-func (c *ControlPlane) VolumeGone(ctx context.Context, name string) error {
+func (c *ControlPlane) CheckVolumeGone(ctx context.Context, name string) error {
 	now, err := c.Admin.CoreV1().PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
 
 	switch {
@@ -52,7 +52,7 @@ func (c *ControlPlane) VolumeGone(ctx context.Context, name string) error {
 }
 
 // CheckVolumeReleased returns an error unless the PersistentVolume is in the phase Released.
-func (c *ControlPlane) VolumeReleased(ctx context.Context, name string) error {
+func (c *ControlPlane) CheckVolumeReleased(ctx context.Context, name string) error {
 	now, err := c.Admin.CoreV1().PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
 	if err == nil && now.Status.Phase != corev1.VolumeReleased {
 		err = fmt.Errorf("its phase is %s", now.Status.Phase)
@@ -62,7 +62,7 @@ func (c *ControlPlane) VolumeReleased(ctx context.Context, name string) error {
 }
 
 // SetReclaimDelete changes a PersistentVolume's reclaim policy to Delete.
-func (c *ControlPlane) LetGo(ctx context.Context, name string) error {
+func (c *ControlPlane) SetReclaimDelete(ctx context.Context, name string) error {
 	_, err := c.Admin.CoreV1().PersistentVolumes().Patch(ctx, name, types.MergePatchType,
 		[]byte(`{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`), metav1.PatchOptions{})
 

@@ -49,7 +49,7 @@ type ControlPlane struct {
 }
 
 // startTimeout is how long the control plane may take to become ready.
-const startTime = 2 * time.Minute
+const startTimeout = 2 * time.Minute
 
 // controllers are the controllers needed for claims, pods, nodes, and the creation and deletion of namespaces.
 const controllers = "persistentvolume-binder-controller,persistentvolume-expander-controller," +
@@ -65,7 +65,7 @@ func Start(ctx context.Context, options Options) (*ControlPlane, error) {
 	c := &ControlPlane{Options: options}
 
 	if err := c.start(ctx); err != nil {
-		err = fmt.Errorf("start a control plane: %w\n%s", err, c.Tails())
+		err = fmt.Errorf("start a control plane: %w\n%s", err, c.LogTails())
 		c.Close()
 
 		return nil, err
@@ -75,7 +75,7 @@ func Start(ctx context.Context, options Options) (*ControlPlane, error) {
 }
 
 func (c *ControlPlane) start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
 	ports, err := freePorts(5)
@@ -167,7 +167,7 @@ func (c *ControlPlane) Close() {
 }
 
 // LogTails returns the end of each component's log.
-func (c *ControlPlane) Tails() string {
+func (c *ControlPlane) LogTails() string {
 	logs, _ := filepath.Glob(c.path("*.log"))
 
 	var b strings.Builder

@@ -23,12 +23,12 @@ import (
 const Namespace = metav1.NamespaceDefault
 
 // tokenLifetime is longer than any test runs.
-const tokenTime = 4 * time.Hour
+const tokenLifetime = 4 * time.Hour
 
 // Deploy creates the objects in base, which is deploy/kubernetes/base. It returns a token of the service account
 // defined there, which has only the permissions defined there.
 func (c *ControlPlane) Deploy(ctx context.Context, base string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
 	err := Await(ctx, "the API server has created its namespaces", func() error {
@@ -51,7 +51,7 @@ func (c *ControlPlane) Deploy(ctx context.Context, base string) (string, error) 
 		}
 	}
 
-	seconds := int64(tokenTime / time.Second)
+	seconds := int64(tokenLifetime / time.Second)
 
 	token, err := c.Admin.CoreV1().ServiceAccounts(metav1.NamespaceSystem).CreateToken(ctx, "antler-csi",
 		&authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: &seconds}}, metav1.CreateOptions{})

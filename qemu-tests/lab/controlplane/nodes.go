@@ -11,7 +11,7 @@ import (
 )
 
 // dialTimeout bounds the setup of a connection to a node.
-const dialTime = 10 * time.Second
+const dialTimeout = 10 * time.Second
 
 // serveNodes runs the proxy through which the API server reaches the kubelets. The guests' addresses are not routable
 // from the host, so the API server requests each connection on a Unix socket with HTTP CONNECT (RFC 9110, 9.3.6).
@@ -23,7 +23,7 @@ func (c *ControlPlane) serveNodes() error {
 		return err
 	}
 
-	c.nodes = &http.Server{Handler: http.HandlerFunc(c.connectNode), ReadHeaderTimeout: dialTime}
+	c.nodes = &http.Server{Handler: http.HandlerFunc(c.connectNode), ReadHeaderTimeout: dialTimeout}
 
 	go func() { _ = c.nodes.Serve(listener) }()
 
@@ -47,34 +47,34 @@ func (c *ControlPlane) connectNode(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	there, err := c.DialNode(r.Context(), node, port)
+	upstream, err := c.DialNode(r.Context(), node, port)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 
 		return
 	}
-	defer there.Close()
+	defer upstream.Close()
 
-	here, buffered, err := w.(http.Hijacker).Hijack()
+	downstream, buffered, err := w.(http.Hijacker).Hijack()
 	if err != nil {
 		return
 	}
-	defer here.Close()
+	defer downstream.Close()
 
-	_, err = io.WriteString(here, "HTTP/1.1 200 Connected\r\n\r\n")
+	_, err = io.WriteString(downstream, "HTTP/1.1 200 Connected\r\n\r\n")
 	if err != nil {
 		return
 	}
 
 	// When either side closes, close both.
 	ended := make(chan struct{}, 2)
-	carry := func(to io.Writer, from io.Reader) {
+	relay := func(to io.Writer, from io.Reader) {
 		_, _ = io.Copy(to, from)
 		ended <- struct{}{}
 	}
 
-	go carry(there, buffered)
-	go carry(here, there)
+	go relay(upstream, buffered)
+	go relay(downstream, upstream)
 
 	<-ended
 }
@@ -86,7 +86,7 @@ func ServeFile(path string) (port int, stop func(), err error) {
 		return 0, nil, err
 	}
 
-	server := &http.Server{ReadHeaderTimeout: dialTime, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{ReadHeaderTimeout: dialTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.ServeFile(w, r, path)
 	})}
 

@@ -16,7 +16,7 @@ import (
 const snapshotsPath = "/apis/snapshot.storage.k8s.io/v1"
 
 // InstallSnapshotCRDs installs the VolumeSnapshot CRDs from dir, and waits until the API server serves them.
-func (c *ControlPlane) DefineSnapshots(ctx context.Context, dir string) error {
+func (c *ControlPlane) InstallSnapshotCRDs(ctx context.Context, dir string) error {
 	for _, plural := range []string{"volumesnapshotclasses", "volumesnapshotcontents", "volumesnapshots"} {
 		content, err := os.ReadFile(filepath.Join(dir, "snapshot.storage.k8s.io_"+plural+".yaml"))
 		if err != nil {
@@ -48,16 +48,16 @@ func (c *ControlPlane) post(ctx context.Context, path string, content []byte) er
 }
 
 // CreateSnapshotClass creates a VolumeSnapshotClass for the driver, with the deletion policy.
-func (c *ControlPlane) SnapshotClass(ctx context.Context, name, driver, policy string) error {
-	return c.object(ctx, "volumesnapshotclasses", map[string]any{
+func (c *ControlPlane) CreateSnapshotClass(ctx context.Context, name, driver, policy string) error {
+	return c.createObject(ctx, "volumesnapshotclasses", map[string]any{
 		"kind": "VolumeSnapshotClass", "metadata": map[string]any{"name": name}, "driver": driver, "deletionPolicy": policy,
 	})
 }
 
 // CreateStaticSnapshot creates a VolumeSnapshot and a pre-provisioned VolumeSnapshotContent for an existing snapshot
 // of the driver. The deletion policy is Delete.
-func (c *ControlPlane) SnapshotByHand(ctx context.Context, name, driver, handle string) error {
-	err := c.object(ctx, "volumesnapshotcontents", map[string]any{
+func (c *ControlPlane) CreateStaticSnapshot(ctx context.Context, name, driver, handle string) error {
+	err := c.createObject(ctx, "volumesnapshotcontents", map[string]any{
 		"kind": "VolumeSnapshotContent", "metadata": map[string]any{"name": name},
 		"spec": map[string]any{
 			"driver": driver, "deletionPolicy": "Delete", "source": map[string]any{"snapshotHandle": handle},
@@ -68,24 +68,24 @@ func (c *ControlPlane) SnapshotByHand(ctx context.Context, name, driver, handle 
 		return err
 	}
 
-	return c.object(ctx, "namespaces/"+Namespace+"/volumesnapshots", map[string]any{
+	return c.createObject(ctx, "namespaces/"+Namespace+"/volumesnapshots", map[string]any{
 		"kind": "VolumeSnapshot", "metadata": map[string]any{"name": name},
 		"spec": map[string]any{"source": map[string]any{"volumeSnapshotContentName": name}},
 	})
 }
 
 // CreateSnapshot creates a VolumeSnapshot of a claim's volume.
-func (c *ControlPlane) Snapshot(ctx context.Context, name, class, claim string) error {
-	return c.object(ctx, "namespaces/"+Namespace+"/volumesnapshots", map[string]any{
+func (c *ControlPlane) CreateSnapshot(ctx context.Context, name, class, claim string) error {
+	return c.createObject(ctx, "namespaces/"+Namespace+"/volumesnapshots", map[string]any{
 		"kind": "VolumeSnapshot", "metadata": map[string]any{"name": name},
 		"spec": map[string]any{"volumeSnapshotClassName": class, "source": map[string]any{"persistentVolumeClaimName": claim}},
 	})
 }
 
-func (c *ControlPlane) object(ctx context.Context, path string, object map[string]any) error {
-	object["apiVersion"] = "snapshot.storage.k8s.io/v1"
+func (c *ControlPlane) createObject(ctx context.Context, path string, createObject map[string]any) error {
+	createObject["apiVersion"] = "snapshot.storage.k8s.io/v1"
 
-	content, err := json.Marshal(object)
+	content, err := json.Marshal(createObject)
 	if err != nil {
 		return err
 	}

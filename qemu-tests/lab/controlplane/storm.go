@@ -29,7 +29,7 @@ type Storm struct {
 const stormClients = 10
 
 // StartStorm starts creating that many claims. claim returns the object for each name.
-func (c *ControlPlane) Storm(ctx context.Context, claims int, claim func(name string) *corev1.PersistentVolumeClaim) (*Storm, error) {
+func (c *ControlPlane) StartStorm(ctx context.Context, claims int, claim func(name string) *corev1.PersistentVolumeClaim) (*Storm, error) {
 	s := &Storm{begun: map[string]time.Time{}, took: map[string]time.Duration{}}
 	informer := informers.NewSharedInformerFactory(c.Admin, 0).Core().V1().PersistentVolumeClaims().Informer()
 
@@ -93,7 +93,7 @@ func (s *Storm) bound(name string) {
 }
 
 // AwaitCreated waits until all claims have been created, and returns the errors.
-func (s *Storm) Created() error {
+func (s *Storm) AwaitCreated() error {
 	s.created.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *Storm) AwaitBound(ctx context.Context, claims int) (took []time.Duratio
 
 // CheckOneVolumePerClaim checks that there are exactly that many PersistentVolumes, each bound to its own claim and
 // with its own volume handle. It returns the handles.
-func (c *ControlPlane) OneVolumeEach(ctx context.Context, claims int) (map[string]bool, error) {
+func (c *ControlPlane) CheckOneVolumePerClaim(ctx context.Context, claims int) (map[string]bool, error) {
 	pvs, err := c.Admin.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func (c *ControlPlane) OneVolumeEach(ctx context.Context, claims int) (map[strin
 }
 
 // AwaitNoVolumes waits until no PersistentVolume exists.
-func (c *ControlPlane) NoneLeft(ctx context.Context) error {
+func (c *ControlPlane) AwaitNoVolumes(ctx context.Context) error {
 	return Await(ctx, "no persistent volume is left", func() error {
 		pvs, err := c.Admin.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 		if err == nil && len(pvs.Items) > 0 {

@@ -15,27 +15,27 @@ import (
 // result is correct. Porcupine searches for that order.
 
 // reportDelay is the longest time from the start of a call until the host receives its record.
-const late = time.Second
+const reportDelay = time.Second
 
 // minRetryTime is the shortest duration of a call that MooseFS retries, because it has to reconnect first.
-const repeated = 100 * time.Millisecond
+const minRetryTime = 100 * time.Millisecond
 
 // checkTimeout bounds the linearizability check of one object, which is undecided after that.
-const decideTime = 20 * time.Second
+const checkTimeout = 20 * time.Second
 
 // claim is one call as input to the checker. An indeterminate call has no result, and may or may not have taken
 // effect.
-type claim struct{ release, doubtful bool }
+type claim struct{ release, indeterminate bool }
 
 // nameModel models a name that either exists or does not.
-var register = porcupine.NondeterministicModel{
+var nameModel = porcupine.NondeterministicModel{
 	Init: func() []any { return []any{false} },
 	Step: func(state, input, output any) []any {
 		there, call := state.(bool), input.(claim)
 		after := !call.release
 
 		switch {
-		case call.doubtful:
+		case call.indeterminate:
 			return []any{there, after}
 		// The call took effect, so the state must have been the opposite before.
 		case output.(bool) && there != after:
@@ -54,7 +54,7 @@ var register = porcupine.NondeterministicModel{
 //
 // MooseFS retries a request whose response was lost with the master. A call during a fault may therefore have been
 // executed twice, and a failed call at any time or never.
-func Claims(ops []Op, faults ...Window) (wrong []string, undecided int) {
+func CheckClaims(ops []Op, faults ...Window) (violations []string, undecided int) {
 	names := map[string][]porcupine.Operation{}
 
 	for _, op := range ops {
@@ -66,31 +66,31 @@ func Claims(ops []Op, faults ...Window) (wrong []string, undecided int) {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		switch porcupine.CheckOperationsTimeout(register.ToModel(), names[name], decideTime) {
+		switch porcupine.CheckOperationsTimeout(nameModel.ToModel(), names[name], checkTimeout) {
 		case porcupine.Illegal:
-			wrong = append(wrong, fmt.Sprintf("%s: the results of %d claims and releases are not linearizable", name, len(names[name])))
+			violations = append(violations, fmt.Sprintf("%s: the results of %d claims and releases are not linearizable", name, len(names[name])))
 		case porcupine.Unknown:
 			undecided++
 		}
 	}
 
-	return wrong, undecided
+	return violations, undecided
 }
 
 // claims converts a call into the operations that it may have performed on the register.
 func (o Op) claims(faults []Window) []porcupine.Operation {
 	called := porcupine.Operation{
-		Input: claim{release: o.Kind == Release}, Output: o.Took, Call: o.Start - late.Nanoseconds(), Return: o.End,
+		Input: claim{release: o.Kind == Release}, Output: o.Applied, Call: o.Start - reportDelay.Nanoseconds(), Return: o.End,
 	}
 	again := called
-	again.Input = claim{release: o.Kind == Release, doubtful: true}
+	again.Input = claim{release: o.Kind == Release, indeterminate: true}
 
 	switch {
 	case !o.Acknowledged():
 		again.Return = math.MaxInt64
 
 		return []porcupine.Operation{again}
-	case o.in(faults) && o.End-o.Start >= repeated.Nanoseconds():
+	case o.overlaps(faults) && o.End-o.Start >= minRetryTime.Nanoseconds():
 		return []porcupine.Operation{called, again}
 	}
 

@@ -32,11 +32,11 @@ const (
 	Get       Kind = "get"
 	Lock      Kind = "lock"
 	Unlock    Kind = "unlock"
-	Ask       Kind = "ask"
+	Probe     Kind = "ask"
 )
 
 // Kinds are the operations that a single client can complete successfully.
-var Kinds = []Kind{Create, Append, Overwrite, Mkdir, Rename, Unlink, Xattr, Read, Claim, Release, Put, Get, Lock, Ask}
+var Kinds = []Kind{Create, Append, Overwrite, Mkdir, Rename, Unlink, Xattr, Read, Claim, Release, Put, Get, Lock, Probe}
 
 // Op is a call and, once Done is set, its result.
 type Op struct {
@@ -57,7 +57,7 @@ type Op struct {
 	Head string `json:"head,omitempty"`
 	// Applied is set if a Claim created the name, a Release removed it, or a Lock acquired the lock. An acknowledged
 	// Claim without it found the name present, and an acknowledged Release found it absent.
-	Took bool `json:"took,omitempty"`
+	Applied bool `json:"took,omitempty"`
 	// Version is the metadata version that a Probe returned.
 	Version uint64 `json:"version,omitempty"`
 	// Client identifies the worker within the cluster. The host sets it.
@@ -78,7 +78,7 @@ func (o Op) Acknowledged() bool { return o.Done && o.Err == "" }
 type Window struct{ From, To time.Time }
 
 // overlaps reports whether the operation was in flight during any of the windows.
-func (o Op) in(faults []Window) bool {
+func (o Op) overlaps(faults []Window) bool {
 	for _, w := range faults {
 		if o.Start <= w.To.UnixNano() && (o.End == 0 || o.End >= w.From.UnixNano()) {
 			return true
@@ -121,7 +121,7 @@ type Entry struct {
 }
 
 // XattrName is the extended attribute that an Xattr sets.
-const Attribute = "user.antler"
+const XattrName = "user.antler"
 
 // Message is one line from the guest: exactly one field is set.
 type Message struct {
@@ -133,7 +133,7 @@ type Message struct {
 
 // TailSize is the number of trailing bytes of a file that are hashed. For a file larger than a chunk (64 MiB), the
 // workload writes only the bytes around the chunk boundary.
-const Tail = 1 << 20
+const TailSize = 1 << 20
 
 // Hash returns a short hash of the content.
 func Hash(content []byte) string {
@@ -145,14 +145,14 @@ func Hash(content []byte) string {
 // Result is the outcome of Check.
 type Result struct {
 	// The numbers of acknowledged operations, of failed ones, and of those that never returned.
-	Acknowledged, Errors, Open int
+	Acknowledged, Errors, Pending int
 	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them. MooseFS does
 	// not deduplicate requests: its client retries one whose response was lost with the master, and may then get
 	// EEXIST or ENOENT for its own change.
 	Interrupted int
 	// Unexpected are the interrupted operations that failed with any other error, such as a write to a chunk that the
 	// master had allocated and no chunkserver created.
-	Broken []Op
+	Unexpected []Op
 	// Failed are the operations that are counted as Errors.
 	Failed []Op
 	// Lost, Altered and Undone describe the violations, one per element.
@@ -178,7 +178,7 @@ type expectation struct {
 	// If gone is set, the path must not exist. If optional is set, it may or may not exist.
 	gone, optional bool
 	// altPath is the target of a rename with an unknown outcome.
-	or string
+	altPath string
 }
 
 // Check compares the acknowledged operations with the entries that were found. Each path is used by one worker, and a
@@ -213,7 +213,7 @@ func expect(ops []Op, faults ...Window) (Result, map[string]expectation) {
 
 	for _, op := range ops {
 		switch {
-		case op.Kind == Ask:
+		case op.Kind == Probe:
 			// A probe does not use the file system.
 		case op.Acknowledged():
 			result.Acknowledged++
@@ -222,29 +222,29 @@ func expect(ops []Op, faults ...Window) (Result, map[string]expectation) {
 				result.Altered = append(result.Altered, fmt.Sprintf("%s: was read as %s, want %s", op.Path, op.Hash, want))
 			}
 
-			acknowledge(expected, op)
-		case op.Done && op.in(faults):
+			applyAcknowledged(expected, op)
+		case op.Done && op.overlaps(faults):
 			result.Interrupted++
 
 			if !op.unavoidable() {
-				result.Broken = append(result.Broken, op)
+				result.Unexpected = append(result.Unexpected, op)
 			}
 
-			doubt(expected, op)
+			applyIndeterminate(expected, op)
 		case op.Done:
 			result.Errors++
 			result.Failed = append(result.Failed, op)
-			doubt(expected, op)
+			applyIndeterminate(expected, op)
 		default:
-			result.Open++
-			doubt(expected, op)
+			result.Pending++
+			applyIndeterminate(expected, op)
 		}
 	}
 
 	return result, expected
 }
 
-func acknowledge(expected map[string]expectation, op Op) {
+func applyAcknowledged(expected map[string]expectation, op Op) {
 	switch op.Kind {
 	case Create:
 		expected[op.Path] = expectation{hash: op.Hash, size: op.Size}
@@ -266,7 +266,7 @@ func acknowledge(expected map[string]expectation, op Op) {
 
 // applyIndeterminate applies an operation that failed or never returned, and so may or may not have taken effect. The
 // workload does not touch its paths again.
-func doubt(expected map[string]expectation, op Op) {
+func applyIndeterminate(expected map[string]expectation, op Op) {
 	before := expected[op.Path]
 
 	switch op.Kind {
@@ -284,21 +284,21 @@ func doubt(expected map[string]expectation, op Op) {
 		before.xattr = ""
 		expected[op.Path] = before
 	case Rename:
-		before.or = op.To
+		before.altPath = op.To
 		expected[op.Path] = before
 	}
 }
 
 func compare(result *Result, expected map[string]expectation, found []Entry) {
-	there := make(map[string]Entry, len(found))
+	byPath := make(map[string]Entry, len(found))
 	for _, entry := range found {
-		there[entry.Path] = entry
+		byPath[entry.Path] = entry
 	}
 
 	for path, want := range expected {
-		entry, ok := there[path]
-		if !ok && want.or != "" {
-			entry, ok = there[want.or]
+		entry, ok := byPath[path]
+		if !ok && want.altPath != "" {
+			entry, ok = byPath[want.altPath]
 		}
 
 		switch {

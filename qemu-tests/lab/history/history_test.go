@@ -154,48 +154,48 @@ func TestHeads(t *testing.T) {
 	}))
 }
 
-func TestClaims(t *testing.T) {
+func TestCheckClaims(t *testing.T) {
 	second := time.Second.Nanoseconds()
 	// Times are in seconds, and offset so that none becomes negative.
 	op := func(kind history.Kind, start, end int64, took bool) history.Op {
-		return history.Op{Kind: kind, Path: "c", Start: (100 + start) * second, End: (100 + end) * second, Done: true, Took: took}
+		return history.Op{Kind: kind, Path: "c", Start: (100 + start) * second, End: (100 + end) * second, Done: true, Applied: took}
 	}
 	claim := func(start, end int64, took bool) history.Op { return op(history.Claim, start, end, took) }
 	release := func(start, end int64, took bool) history.Op { return op(history.Release, start, end, took) }
 	failed := func(o history.Op) history.Op {
-		o.Err, o.Took = "input/output error", false
+		o.Err, o.Applied = "input/output error", false
 
 		return o
 	}
 
 	for name, test := range map[string]struct {
-		ops   []history.Op
-		wrong int
+		ops        []history.Op
+		violations int
 	}{
 		"sequential":         {ops: []history.Op{claim(0, 1, true), claim(10, 11, false), release(20, 21, true), release(30, 31, false), claim(40, 41, true)}},
 		"concurrent":         {ops: []history.Op{claim(0, 10, true), claim(0, 10, false), release(5, 20, true)}},
-		"two claims succeed": {ops: []history.Op{claim(0, 1, true), claim(10, 11, true)}, wrong: 1},
-		"different names":    {ops: []history.Op{claim(0, 1, true), {Kind: history.Claim, Path: "d", Start: 110 * second, End: 111 * second, Done: true, Took: true}}},
-		"a lost claim":       {ops: []history.Op{claim(0, 1, true), release(10, 11, false)}, wrong: 1},
-		"an undone release":  {ops: []history.Op{claim(0, 1, true), release(10, 11, true), claim(20, 21, false)}, wrong: 1},
+		"two claims succeed": {ops: []history.Op{claim(0, 1, true), claim(10, 11, true)}, violations: 1},
+		"different names":    {ops: []history.Op{claim(0, 1, true), {Kind: history.Claim, Path: "d", Start: 110 * second, End: 111 * second, Done: true, Applied: true}}},
+		"a lost claim":       {ops: []history.Op{claim(0, 1, true), release(10, 11, false)}, violations: 1},
+		"an undone release":  {ops: []history.Op{claim(0, 1, true), release(10, 11, true), claim(20, 21, false)}, violations: 1},
 		"a failed release may take effect late": {
 			ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(20, 21, false), claim(30, 31, true)},
 		},
 		"a failed release may have no effect": {ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(30, 31, false)}},
 		"a failed release cannot take effect twice": {
-			ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(20, 21, true), claim(30, 31, true)}, wrong: 1,
+			ops: []history.Op{claim(0, 1, true), failed(release(10, 11, true)), claim(20, 21, true), claim(30, 31, true)}, violations: 1,
 		},
 		"a response was lost with the master": {ops: []history.Op{claim(51, 52, false), release(60, 61, true)}},
-		"the same without a fault":            {ops: []history.Op{claim(1, 2, false), release(10, 11, true)}, wrong: 1},
+		"the same without a fault":            {ops: []history.Op{claim(1, 2, false), release(10, 11, true)}, violations: 1},
 		"a release was retried":               {ops: []history.Op{claim(0, 1, true), release(51, 56, true), claim(53, 54, true), claim(60, 61, true)}},
 		"a claim survives a fault": {
-			ops: []history.Op{claim(0, 1, true), claim(60, 61, true)}, wrong: 1,
+			ops: []history.Op{claim(0, 1, true), claim(60, 61, true)}, violations: 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			wrong, undecided := history.Claims(test.ops, history.Window{From: time.Unix(150, 0), To: time.Unix(155, 0)})
+			violations, undecided := history.CheckClaims(test.ops, history.Window{From: time.Unix(150, 0), To: time.Unix(155, 0)})
 
-			require.Len(t, wrong, test.wrong)
+			require.Len(t, violations, test.violations)
 			require.Zero(t, undecided)
 		})
 	}
@@ -244,7 +244,7 @@ func TestUnexpectedErrors(t *testing.T) {
 		op := history.Op{Kind: test.kind, Path: "f", Start: time.Unix(15, 0).UnixNano(), End: time.Unix(16, 0).UnixNano(), Done: true, Err: test.err}
 		result := history.Check([]history.Op{op}, nil, fault)
 		require.Equal(t, 1, result.Interrupted, test.err)
-		require.Equal(t, test.ok, len(result.Broken) == 0, test.err)
+		require.Equal(t, test.ok, len(result.Unexpected) == 0, test.err)
 	}
 }
 
@@ -265,11 +265,11 @@ func TestGap(t *testing.T) {
 	require.True(t, history.FirstAcknowledged(ops, time.Unix(0, 14)).IsZero())
 	require.Equal(t, time.Duration(2), history.GapAround(ops, time.Unix(0, 1), time.Unix(0, 4)), "only gaps that start before the end count")
 	require.Len(t, history.Since(ops, time.Unix(0, 6)), 2)
-	require.False(t, history.Open(ops, time.Unix(0, 20)))
+	require.False(t, history.HasPending(ops, time.Unix(0, 20)))
 
 	hangs := append(ops, history.Op{Kind: history.Create, Start: 5})
-	require.True(t, history.Open(hangs, time.Unix(0, 6)))
-	require.False(t, history.Open(hangs, time.Unix(0, 5)))
+	require.True(t, history.HasPending(hangs, time.Unix(0, 6)))
+	require.False(t, history.HasPending(hangs, time.Unix(0, 5)))
 	require.Equal(t, time.Unix(0, 13), history.AcknowledgedAfter(ops, time.Unix(0, 6)))
 	require.True(t, history.AcknowledgedAfter(ops, time.Unix(0, 14)).IsZero())
 }

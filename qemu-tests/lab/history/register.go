@@ -14,7 +14,7 @@ type access struct {
 }
 
 // registerModel models the shared file, whose content is the value of the last Put.
-var content = porcupine.Model{
+var registerModel = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, _ any) (bool, any) {
 		call := input.(access)
@@ -26,7 +26,7 @@ var content = porcupine.Model{
 // CheckRegister checks that all clients' reads and writes of the shared file are linearizable. Every put has a unique
 // value and takes effect at most once, because each renames its own file. It returns the violations, and whether the
 // check finished before its timeout.
-func Register(ops []Op) (wrong []string, decided bool) {
+func CheckRegister(ops []Op) (violations []string, decided bool) {
 	puts := map[string]bool{"": true}
 	// read is the earliest time at which a read of each value returned.
 	read := map[string]int64{}
@@ -45,11 +45,11 @@ func Register(ops []Op) (wrong []string, decided bool) {
 	var calls []porcupine.Operation
 
 	for _, op := range ops {
-		call := porcupine.Operation{Input: access{op.Kind == Put, op.Hash}, Call: op.Start - late.Nanoseconds(), Return: op.End}
+		call := porcupine.Operation{Input: access{op.Kind == Put, op.Hash}, Call: op.Start - reportDelay.Nanoseconds(), Return: op.End}
 
 		switch {
 		case op.Kind == Get && op.Acknowledged() && !puts[op.Hash]:
-			wrong = append(wrong, fmt.Sprintf("%s read %s from the shared file, which no client wrote", op.Client, op.Hash))
+			violations = append(violations, fmt.Sprintf("%s read %s from the shared file, which no client wrote", op.Client, op.Hash))
 		case (op.Kind == Put || op.Kind == Get) && op.Acknowledged():
 			calls = append(calls, call)
 		case op.Kind == Put && read[op.Hash] != 0:
@@ -60,20 +60,20 @@ func Register(ops []Op) (wrong []string, decided bool) {
 		}
 	}
 
-	wrong = append(wrong, backwards(ops)...)
+	violations = append(violations, nonMonotonicReads(ops)...)
 
-	result := porcupine.CheckOperationsTimeout(content, calls, decideTime)
+	result := porcupine.CheckOperationsTimeout(registerModel, calls, checkTimeout)
 	if result == porcupine.Illegal {
-		wrong = append(wrong, fmt.Sprintf("the results of %d puts and gets of the shared file are not linearizable", len(calls)))
+		violations = append(violations, fmt.Sprintf("the results of %d puts and gets of the shared file are not linearizable", len(calls)))
 	}
 
-	return wrong, result != porcupine.Unknown
+	return violations, result != porcupine.Unknown
 }
 
 // nonMonotonicReads finds clients that read a value again after they saw it replaced. It uses no timestamps, so it
 // also detects violations shorter than reportDelay.
-func backwards(ops []Op) []string {
-	var wrong []string
+func nonMonotonicReads(ops []Op) []string {
+	var violations []string
 
 	// known lists the values that each client has seen, in order.
 	known := map[string][]string{}
@@ -85,11 +85,11 @@ func backwards(ops []Op) []string {
 
 		values := known[op.Client]
 		if i := slices.Index(values, op.Hash); i >= 0 && i < len(values)-1 {
-			wrong = append(wrong, fmt.Sprintf("%s read %s in the shared file again, after %s", op.Client, op.Hash, values[len(values)-1]))
+			violations = append(violations, fmt.Sprintf("%s read %s in the shared file again, after %s", op.Client, op.Hash, values[len(values)-1]))
 		} else if i < 0 {
 			known[op.Client] = append(values, op.Hash)
 		}
 	}
 
-	return wrong
+	return violations
 }

@@ -7,7 +7,7 @@ import (
 
 const (
 	// driftWindow is the period within which the drift of a guest's clock is negligible.
-	steadyFor = 30 * time.Second
+	driftWindow = 30 * time.Second
 	// clockStep is the smallest difference in lag that is attributed to a clock step instead of a console delay. It is
 	// less than the shortest pause of a machine.
 	clockStep = 900 * time.Millisecond
@@ -18,11 +18,11 @@ const (
 //
 // A line's lag is its delay plus the offset of the guest's clock, so any lag beyond that of the fastest nearby line is
 // delay. The lines before it and those after it must agree, because the clock may have been stepped on one side.
-func undelayed(events []Event) []Event {
+func removeConsoleDelay(events []Event) []Event {
 	dated := slices.Clone(events)
 
 	for i := range dated {
-		dated[i].Time = events[i].Time.Add(-min(heldUp(events, i, -1), heldUp(events, i, +1)))
+		dated[i].Time = events[i].Time.Add(-min(excessLag(events, i, -1), excessLag(events, i, +1)))
 
 		if i > 0 && dated[i].Time.Before(dated[i-1].Time) {
 			dated[i].Time = dated[i-1].Time
@@ -33,12 +33,12 @@ func undelayed(events []Event) []Event {
 }
 
 // excessLag returns how much more event i lags than the fastest of its neighbors in one direction.
-func heldUp(events []Event, i, direction int) time.Duration {
+func excessLag(events []Event, i, direction int) time.Duration {
 	var most time.Duration
 
 	for j := i + direction; j >= 0 && j < len(events); j += direction {
 		more := events[i].lag - events[j].lag
-		if more >= clockStep || events[i].Time.Sub(events[j].Time).Abs() > steadyFor {
+		if more >= clockStep || events[i].Time.Sub(events[j].Time).Abs() > driftWindow {
 			break
 		}
 

@@ -8,14 +8,14 @@ import (
 
 // FastVerifyCommand makes DRBD run the online verify at 8 MiB/s, instead of spreading it over ten minutes. The setting
 // lasts until the replicas reconnect.
-const Hurry = "drbdsetup disk-options 0 --resync-rate=8M"
+const FastVerifyCommand = "drbdsetup disk-options 0 --resync-rate=8M"
 
 // AwaitVerified waits until an online verify on the replicas' current connection has found them equal, which may
 // already have happened. It speeds up the verify on the active machine.
-func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
-	for !c.compared() {
+func (c *Cluster) AwaitVerified(ctx context.Context, serving *Machine) error {
+	for !c.verified() {
 		// A busy DRBD rejects new options; the next iteration retries.
-		_, _ = serving.Console().Run(ctx, Hurry)
+		_, _ = serving.Console().Run(ctx, FastVerifyCommand)
 
 		select {
 		case <-ctx.Done():
@@ -28,20 +28,20 @@ func (c *Cluster) AwaitCompared(ctx context.Context, serving *Machine) error {
 }
 
 // verified reports whether an online verify has succeeded on the current connection.
-func (c *Cluster) compared() bool {
+func (c *Cluster) verified() bool {
 	events := c.EventsSince(nil, time.Time{})
 	sortEvents(events)
 
-	compared := false
+	verified := false
 
 	for _, event := range events {
 		switch event.Kind {
 		case "replication.compared":
-			compared = true
+			verified = true
 		case "replication.connected", "replication.disconnected", "replication.differed":
-			compared = false
+			verified = false
 		}
 	}
 
-	return compared
+	return verified
 }

@@ -12,32 +12,32 @@ import (
 
 // VolumeWorkload creates volumes through the API, one after another, so it needs no agent in the machines. Each volume
 // takes several MooseFS metadata operations, and the API's response is the acknowledgement.
-type Making struct {
+type VolumeWorkload struct {
 	mu           sync.Mutex
 	acknowledged []string
 	last         time.Time
 	longest      time.Duration
 
-	end  context.CancelFunc
-	done chan struct{}
+	cancel context.CancelFunc
+	done   chan struct{}
 }
 
 // createTimeout bounds one call. Creating a volume takes about 3 s on three Talos nodes that share two processors, and
 // several times that while one of them boots.
-const makeTime = 20 * time.Second
+const createTimeout = 20 * time.Second
 
 // StartVolumeWorkload creates volumes whose names start with prefix, until Stop is called or ctx is done.
-func (c *Cluster) StartMaking(ctx context.Context, prefix string) *Making {
-	ctx, end := context.WithCancel(ctx)
-	m := &Making{last: time.Now(), end: end, done: make(chan struct{})}
+func (c *Cluster) StartVolumeWorkload(ctx context.Context, prefix string) *VolumeWorkload {
+	ctx, cancel := context.WithCancel(ctx)
+	m := &VolumeWorkload{last: time.Now(), cancel: cancel, done: make(chan struct{})}
 
 	go func() {
 		defer close(m.done)
 
 		for i := 0; ctx.Err() == nil; i++ {
 			name := fmt.Sprintf("%s-%04d", prefix, i)
-			if c.makeUntil(ctx, name) {
-				m.note(name)
+			if c.createWithRetry(ctx, name) {
+				m.record(name)
 			}
 		}
 	}()
@@ -46,10 +46,10 @@ func (c *Cluster) StartMaking(ctx context.Context, prefix string) *Making {
 }
 
 // createWithRetry tries the nodes in turn until one acknowledges the volume. It returns false if ctx is done first.
-func (c *Cluster) makeUntil(ctx context.Context, name string) bool {
+func (c *Cluster) createWithRetry(ctx context.Context, name string) bool {
 	for ctx.Err() == nil {
 		for _, via := range c.Machines {
-			if via.On() && c.makeVolume(ctx, via, name) == nil {
+			if via.On() && c.createOnce(ctx, via, name) == nil {
 				return true
 			}
 		}
@@ -63,8 +63,8 @@ func (c *Cluster) makeUntil(ctx context.Context, name string) bool {
 	return false
 }
 
-func (c *Cluster) makeVolume(ctx context.Context, via *Machine, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, makeTime)
+func (c *Cluster) createOnce(ctx context.Context, via *Machine, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 
 	conn, err := c.Dial(via)
@@ -78,7 +78,7 @@ func (c *Cluster) makeVolume(ctx context.Context, via *Machine, name string) err
 	return err
 }
 
-func (m *Making) note(name string) {
+func (m *VolumeWorkload) record(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -88,7 +88,7 @@ func (m *Making) note(name string) {
 }
 
 // Count returns the number of acknowledged volumes so far.
-func (m *Making) Count() int {
+func (m *VolumeWorkload) Count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -96,7 +96,7 @@ func (m *Making) Count() int {
 }
 
 // AwaitMore waits until that many more volumes have been acknowledged.
-func (m *Making) AwaitMore(ctx context.Context, more int) error {
+func (m *VolumeWorkload) AwaitMore(ctx context.Context, more int) error {
 	for want := m.Count() + more; m.Count() < want; {
 		select {
 		case <-ctx.Done():
@@ -109,8 +109,8 @@ func (m *Making) AwaitMore(ctx context.Context, more int) error {
 }
 
 // Stop stops the workload. It returns the acknowledged volumes and the longest time between two acknowledgements.
-func (m *Making) Stop() ([]string, time.Duration) {
-	m.end()
+func (m *VolumeWorkload) Stop() ([]string, time.Duration) {
+	m.cancel()
 	<-m.done
 
 	return m.acknowledged, m.longest
@@ -129,10 +129,10 @@ func (c *Cluster) MissingVolumes(ctx context.Context, via *Machine, volumes []st
 		return nil, fmt.Errorf("list volumes to check %d of them: %w", len(volumes), err)
 	}
 
-	there := map[string]bool{}
+	listed := map[string]bool{}
 	for _, volume := range response.GetVolumes() {
-		there[volume.GetName()] = true
+		listed[volume.GetName()] = true
 	}
 
-	return slices.DeleteFunc(slices.Clone(volumes), func(name string) bool { return there[name] }), nil
+	return slices.DeleteFunc(slices.Clone(volumes), func(name string) bool { return listed[name] }), nil
 }

@@ -16,7 +16,7 @@ done; true`
 
 // BytesWritten returns the bytes written since boot to each named partition and each unpartitioned disk of the
 // machine, by name.
-func (m *Machine) Written(ctx context.Context) (map[string]int64, error) {
+func (m *Machine) BytesWritten(ctx context.Context) (map[string]int64, error) {
 	output, err := m.console.Run(ctx, printWritten)
 	if err != nil {
 		return nil, fmt.Errorf("read the disk statistics of %s: %w", m.Name, err)

@@ -31,6 +31,6 @@ func TestOwnerOverlapsIgnoresConsoleDelay(t *testing.T) {
 		n1 := []Event{line("n1", "metadata.mounted", 20000, c.lags[0]), line("n1", "metadata.unmounted", 28229, c.lags[1]), line("n1", "", 43145, c.lags[2])}
 		n2 := []Event{line("n2", "", 25000, 0), line("n2", "metadata.mounted", c.mounted, c.mountLag), line("n2", "", 30000, 0)}
 
-		require.Len(t, Owners(undelayed(n1), undelayed(n2)), c.overlaps, name)
+		require.Len(t, OwnerOverlaps(removeConsoleDelay(n1), removeConsoleDelay(n2)), c.overlaps, name)
 	}
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // artifacts are the files kept of each machine after a failure: its console output and its clients' records.
-var evidence = []string{"console.log", "records.jsonl"}
+var artifacts = []string{"console.log", "records.jsonl"}
 
 // logsTimeout is how long a machine may take to print its logs.
-const lastWords = 20 * time.Second
+const logsTimeout = 20 * time.Second
 
 // Logs returns the last log lines of the services on all powered-on machines. The logs do not survive a power cut.
 func (c *Cluster) Logs(ctx context.Context) string {
@@ -27,7 +27,7 @@ func (c *Cluster) Logs(ctx context.Context) string {
 			continue
 		}
 
-		ctx, cancel := context.WithTimeout(ctx, lastWords)
+		ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 		output, err := m.console.Run(ctx, "tail -n 30 "+constants.RunDir+"/log/*.log")
 		fmt.Fprintf(&b, "--- logs of %s\n%s\n", m.Name, output)
 
@@ -42,14 +42,14 @@ func (c *Cluster) Logs(ctx context.Context) string {
 }
 
 // SaveArtifacts copies the artifacts of all machines into dir, before the next cluster overwrites them.
-func (c *Cluster) KeepEvidence(dir string) error {
+func (c *Cluster) SaveArtifacts(dir string) error {
 	err := os.MkdirAll(dir, 0o755)
 	if err != nil {
 		return fmt.Errorf("save artifacts: %w", err)
 	}
 
 	for _, m := range c.Machines {
-		for _, name := range evidence {
+		for _, name := range artifacts {
 			err = copyFile(filepath.Join(m.Dir, name), filepath.Join(dir, m.Name+"-"+name))
 			if err != nil {
 				return fmt.Errorf("save artifacts: %w", err)

@@ -11,7 +11,7 @@ func acknowledgedAt(ops []Op) []int64 {
 	var ends []int64
 
 	for _, op := range ops {
-		if op.Acknowledged() && op.Kind != Ask {
+		if op.Acknowledged() && op.Kind != Probe {
 			ends = append(ends, op.End)
 		}
 	}
@@ -73,6 +73,6 @@ func AcknowledgedAfter(ops []Op, t time.Time) time.Time {
 }
 
 // HasPending reports whether an operation that started before t has not returned yet.
-func Open(ops []Op, t time.Time) bool {
+func HasPending(ops []Op, t time.Time) bool {
 	return slices.ContainsFunc(ops, func(op Op) bool { return !op.Done && op.Start < t.UnixNano() })
 }
