@@ -21,7 +21,7 @@ import (
 )
 
 // TestHardwareLost takes hardware away for good, and goes the ways that
-// docs/recovery.md describes.
+// docs/runbooks/README.md describes.
 func TestHardwareLost(t *testing.T) {
 	backup := config.Backup{Every: time.Minute, Keep: 1}
 

@@ -112,7 +112,7 @@ func (k *trial) attributesChanged() {
 	k.attributes("one-inode", map[string]string{"inodeLimit": "1"})
 	ask("one-inode")
 	k.awaitModify(name, corev1.PersistentVolumeClaimModifyVolumeInfeasible)
-	k.awaitEvent(name, "VolumeModifyFailed", "inode", " 2 ")
+	k.awaitEvent(name, "VolumeModifyFailed", "2 files", "inode limit")
 
 	k.remove(name)
 }
