@@ -181,7 +181,7 @@ func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, 
 	require.LessOrEqual(t, ended.At.Sub(begun.At), stopLimit, "on %s", m.Name)
 
 	inTime = !slices.ContainsFunc(m.Console().Lines(from), func(line lab.ConsoleLine) bool {
-		return strings.Contains(line.Text, "antlerd has not ended after") || strings.Contains(line.Text, "Sending SIGKILL to task ext-antler")
+		return strings.Contains(line.Text, "antlerd has not exited after") || strings.Contains(line.Text, "Sending SIGKILL to task ext-antler")
 	})
 
 	return ended.At.Sub(begun.At).Round(100 * time.Millisecond).Seconds(), inTime
