@@ -36,7 +36,7 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 
 	err = os.MkdirAll(filepath.Dir(constants.LeasePath), 0o755)
 	if err != nil {
-		return nil, fmt.Errorf("make room for the lease's end: %w", err)
+		return nil, fmt.Errorf("create the directory of the lease file: %w", err)
 	}
 
 	parts := authority.Config{
@@ -51,14 +51,15 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 	if cfg.Self().Voter() {
 		parts.Listener, err = (&net.ListenConfig{}).Listen(ctx, "tcp", fmt.Sprintf(":%d", constants.RaftPort))
 		if err != nil {
-			return nil, fmt.Errorf("listen for the quorum: %w", err)
+			return nil, fmt.Errorf("listen for Raft: %w", err)
 		}
 	}
 
 	return authority.New(parts)
 }
 
-// leaseMemory is for what ends with the lease though antlerd be gone: mfsmaster, which reads the file, and the address.
+// leaseStore publishes the lease's expiry to its two enforcers that work without antlerd: mfsmaster, which reads the
+// file, and the kernel, which expires the floating address.
 type leaseMemory struct {
 	authority.LeaseFile
 
@@ -72,11 +73,11 @@ func (m leaseMemory) Remember(left time.Duration) error {
 	return m.LeaseFile.Remember(left)
 }
 
-// certificateReserve is what certificates are good for at least where a clock is put to.
+// certificateReserve is the minimum certificate lifetime that must remain after the clock is stepped.
 const certificateReserve = 30 * 24 * time.Hour
 
-// newClock is put to no time at which this node's certificate, or the CA's, isn't good for
-// long any more.
+// newClock returns a clock that is never stepped to within certificateReserve of the expiry of the node's or the CA's
+// certificate.
 func newClock(pki config.PKI, log *eventlog.Log, logger *zap.Logger) (*clock.Clock, error) {
 	expires, err := pki.Expires()
 	if err != nil {
@@ -86,18 +87,18 @@ func newClock(pki config.PKI, log *eventlog.Log, logger *zap.Logger) (*clock.Clo
 	return clock.New(expires.Add(-certificateReserve), func(kind events.Kind, message string) { log.Emit(kind, 0, message) }, logger), nil
 }
 
-// bootID is a random number of this boot, "" where it can't be read.
+// bootID returns the kernel's random ID of this boot, or "" if it cannot be read.
 func bootID(logger *zap.Logger) string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		logger.Warn("this node can't tell its boots apart, so it is never called dead", zap.Error(err))
+		logger.Warn("read the boot ID; this node can never be recorded as dead", zap.Error(err))
 	}
 
 	return strings.TrimSpace(string(id))
 }
 
-// nodesOnly returns the TLS configurations of both ends between nodes: people's
-// certificates, though of the same CA, don't get through.
+// peerTLS returns the server and client TLS configurations for connections between nodes. They reject operator
+// certificates, although those have the same CA.
 func nodesOnly(pki config.PKI) (*tls.Config, *tls.Config, error) {
 	pair, pool, err := pki.TLSCertificate()
 	if err != nil {
@@ -106,7 +107,7 @@ func nodesOnly(pki config.PKI) (*tls.Config, *tls.Config, error) {
 
 	verify := func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 0 || !slices.Contains(state.PeerCertificates[0].Subject.Organization, config.OrganizationNode) {
-			return errors.New("the other end has no node's certificate")
+			return errors.New("the peer did not present a node certificate")
 		}
 
 		return nil
@@ -120,7 +121,7 @@ func nodesOnly(pki config.PKI) (*tls.Config, *tls.Config, error) {
 	return serverTLS, clientTLS, nil
 }
 
-// peerCaller is the node that makes a call of PeerService.
+// peerCaller returns the name of the node that is calling PeerService.
 func peerCaller(ctx context.Context) (string, error) {
 	caller := server.CallerFrom(ctx)
 	if caller.Role != server.RoleNode {

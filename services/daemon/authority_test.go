@@ -14,9 +14,8 @@ import (
 	"antler/api/config/gen"
 )
 
-// Between nodes a person's certificate doesn't get through, whoever calls, nor does one of
-// another cluster.
-func TestNodesOnly(t *testing.T) {
+// Connections between nodes reject operator certificates at either end, and certificates of another cluster.
+func TestPeerTLSAcceptsOnlyClusterNodes(t *testing.T) {
 	nodes, admin := pkiOf(t)
 	others, _ := pkiOf(t)
 
@@ -25,8 +24,8 @@ func TestNodesOnly(t *testing.T) {
 		want           string
 	}{
 		"two nodes":                    {nodes[0], nodes[1], ""},
-		"a person calls":               {nodes[0], admin, "no node's certificate"},
-		"a person is called":           {admin, nodes[0], "not valid for"},
+		"operator as client":           {nodes[0], admin, "did not present a node certificate"},
+		"operator as server":           {admin, nodes[0], "not valid for"},
 		"a node of another cluster":    {nodes[0], others[1], "unknown authority"},
 		"a node calls another cluster": {others[0], nodes[1], "unknown authority"},
 	} {
@@ -43,7 +42,7 @@ func TestNodesOnly(t *testing.T) {
 	}
 }
 
-// pkiOf returns the certificates of the nodes of a new cluster, and of a person.
+// pkiOf returns the node certificates and an operator certificate of a new cluster.
 func pkiOf(t *testing.T) ([]config.PKI, config.PKI) {
 	t.Helper()
 
@@ -65,7 +64,7 @@ func pkiOf(t *testing.T) ([]config.PKI, config.PKI) {
 	return nodes, admin
 }
 
-// handshake returns what either end has against the other.
+// handshake returns the errors of both ends.
 func handshake(t *testing.T, server, client config.PKI) error {
 	t.Helper()
 

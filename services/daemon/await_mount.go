@@ -13,13 +13,12 @@ import (
 )
 
 const (
-	// awaitPoll is how often the mount is looked at, awaitAnswer how long it gets
-	// to answer.
+	// awaitInterval is the time between probes of the mount, and awaitTimeout bounds each probe.
 	awaitPoll   = time.Second
 	awaitAnswer = 2 * time.Second
 )
 
-// awaitMount tells what it waits for once, and again when that is another thing.
+// awaitMount polls the mount until it responds. It logs the reason for waiting whenever that changes.
 func awaitMount(ctx context.Context, mounts moosefs.MountProber, log io.Writer, sleep func(context.Context, time.Duration) error) error {
 	told := ""
 

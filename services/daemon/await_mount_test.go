@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mounts answers one after the other.
+// mounts returns prepared probe results in order.
 type mounts []struct {
 	mounted bool
 	err     error
@@ -23,7 +23,7 @@ func (m *mounts) Probe(context.Context, string) (bool, error) {
 	return next.mounted, next.err
 }
 
-func TestK3sWaitsForAMountThatAnswers(t *testing.T) {
+func TestAwaitMountPollsUntilMountResponds(t *testing.T) {
 	silent := errors.New("the master does not answer")
 	looks := &mounts{{}, {}, {mounted: true, err: silent}, {mounted: true, err: silent}, {mounted: true}, {}}
 
@@ -34,12 +34,12 @@ func TestK3sWaitsForAMountThatAnswers(t *testing.T) {
 	)
 
 	require.NoError(t, awaitMount(t.Context(), looks, &log, resume))
-	require.Len(t, *looks, 1, "it looks no more")
+	require.Len(t, *looks, 1, "probing stops after the first success")
 	require.Equal(t, 4, slept)
 	require.Equal(t, "antlerd: waiting: MooseFS is not mounted at /var/lib/antler/mnt yet\nantlerd: waiting: the master does not answer\n", log.String())
 }
 
-func TestK3sDoesNotStartWhenTheWaitIsEnded(t *testing.T) {
+func TestAwaitMountFailsWhenCanceled(t *testing.T) {
 	stopped := func(context.Context, time.Duration) error { return context.Canceled }
 	err := awaitMount(t.Context(), &mounts{{}}, &strings.Builder{}, stopped)
 	require.ErrorIs(t, err, context.Canceled)

@@ -61,7 +61,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 	return r, nil
 }
 
-// everywhere are the controllers of every node.
+// nodeControllers returns the controllers that run on every node.
 func (d *antlerd) everywhere() []controller.Controller {
 	return []controller.Controller{
 		&authority.StatusController{Authority: d.authority, Events: d.events},
@@ -80,15 +80,16 @@ func (d *antlerd) everywhere() []controller.Controller {
 
 const (
 	watchdogFeed = 3 * time.Second
-	// fenceTell is a small part of the time in which a master must be dead.
+	// fenceReportTimeout bounds the reporting of a self-fence. It is a small part of the fence deadline.
 	fenceTell = 50 * time.Millisecond
 )
 
 func (d *antlerd) fence() *node.FenceController {
 	d.watchdog = node.NewWatchdog(constants.WatchdogDevice, d.timing.WatchdogTimeout)
 
-	// The last run of antlerd may have left it armed. Else WatchdogController arms it, once there is somebody to feed it:
-	// before that a node's first start waits for kernel modules, which has taken longer than the watchdog does.
+	// The previous antlerd may have left the watchdog armed. Otherwise WatchdogController arms it once the feeder is
+	// running: a node's first start waits for kernel modules before that, which can take longer than the watchdog
+	// timeout.
 	if !node.WatchdogIdle(node.WatchdogState) {
 		_ = d.arm()
 	}
@@ -102,7 +103,7 @@ func (d *antlerd) fence() *node.FenceController {
 	return d.fencer
 }
 
-// relieve this node of serving, by a reset, if another one can.
+// selfFence resets this node, provided that another node can take over.
 func (d *antlerd) relieve(why string) error {
 	if !d.authority.Replaceable() {
 		return nil
@@ -111,8 +112,7 @@ func (d *antlerd) relieve(why string) error {
 	return d.fencer.Fence(why, d.logger)
 }
 
-// arm the watchdog. The word that this node is reset in time is worth nothing without one
-// that does it.
+// armWatchdog arms the watchdog, and only then offers the guard: the guarantee to self-fence in time depends on it.
 func (d *antlerd) arm() error {
 	err := d.watchdog.Arm()
 	if err == nil && d.servesKubelet() {
@@ -122,7 +122,7 @@ func (d *antlerd) arm() error {
 	return err
 }
 
-// serving are those that may make this node serve.
+// metadataControllers returns the controllers of a node that can become active.
 func (d *antlerd) serving() []controller.Controller {
 	gate := traffic.ClientGate{
 		Floating:  floatingAddresses(d.config.Cluster),
@@ -131,13 +131,13 @@ func (d *antlerd) serving() []controller.Controller {
 
 	err := gate.Allow()
 	if err != nil {
-		d.logger.Warn("clients may wait two seconds longer in a failover", zap.Error(err))
+		d.logger.Warn("open the client gate; clients may wait two seconds longer in a failover", zap.Error(err))
 	}
 
-	// An antlerd that was killed while clients waited left them so.
+	// An antlerd that was killed during a snapshot has left the clients paused.
 	err = d.pause().End()
 	if err != nil {
-		d.logger.Warn("end a pause that was left", zap.Error(err))
+		d.logger.Warn("end a leftover client pause", zap.Error(err))
 	}
 
 	return []controller.Controller{
@@ -178,7 +178,7 @@ func (d *antlerd) blockDevice() blockdev.Host {
 	return blockdev.Host{Taken: d.platform.taken}
 }
 
-// backups makes copies of the metadata while this node serves.
+// backups returns the controller that backs up the metadata while this node is active.
 func (d *antlerd) backups() controller.Controller {
 	settings := d.config.Cluster.Metadata.Backup
 
@@ -193,7 +193,7 @@ func (d *antlerd) backups() controller.Controller {
 	return backups
 }
 
-// storage are those of chunkservers, metaloggers and mounts.
+// storageControllers returns the controllers of chunkservers, metaloggers and mounts.
 func (d *antlerd) storage() []controller.Controller {
 	return []controller.Controller{
 		&moosefs.ChunkserverController{
@@ -219,8 +219,8 @@ func (d *antlerd) storage() []controller.Controller {
 	}
 }
 
-// endSessions ends the sessions of a node that is without power or was reset; one that the
-// configuration doesn't know any more has no address, and MooseFS forgets it after a day.
+// endSessions removes the MooseFS sessions of a node that is powered off or was reset. A node that is no longer in the
+// configuration has no known address; MooseFS expires its sessions after a day.
 func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connected int, err error) {
 	member, known := d.config.Cluster.Member(node)
 	if !known {
@@ -238,7 +238,7 @@ func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connecte
 	return moosefs.EndSessions(ctx, master, member.Address)
 }
 
-// newStore returns the volumes, of which there is one on each metadata node.
+// volumeStore returns the node's volume store, and creates it on first use.
 func (d *antlerd) newStore() *volume.Store {
 	if d.volumes == nil {
 		d.volumes = volume.New(volume.Options{
@@ -256,9 +256,8 @@ func (d *antlerd) newStore() *volume.Store {
 	return d.volumes
 }
 
-// errNoLease keeps a node from changing volumes that another one may be looking
-// after by now.
-var errNoLease = errors.New("it has no lease with the quorum")
+// errNoLease prevents changes to volumes while another node may already be active.
+var errNoLease = errors.New("this node holds no lease")
 
 func (d *antlerd) mayChange() error {
 	if !d.authority.LeaseValid() {
@@ -292,7 +291,7 @@ func (d *antlerd) places() files.Paths {
 	return metadata.HostPaths(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
 }
 
-// hostMetadata is what this node keeps of the metadata.
+// hostMetadata gives the API access to the metadata files on this node.
 type hostMetadata struct {
 	files.Paths
 
@@ -306,7 +305,7 @@ func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) { ret
 // Save implements server.Metadata.
 func (hostMetadata) Save(ctx context.Context) error { return metadata.NewLocalMaster().Save(ctx) }
 
-// replica is the kernel's resource with the metadata.
+// replica returns the DRBD resource that holds the metadata.
 func (d *antlerd) replica() drbd.Driver {
 	return drbd.Driver{
 		Runner: command.Exec{}, Config: drbd.ConfigPath, Node: d.config.Node.Name, Module: d.drbd,

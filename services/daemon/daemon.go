@@ -47,7 +47,7 @@ import (
 	"antler/services/volume"
 )
 
-// antlerd is everything that runs in the daemon.
+// antlerd holds the daemon's services.
 type antlerd struct {
 	platform  Platform
 	config    *config.Config
@@ -62,25 +62,24 @@ type antlerd struct {
 	handler   *replication.HandlerServer
 	volumes   *volume.Store
 	clock     *clock.Clock
-	// lasting has the floating address end with the lease.
+	// addressLifetime makes the floating address expire with the lease.
 	lasting *address.LifetimeRefresher
-	// aside saves what a replica holds that is given up.
+	// exporter saves a replica's metadata before it is discarded.
 	aside *metadata.ReplicaExporter
-	// drbd is the kernel's.
+	// drbd is the kernel module.
 	drbd *drbd.Module
-	// orphans is nil where no pod can have volumes.
+	// orphans and mounts are nil on a node whose pods cannot use volumes.
 	orphans *csidriver.OrphanCollector
-	// mounts of single volumes; nil as well.
-	mounts *moosefs.VolumeMounts
-	// journal is nil where the system has a log of its own.
+	mounts  *moosefs.VolumeMounts
+	// journal is nil on a platform that has its own log.
 	journal  *journal.Journal
 	watchdog *node.Watchdog
 	fencer   *node.FenceController
-	// hurry is closed when an impatient system goes down.
+	// fastShutdown is closed when a host with a short grace period shuts down.
 	hurry chan struct{}
 }
 
-// Run the daemon until ctx ends, in order.
+// Run runs the daemon until ctx is done, then shuts it down in order.
 func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	d, err := assemble(ctx, cfg, on)
 	if err != nil {
@@ -92,7 +91,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 
 	err = keepProgramInMemory()
 	if err != nil {
-		d.logger.Warn("antlerd may have to be read again while it runs", zap.Error(err))
+		d.logger.Warn("antlerd's executable is not locked in memory; paging it back in may delay lease renewal", zap.Error(err))
 	}
 
 	listeners, err := d.listen(ctx)
@@ -102,7 +101,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 
 	d.events.Emit(events.NodeStarted, 0, "antlerd "+constants.Version+" started")
 
-	// Everything lives a little longer than ctx: the quorum is told first.
+	// The services outlive ctx, so that the node can notify the quorum before they stop.
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 
@@ -139,7 +138,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 
 	_, err = systemd.SdNotify(false, systemd.SdNotifyReady)
 	if err != nil {
-		d.logger.Warn("tell systemd", zap.Error(err))
+		d.logger.Warn("notify systemd", zap.Error(err))
 	}
 
 	err = within(life, d.endTime, group.Wait)
@@ -156,10 +155,10 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	return err
 }
 
-// patienceParameter of the kernel, which all nodes must have alike: see authority.Timing.Patient.
+// patienceParameter is the kernel parameter that sets the timeout multiplier. It must be equal on all nodes.
 const patienceParameter = "antler.patience"
 
-// timingFor is the table of times by which this node lives.
+// timingFor returns the node's timeouts, scaled by the kernel command line.
 func timingFor(cmdline *procfs.Cmdline) (timing.Timing, error) {
 	given := cmdline.Get(patienceParameter).First()
 	if given == nil {
@@ -168,7 +167,7 @@ func timingFor(cmdline *procfs.Cmdline) (timing.Timing, error) {
 
 	n, err := strconv.Atoi(*given)
 	if err != nil {
-		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: write a number from 1 to %d", patienceParameter, *given, timing.MaxPatience)
+		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: use a number from 1 to %d", patienceParameter, *given, timing.MaxPatience)
 	}
 
 	times, err := timing.Default().Patient(n)
@@ -210,13 +209,13 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 
 	err = d.state.Create(ctx, resources.NewNodeConfig(cfg))
 	if err != nil {
-		return nil, fmt.Errorf("keep the configuration: %w", err)
+		return nil, fmt.Errorf("store the node configuration: %w", err)
 	}
 
 	if cfg.Node.K3s.Enabled() {
 		err = d.state.Create(ctx, appliance.InspectK3s(cfg, "/"))
 		if err != nil {
-			return nil, fmt.Errorf("look for k3s: %w", err)
+			return nil, fmt.Errorf("store the k3s status: %w", err)
 		}
 	}
 
@@ -254,10 +253,11 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 	return d, err
 }
 
+// NewLogger returns a logger that writes to standard error.
 func NewLogger() (*zap.Logger, error) {
 	logging := zap.NewProductionConfig()
 	logging.Encoding, logging.OutputPaths = "console", []string{"stderr"}
-	logging.EncoderConfig.TimeKey = "" // the journal has it
+	logging.EncoderConfig.TimeKey = "" // the journal adds the time
 	logging.DisableCaller, logging.DisableStacktrace = true, true
 
 	logger, err := logging.Build()
@@ -307,21 +307,21 @@ func (d *antlerd) listen(ctx context.Context) ([]net.Listener, error) {
 
 	listeners := []net.Listener{tcp, local}
 
-	// Only a virtual machine has one.
+	// Only virtual machines have vsock.
 	guest, err := server.ListenVsock(constants.APIPort)
 	if err == nil {
 		return append(listeners, guest), nil
 	}
 
 	if !errors.Is(err, errors.ErrUnsupported) {
-		d.logger.Warn("the API has no vsock", zap.Error(err))
+		d.logger.Warn("listen on vsock", zap.Error(err))
 	}
 
 	return listeners, nil
 }
 
-// serveMetrics for Prometheus, at one of the node's addresses. A port that is taken is no
-// reason not to serve.
+// serveMetrics serves Prometheus metrics on one of the node's addresses. A failure, such as a port in use, is logged
+// and does not stop the daemon.
 func (d *antlerd) serveMetrics(ctx context.Context, at netip.Addr) error {
 	listener, err := server.ListenMetrics(ctx, at)
 	if err == nil {
@@ -329,7 +329,7 @@ func (d *antlerd) serveMetrics(ctx context.Context, at netip.Addr) error {
 	}
 
 	if err != nil {
-		d.logger.Warn("there are no metrics", zap.Stringer("address", at), zap.Error(err))
+		d.logger.Warn("serve metrics", zap.Stringer("address", at), zap.Error(err))
 	}
 
 	return nil

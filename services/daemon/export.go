@@ -14,12 +14,14 @@ import (
 	"antler/services/mfs/files"
 )
 
+// ExportCommand is the antlerd subcommand that calls ExportBackup.
 const ExportCommand = "export-backup"
 
-// exportBackup copies a backup into the volume that the configuration names.
+// exportBackup copies a backup into the configured volume.
 //
-// Another process does it. Whoever closes a file on MooseFS waits for a master, and each program that antlerd starts closes
-// all that antlerd has open: drbdsetup would wait for the master that it is to make way for. Nobody waits for a directory.
+// The copy runs in a child process, so that antlerd never has a MooseFS file open. Closing such a file blocks until a
+// master answers, and every process that antlerd starts closes its inherited descriptors on exec. During a failover,
+// drbdsetup would then wait for the master that needs it in order to start. Directories do not block.
 func (d *antlerd) exportBackup(ctx context.Context, backup files.Source) error {
 	settings := d.config.Cluster.Metadata.Backup
 
@@ -34,7 +36,7 @@ func (d *antlerd) exportBackup(ctx context.Context, backup files.Source) error {
 	}
 	defer data.Close()
 
-	// Pdeathsig counts from the end of this thread.
+	// Pdeathsig fires when the parent thread exits, so pin the thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
@@ -46,14 +48,14 @@ func (d *antlerd) exportBackup(ctx context.Context, backup files.Source) error {
 
 	err = cmd.Start()
 	if err == nil {
-		// It has antlerd's own claim to the processor and to memory, which is for keeping the lease.
+		// The child inherits antlerd's CPU priority and OOM score, which are meant for lease renewal. Reset them.
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 		_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, 0)
 		err = cmd.Wait()
 	}
 
 	if err != nil {
-		// Names that a pod has chosen may be in it, and the API takes nothing but UTF-8.
+		// The output may contain file names chosen by a pod. Quote it, because the API accepts only UTF-8.
 		return fmt.Errorf("write to volume %s: %w: %.300q", settings.Volume, err, strings.TrimSpace(said.String()))
 	}
 

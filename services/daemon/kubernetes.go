@@ -24,8 +24,8 @@ import (
 	"antler/services/volume"
 )
 
-// registerCSI adds the CSI driver to the API. Its controller is on every node:
-// the API passes its calls on to the node that serves.
+// registerCSI adds the CSI driver to the API. Every node has the controller service; the API forwards its calls to the
+// active node.
 func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 	if !d.config.Cluster.Kubernetes.Enabled {
 		return
@@ -41,11 +41,10 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 		return
 	}
 
-	// It connects when it is first used, and then by the way that everybody
-	// takes: this node's API knows who serves.
+	// The client connects lazily to this node's own API, which forwards to the active node.
 	conn, err := grpc.NewClient("unix://"+constants.APISocket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
-		d.logger.Error("there is no CSI node service", zap.Error(err))
+		d.logger.Error("start the CSI node service", zap.Error(err))
 
 		return
 	}
@@ -70,7 +69,7 @@ func (d *antlerd) csiController() *csidriver.ControllerServer {
 	}
 }
 
-// releasing gives the volumes of dead nodes to others.
+// releaseControllers returns the controller that detaches volumes from dead nodes, if that is enabled.
 func (d *antlerd) releasing() []controller.Controller {
 	if !d.config.Cluster.Kubernetes.DeadNode.Release {
 		return nil
@@ -82,8 +81,8 @@ func (d *antlerd) releasing() []controller.Controller {
 	}}
 }
 
-// tainting returns which nodes are to have Kubernetes's out-of-service taint, nil
-// where none is to have it, dead or not.
+// nodesToTaint returns a function that lists the nodes that need Kubernetes's out-of-service taint, or nil if tainting
+// is disabled.
 func (d *antlerd) tainting() func() []string {
 	if policy := d.config.Cluster.Kubernetes.DeadNode; !policy.Release || !policy.Taint {
 		return nil
@@ -96,7 +95,7 @@ func (d *antlerd) tainting() func() []string {
 	}
 }
 
-// kubeconfigs are those that people ask for, and give this node.
+// kubeconfigs returns the kubeconfig files that operators can read and replace on this node.
 func (d *antlerd) kubeconfigs() provisioner.Kubeconfigs {
 	files := provisioner.Kubeconfigs{Address: d.config.Self().Address}
 
@@ -111,8 +110,7 @@ func (d *antlerd) kubeconfigs() provisioner.Kubeconfigs {
 	return files
 }
 
-// provisioning are the controllers that make claims into volumes, where the
-// configuration says how to reach the API server.
+// provisionerControllers returns the controller that provisions claims, if a kubeconfig is configured.
 func (d *antlerd) provisioning() []controller.Controller {
 	kubeconfig := d.config.Kubeconfig()
 	if !d.config.Cluster.Kubernetes.Enabled || kubeconfig == "" {
@@ -148,8 +146,7 @@ func (d *antlerd) kubeletSockets() *csidriver.KubeletSockets {
 	}
 }
 
-// volumeMounts are the mounts of single volumes on this node, with those that an
-// earlier run of antlerd was asked for.
+// volumeMounts returns the node's per-volume mounts, including those recorded by the previous antlerd.
 func (d *antlerd) volumeMounts(ctx context.Context) *moosefs.VolumeMounts {
 	mounts := moosefs.NewVolumeMounts(moosefs.VolumeMounts{
 		State: d.state, Dir: constants.VolumeMountDir, Records: constants.VolumeMountRecords, Logs: d.platform.places.LogDir(),
@@ -165,16 +162,16 @@ func (d *antlerd) volumeMounts(ctx context.Context) *moosefs.VolumeMounts {
 	})
 
 	if err := mounts.Restore(ctx); err != nil {
-		d.logger.Error("pods may lose a mount", zap.Error(err))
+		d.logger.Error("restore the volume mount records; pods may lose a mount", zap.Error(err))
 	}
 
 	return mounts
 }
 
-// errReadOnly: a client node's mount is for looking.
-var errReadOnly = errors.New("volumes are changed on the serving node")
+// errReadOnly rejects changes through a node's client mount.
+var errReadOnly = errors.New("volumes can be changed only on the active node")
 
-// nodeStore is the volumes as this node's own mount shows them.
+// readOnlyStore returns the volumes as seen through this node's client mount.
 func (d *antlerd) nodeStore() *volume.Store {
 	return volume.New(volume.Options{
 		Mount: constants.MountPath, Cluster: d.config.Cluster.ID,

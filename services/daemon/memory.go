@@ -10,34 +10,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heapGrowth is by how many percent the heap may grow before it is collected. It is of some 10 MB
-// and grows slowly, so memory is worth more here than the time that this takes.
+// heapGrowth is the garbage collection target, as in GOGC. The heap is about 10 MB and grows slowly, so saving memory
+// matters more than the extra collections.
 const heapGrowth = 50
 
-// mlockOnFault is MLOCK_ONFAULT of mlock2(2): what is in memory stays there, and
-// nothing is read for that.
+// mlockOnFault is MLOCK_ONFAULT of mlock2(2): it locks pages as they are faulted in, and reads nothing ahead.
 const mlockOnFault = 1
 
-// keepProgramInMemory keeps what was read of antlerd's program from being given up
-// for other uses of the memory: the lease ends sooner than a busy card may take to
-// read it again, and the next antlerd starts from it.
+// lockExecutable keeps the resident pages of antlerd's executable from being evicted. Reading them back from a busy
+// card can take longer than the lease, and the next antlerd starts from the same pages.
 func keepProgramInMemory() error {
 	parts, err := program()
 	if err != nil {
-		return fmt.Errorf("find the program in memory: %w", err)
+		return fmt.Errorf("find the executable's mappings: %w", err)
 	}
 
 	for _, part := range parts {
 		_, _, errno := unix.Syscall(unix.SYS_MLOCK2, part.StartAddr, part.EndAddr-part.StartAddr, mlockOnFault)
 		if errno != 0 {
-			return fmt.Errorf("keep the program in memory: %w", errno)
+			return fmt.Errorf("lock the executable in memory: %w", errno)
 		}
 	}
 
 	return nil
 }
 
-// program returns where parts of this process's program are in its memory.
+// executableMappings returns the memory mappings of this process's executable.
 func program() ([]*procfs.ProcMap, error) {
 	self, err := procfs.Self()
 	if err != nil {
@@ -56,7 +54,7 @@ func program() ([]*procfs.ProcMap, error) {
 
 	parts = slices.DeleteFunc(parts, func(part *procfs.ProcMap) bool { return part.Pathname != path })
 	if len(parts) == 0 {
-		return nil, errors.New("there is nothing of " + path)
+		return nil, errors.New("no mapping of " + path)
 	}
 
 	return parts, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheProgramIsFound(t *testing.T) {
+func TestExecutableMappingsIncludeCode(t *testing.T) {
 	parts, err := program()
 	require.NoError(t, err)
 
@@ -20,12 +20,12 @@ func TestTheProgramIsFound(t *testing.T) {
 		}
 	}
 
-	require.NotZero(t, code, "its code is a part of it")
+	require.NotZero(t, code, "no executable mapping")
 }
 
-func TestTheProgramIsKeptInMemory(t *testing.T) {
+func TestLockExecutable(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("others than root may not keep as much in memory")
+		t.Skip("needs root to exceed RLIMIT_MEMLOCK")
 	}
 
 	require.NoError(t, keepProgramInMemory())

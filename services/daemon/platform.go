@@ -19,36 +19,36 @@ import (
 	"antler/services/timing"
 )
 
-// Platform is what differs between the systems that antlerd runs on.
+// Platform holds the differences between the host systems that antlerd runs on.
 type Platform struct {
-	// helper is what the kernel executes as DRBD's handler.
+	// helper is the program that the kernel runs as DRBD's fence-peer handler.
 	helper string
 	places containers.Places
 	loader node.Loader
-	// impatient: it kills who has not ended soon after it was told to.
+	// shortGracePeriod is set if the host kills antlerd soon after asking it to stop.
 	impatient bool
 	patience  patience
-	// journal is of the whole system; nil where that has a log of its own.
+	// journal opens the system journal; nil if the platform has its own log.
 	journal func(*zap.Logger) *journal.Journal
-	// configuration of the node, where antlerd may change it.
+	// configuration replaces the node's configuration; nil if the platform manages it.
 	configuration server.Configuration
-	// taken says which devices the system keeps for itself; nil where none are known of.
+	// taken returns the host's use of a device that it reserves; nil if no such devices are known.
 	taken func(path string) string
 }
 
-// patience is how long a node that goes down waits for what it does then, one after the other.
+// shutdownTimeouts bound the consecutive steps of a host shutdown.
 type patience struct {
-	// handOver is for what it serves, of which save is for the metadata, where the
-	// system is impatient.
+	// handOver bounds the release of the active role. With a short grace period, save is the part of it for saving the
+	// metadata.
 	handOver, save time.Duration
-	// end is for what runs in antlerd itself; 0 where it is waited for.
+	// services bounds the exit of antlerd's own goroutines; 0 means no timeout.
 	end time.Duration
-	// containers is for all of them, of which container is what each gets to end in order: a
-	// mount without a master in reach never does.
+	// containers bounds the stop of all containers, and container is the grace period of each. A mount that cannot
+	// reach a master never exits by itself.
 	containers, container time.Duration
 }
 
-// The platforms there are, as --platform names them.
+// Values of antlerd's --platform flag.
 const (
 	Appliance = "appliance"
 	Talos     = talos.Name
@@ -56,13 +56,14 @@ const (
 
 const sysModule = "/sys/module"
 
+// NewPlatform returns the named platform. configPath is the node's configuration file.
 func NewPlatform(name, configPath string) (Platform, error) {
 	switch name {
 	case Appliance:
 		return Platform{
 			helper: "/usr/bin/antler-fence", places: containers.DefaultPlaces(constants.RunDir), loader: node.Modprobe{}, journal: appliance.NewJournal,
 			configuration: appliance.Configuration{Path: configPath},
-			// systemd gives it 45 s: antlerd.service.
+			// antlerd.service allows 45 s in total.
 			patience: patience{handOver: timing.Default().SwitchoverDeadline, containers: 20 * time.Second, container: 5 * time.Second},
 		}, nil
 	case Talos:
@@ -71,10 +72,10 @@ func NewPlatform(name, configPath string) (Platform, error) {
 			return Platform{}, err
 		}
 
-		// A list that can't be read keeps no node from starting.
+		// An unreadable list must not keep the node from starting.
 		taken, err := talos.ReadTaken(talos.TakenPath)
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "antlerd: a device of Talos's is refused only by what is on it:", err)
+			fmt.Fprintln(os.Stderr, "antlerd: cannot list the devices that Talos uses; they will be recognized only by their content:", err)
 		}
 
 		loader := node.Resident{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
@@ -88,7 +89,7 @@ func NewPlatform(name, configPath string) (Platform, error) {
 		}, nil
 	}
 
-	return Platform{}, fmt.Errorf("platform %q is not known: use %s or %s", name, Appliance, Talos)
+	return Platform{}, fmt.Errorf("unknown platform %q: use %s or %s", name, Appliance, Talos)
 }
 
 func modulesBuiltin() (string, error) {
@@ -96,7 +97,7 @@ func modulesBuiltin() (string, error) {
 
 	err := unix.Uname(&name)
 	if err != nil {
-		return "", fmt.Errorf("ask for the kernel's release: %w", err)
+		return "", fmt.Errorf("get the kernel release: %w", err)
 	}
 
 	return filepath.Join("/usr/lib/modules", unix.ByteSliceToString(name.Release[:]), "modules.builtin"), nil

@@ -13,27 +13,32 @@ import (
 	"antler/services/traffic"
 )
 
-// drainTime is what writes that are under way get to end by themselves. mfsmount sends the end
-// of one 0.1 s after its last data (WORKER_IDLE_TIMEOUT); one that never pauses is cut off.
+// drainTime lets writes in flight complete. mfsmount finishes a write 0.1 s after its last data (WORKER_IDLE_TIMEOUT);
+// a write that never pauses is interrupted.
 const drainTime = 150 * time.Millisecond
 
 func (d *antlerd) pause() traffic.Pause {
 	return traffic.Pause{Floating: floatingAddresses(d.config.Cluster), RequestPort: constants.MasterClientPort}
 }
 
-// still runs do, which makes snapshots, while all clients wait. MooseFS lets a client write to
-// a chunk for some seconds by one word of the master, and a snapshot shares the chunks: what
-// is written on would be in the snapshot as well, and in one file but not in another.
+// quiesce pauses all clients while do creates snapshots. One grant from the master lets a client write to a chunk for
+// several seconds, and a snapshot shares its chunks with the source. Without quiescing, later writes would reach the
+// snapshot too, in some files but not in others.
 //
-// So, in this order: the master hears from nobody but the mount that asks for the snapshots,
-// and no fsync returns from here on; the snapshots are made; every connection to a chunkserver
-// is ended, so that each client has to ask the master before it writes on, which gives it a
-// chunk of its own; the master is heard again. What a snapshot has is what a power cut of all
-// clients would have left, in all volumes at one moment.
+// The steps are:
+//
+//  1. Block requests to the master from all but the admin mount. From here on, no fsync returns.
+//  2. Create the snapshots.
+//  3. Reset every connection to a chunkserver. Each client must then ask the master before it writes again, which
+//     gives it a private copy of the chunk.
+//  4. Unblock the requests.
+//
+// The snapshots are crash-consistent: they hold the state of all volumes after a power cut of all clients at one
+// instant.
 func (d *antlerd) still(ctx context.Context, do func() error) error {
 	port, err := d.adminPort(ctx)
 	if err != nil {
-		return fmt.Errorf("find out who may go on while clients wait: %w", err)
+		return fmt.Errorf("quiesce clients: find the admin mount's connection: %w", err)
 	}
 
 	return d.pause().During(ctx, port, func() error {
@@ -52,8 +57,7 @@ func (d *antlerd) still(ctx context.Context, do func() error) error {
 	})
 }
 
-// adminPort is where the connection with the master comes from of the mount through which
-// volumes are changed.
+// adminPort returns the source port of the admin mount's connection to the master.
 func (d *antlerd) adminPort(ctx context.Context) (uint16, error) {
 	mount, err := resources.Spec[*resources.ContainerStatus](ctx, d.state, moosefs.AdminMountContainer)
 	if err != nil {
@@ -61,7 +65,7 @@ func (d *antlerd) adminPort(ctx context.Context) (uint16, error) {
 	}
 
 	if mount == nil || !mount.Running {
-		return 0, fmt.Errorf("%s doesn't run", moosefs.AdminMountContainer)
+		return 0, fmt.Errorf("%s is not running", moosefs.AdminMountContainer)
 	}
 
 	var failed error

@@ -17,11 +17,10 @@ import (
 	"antler/services/metadata"
 )
 
-// leave is an orderly end of this run of antlerd. If the machine goes down as
-// well this node hands over what it serves; if not, what serves goes on without
-// antlerd, and the quorum is asked to wait for its next run.
+// beginShutdown is the first step of a graceful exit. If the host is shutting down, the node hands over the active
+// role. Otherwise mfsmaster keeps running, and the quorum is asked to hold the epoch until antlerd has restarted.
 func (d *antlerd) leave(ctx context.Context) {
-	d.events.Emit(events.NodeStopping, 0, "antlerd was told to stop")
+	d.events.Emit(events.NodeStopping, 0, "antlerd is stopping")
 
 	if shutdown.InProgress(constants.RunDir) {
 		if d.platform.impatient {
@@ -42,7 +41,7 @@ func (d *antlerd) leave(ctx context.Context) {
 
 	err := d.authority.Hold(ctx, d.timing.RestartHold)
 	if err == nil {
-		// Nobody lengthens it until then.
+		// No process refreshes the address's lifetime until antlerd is back.
 		err = d.lasting.Refresh()
 	}
 
@@ -51,9 +50,8 @@ func (d *antlerd) leave(ctx context.Context) {
 	}
 }
 
-// handOver gives up what this node serves, in order, and tells the quorum. With
-// or without somebody to take over: the machine goes down in any case, and a
-// file system that is still mounted on a frozen replica would keep it from that.
+// handOver releases the active role in order and notifies the quorum. It does so even if no node can take over: the
+// host shuts down in any case, and a file system mounted on a suspended replica would block that.
 func (d *antlerd) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.platform.patience.handOver)
 	defer cancel()
@@ -63,14 +61,13 @@ func (d *antlerd) handOver(ctx context.Context) {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
 
-	// The quorum may be gone as well: once nothing is served here it gets only
-	// as long as it needs to answer.
+	// The quorum may be shutting down too. Once the node is inactive, wait for it only one ApplyTimeout.
 	told := time.Time{}
 
 	for {
 		serves, err := d.serves(ctx)
 		if err != nil {
-			d.logger.Warn("this machine goes down without handing over", zap.Error(err))
+			d.logger.Warn("shutting down without a handover", zap.Error(err))
 
 			return
 		}
@@ -86,7 +83,7 @@ func (d *antlerd) handOver(ctx context.Context) {
 
 		select {
 		case <-ctx.Done():
-			d.logger.Warn("this machine goes down without having handed over in time")
+			d.logger.Warn("handover timed out; shutting down")
 
 			return
 		case <-ticker.C:
@@ -94,7 +91,7 @@ func (d *antlerd) handOver(ctx context.Context) {
 	}
 }
 
-// serves reports whether anything of the serving role is on this node.
+// isActive reports whether the replica is still mounted or primary on this node.
 func (d *antlerd) serves(ctx context.Context) (bool, error) {
 	master, err := resources.Spec[*resources.MasterStatus](ctx, d.state, resources.MasterStatusID)
 	if err != nil || master != nil && master.Mounted {
@@ -109,7 +106,7 @@ func (d *antlerd) serves(ctx context.Context) (bool, error) {
 	return replica != nil && replica.Role == resources.RolePrimary, nil
 }
 
-// endTime is for how long antlerd's own end is waited for, 0 for as long as it takes.
+// servicesTimeout returns how long to wait for antlerd's own goroutines to exit; 0 means no timeout.
 func (d *antlerd) endTime() time.Duration {
 	if !shutdown.InProgress(constants.RunDir) {
 		return 0
@@ -118,8 +115,8 @@ func (d *antlerd) endTime() time.Duration {
 	return d.platform.patience.end
 }
 
-// within returns what wait does, or an error once limit has passed since ctx ended: one part
-// that hangs must not keep the others' end from coming. A limit of 0 is none.
+// waitWithGrace returns the result of wait, or an error once limit has passed since ctx was done. One hung service
+// must not block the rest of the shutdown. A limit of 0 means no timeout.
 func within(ctx context.Context, limit func() time.Duration, wait func() error) error {
 	ended := make(chan error, 1)
 
@@ -140,15 +137,15 @@ func within(ctx context.Context, limit func() time.Duration, wait func() error) 
 	case err := <-ended:
 		return err
 	case <-late:
-		return errors.New("a part of antlerd has not ended in time")
+		return errors.New("timed out waiting for antlerd's services to stop")
 	}
 }
 
-// standDown is the last that this run of antlerd does. On a machine that goes
-// down nothing outlives it. Where nothing is served the watchdog has nothing to
-// guard against, and must not turn a slow shutdown into a reset; elsewhere it
-// stays armed, and resets a node to which antlerd doesn't come back. So it does where
-// the quorum was given the word for that, until no mount is left.
+// finishShutdown is the last step of a graceful exit. If the host is shutting down, it stops all containers.
+//
+// On an inactive node the watchdog is disarmed, so that it cannot turn a slow shutdown into a reset. On an active node
+// it stays armed, and resets the node if antlerd does not return. It also stays armed on a guarded node until no mount
+// is left.
 func (d *antlerd) standDown(ctx context.Context) {
 	_, guarded := d.authority.GuardedUntil()
 	if !guarded {
@@ -165,8 +162,8 @@ func (d *antlerd) standDown(ctx context.Context) {
 	}
 }
 
-// letGo of the replica, where handing over took too long, and of the watchdog. With no container
-// left nobody writes, and it must not end what the system does next: Talos upgrades itself then.
+// unmountAndDisarm unmounts the replica if the handover timed out, and disarms the watchdog. No container is left to
+// write, and a reset must not interrupt the host's next step, such as a Talos upgrade.
 func (d *antlerd) letGo(ctx context.Context) {
 	serves, err := d.serves(ctx)
 	if err == nil && serves {
@@ -178,7 +175,7 @@ func (d *antlerd) letGo(ctx context.Context) {
 	}
 
 	if err != nil {
-		d.logger.Warn("the replica stays mounted, and the watchdog armed", zap.Error(err))
+		d.logger.Warn("the replica stays mounted and the watchdog stays armed", zap.Error(err))
 	}
 }
 
@@ -193,8 +190,8 @@ func (d *antlerd) disarm(ctx context.Context) {
 	}
 }
 
-// stopAll ends every container. Above all the mounts: without a master in reach
-// nobody could unmount them, and the machine would wait for that.
+// stopContainers stops every container. The mounts matter most: without a reachable master they cannot be unmounted,
+// and would block the host's shutdown.
 func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
 	begun := time.Now()
 	names, err := d.tasks.Names(ctx)
@@ -203,7 +200,7 @@ func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
 	running.Store(err != nil)
 
 	if err != nil {
-		d.logger.Warn("the machine goes down with containers running", zap.Error(err))
+		d.logger.Warn("list containers; shutting down with containers running", zap.Error(err))
 	}
 
 	var group sync.WaitGroup
@@ -211,20 +208,20 @@ func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
 	for _, name := range names {
 		group.Go(func() {
 			err := errors.Join(
-				// Before all: it waits for a line on a pipe and heeds no SIGTERM, and where
-				// nothing else of that name runs it is what would be told to stop.
+				// Remove the spare first. It blocks on a pipe and ignores SIGTERM, and Stop would signal it if no
+				// other task of this name is running.
 				d.tasks.RemoveSpare(ctx, name),
 				d.tasks.Stop(ctx, name, syscall.SIGTERM, d.platform.patience.container),
 				d.tasks.Delete(ctx, name),
 			)
 			if err != nil {
 				running.Store(true)
-				d.logger.Warn("the machine goes down with a container running", zap.String("container", name), zap.Error(err))
+				d.logger.Warn("stop container; shutting down with it running", zap.String("container", name), zap.Error(err))
 
 				return
 			}
 
-			d.logger.Info("ended a container", zap.String("container", name), zap.Duration("took", time.Since(begun)))
+			d.logger.Info("stopped container", zap.String("container", name), zap.Duration("took", time.Since(begun)))
 		})
 	}
 

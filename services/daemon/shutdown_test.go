@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAPartThatHangsIsWaitedForUntilTheLimit(t *testing.T) {
+func TestWaitWithGraceTimesOut(t *testing.T) {
 	failed := errors.New("the port is taken")
 	ctx, stop := context.WithCancel(t.Context())
 	soon := func() time.Duration { return time.Millisecond }
@@ -18,7 +18,7 @@ func TestAPartThatHangsIsWaitedForUntilTheLimit(t *testing.T) {
 	require.ErrorIs(t, within(ctx, soon, func() error { return failed }), failed, "while antlerd runs")
 
 	stop()
-	require.ErrorContains(t, within(ctx, soon, hangs), "has not ended in time")
+	require.ErrorContains(t, within(ctx, soon, hangs), "timed out")
 
 	require.ErrorIs(t, within(ctx, func() time.Duration { return 0 }, func() error {
 		time.Sleep(10 * time.Millisecond)

@@ -9,7 +9,7 @@ import (
 	"antler/services/timing"
 )
 
-func TestTimingFollowsTheKernelsCommandLine(t *testing.T) {
+func TestTimingFollowsKernelCommandLine(t *testing.T) {
 	got, err := timingFor(procfs.NewCmdline("quiet"))
 	require.NoError(t, err)
 	require.Equal(t, timing.Default(), got)
