@@ -26,7 +26,7 @@ type arpAnnouncer struct {
 	addr netip.Addr
 }
 
-func newARPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*arpAnnouncer, error) {
+func newARPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (Announcer, error) {
 	ip := addr.As4()
 	// Match every request or reply whose sender is addr. The sender of a probe is 0.0.0.0.
 	filter := []bpf.Instruction{

@@ -30,7 +30,7 @@ type ndpAnnouncer struct {
 	addr netip.Addr
 }
 
-func newNDPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (*ndpAnnouncer, error) {
+func newNDPAnnouncer(ifi *net.Interface, addr netip.Addr, claimed func(net.HardwareAddr)) (Announcer, error) {
 	l, err := listenForClaims(ifi, unix.ETH_P_IPV6, advertisementFilter(addr), ndpClaim, claimed)
 	if err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"antler/api/resources"
+	"antler/services/host/netnstest"
 )
 
 // fakeHostProber counts probes. A probe of a host that is not up takes the full timeout.
@@ -182,6 +183,8 @@ func TestDisconnectorBacksOffProbes(t *testing.T) {
 }
 
 func TestTCPProberIgnoresRefusalsAndLocalErrors(t *testing.T) {
+	netnstest.EnterWithLoopback(t)
+
 	loopback := netip.MustParseAddr("127.0.0.1")
 	require.False(t, TCPProber{}.Unreachable(t.Context(), loopback))
 
@@ -195,6 +198,8 @@ func TestTCPProberIgnoresRefusalsAndLocalErrors(t *testing.T) {
 
 // On a connection that a chunkserver opened to the master, the listed port is at the local end.
 func TestAbortWithPeerAbortsInboundConnection(t *testing.T) {
+	netnstest.EnterWithLoopback(t)
+
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	require.NoError(t, err)
 

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"antler/api/resources"
+	"antler/services/host/netnstest"
 )
 
 type abort struct {
@@ -369,6 +370,8 @@ func TestMACOfNeighborUpdate(t *testing.T) {
 
 // This test aborts a real loopback connection. It needs CAP_NET_ADMIN.
 func TestAbortOutboundAbortsStaleConnection(t *testing.T) {
+	netnstest.EnterWithLoopback(t)
+
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	require.NoError(t, err)
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 )
 
@@ -39,4 +40,15 @@ func Enter(t *testing.T) netns.NsHandle {
 	t.Cleanup(func() { _ = created.Close() })
 
 	return created
+}
+
+// EnterWithLoopback is like Enter, and brings up the loopback interface.
+func EnterWithLoopback(t *testing.T) {
+	t.Helper()
+
+	Enter(t)
+
+	lo, err := netlink.LinkByName("lo")
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkSetUp(lo))
 }
