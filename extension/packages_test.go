@@ -84,7 +84,7 @@ func TestDrbdadmMatchesDRBD9Driver(t *testing.T) {
 		t.Skip("drbdadm would use the syntax of the DRBD module loaded on this host")
 	}
 	root := filepath.Join(unpack(t, built(t)), "rootfs", serviceRoot)
-	config, err := os.ReadFile("../services/replication/testdata/nine/n1.res")
+	config, err := os.ReadFile("../services/replication/drbd/testdata/drbd9/n1.res")
 	require.NoError(t, err)
 	require.NoError(t, put(filepath.Join(root, "tmp/n1.res"), config, 0o644))
 	drbdadm := func(command ...string) string {

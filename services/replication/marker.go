@@ -43,7 +43,11 @@ func (m markerFile) read() (marker, error) {
 	var record marker
 
 	err = json.Unmarshal(text, &record)
-	if err != nil || record.ConsentID == "" {
+	if err == nil && record.ConsentID == "" {
+		err = errors.New("consentID is missing")
+	}
+
+	if err != nil {
 		return marker{}, fmt.Errorf("read replica marker: %s is corrupt (%w): the replica is left untouched; if its device is blank or not needed, remove that file", m.path, err)
 	}
 
