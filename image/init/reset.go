@@ -121,11 +121,11 @@ func wipe(device string) error {
 // in a loop, so the file is written only if its text changes.
 func reportBootFailure(boot string, reason error) {
 	text := fmt.Sprintf("This node does not start: %v\n\n"+
-		"Everything that it may not forget is on its card's partition %s, which can't be used. To have it begin anew,\n"+
-		"without that, put an empty file named %s here, and the node's own %s as\n"+
-		"`antlerctl gen config` made it; then start the node again. Disks with chunks are taken over. A disk with a replica\n"+
-		"of the metadata is refused until it was wiped on another machine. `antlerctl node replace` says what the other\n"+
-		"nodes have to know.\n", reason, layout.State, layout.ResetFile, layout.ConfigFile)
+		"The state partition (%s) on the boot device is unusable. To reset the node and discard its state,\n"+
+		"put an empty file named %s here, together with the node's %s as\n"+
+		"`antlerctl gen config` generated it, and reboot the node. Chunk disks are reused. A disk with a metadata replica\n"+
+		"is rejected until it has been wiped on another machine. See `antlerctl node replace` for the steps on the other\n"+
+		"nodes.\n", reason, layout.State, layout.ResetFile, layout.ConfigFile)
 	path := filepath.Join(bootMount, layout.StatusFile)
 	var last []byte
 	err := withBootPartition(boot, unix.MS_RDONLY, func(string) error {

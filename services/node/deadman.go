@@ -2,19 +2,18 @@ package node
 
 import "time"
 
-// deadman decides when a node that may not serve any more, and doesn't stop,
-// is reset. It is a pure function of what it is told and of the clock.
+// deadman decides when to self-fence a node that has lost its lease and has not stopped serving. It does no I/O: the
+// result depends only on the arguments of the calls.
 type deadman struct {
-	// deadline from the loss of the lease until mfsmaster can't answer.
+	// deadline is the time from the loss of the lease until mfsmaster must be unable to answer.
 	deadline time.Duration
-	// lost is when the lease was first seen lost while serving; zero otherwise.
+	// lost is when the lease was first seen to be lost while serving, or zero.
 	lost time.Time
 }
 
-// verdict says whether to reset now and, if not, how long until it must be
-// asked again (zero: only when something changes). until is the end of the lease.
-// Serving means that an mfsmaster which could still answer a client runs on this
-// node.
+// check reports whether to reset the node now. Otherwise it returns the delay until the next check is due; zero means
+// only when an input changes. until is the lease expiry. serving is true if this node runs an mfsmaster that could
+// still answer a client.
 func (d *deadman) verdict(now, until time.Time, serving bool) (reset bool, again time.Duration) {
 	if !serving {
 		d.lost = time.Time{}

@@ -1,9 +1,6 @@
-// Package node looks after the machine itself: its identity and network
-// configuration (Prepare), the kernel modules and parameters that the other
-// services need, and the watchdog that resets a node which can't give up
-// serving in time.
+// Package node manages the host: it loads the kernel modules that the other services need, monitors the state disk,
+// and feeds the watchdog. It also implements self-fencing, which resets a node that cannot stop serving in time or
+// whose guard has expired.
 //
-// The appliance image runs Prepare once at each boot, before the network comes
-// up. On Talos the operating system has configured the network already and
-// Prepare is never called.
+// The host name and the network are configured elsewhere: by platform/appliance at each boot, or by Talos.
 package node

@@ -13,25 +13,26 @@ import (
 	"antler/api/resources"
 )
 
-// FenceController is the last line: it feeds the watchdog while antlerd lives,
-// and resets the node when the lease is lost and mfsmaster can't be stopped in
-// time, or when it gave its word to the quorum and hears nothing of it. It trusts
-// no other controller: it asks the authority itself, and looks at the process
-// itself. Where the authority doesn't answer, the watchdog is not fed.
+// FenceController implements self-fencing, the last line of defense. It feeds the watchdog while antlerd is alive. It
+// resets the node if the lease is lost and mfsmaster cannot be stopped in time, or if the node's guard expires because
+// the quorum is unreachable.
+//
+// It trusts no other controller: it queries the authority and inspects the process directly. If the authority blocks,
+// the watchdog is not fed.
 type FenceController struct {
-	// MayServeUntil is when the lease ends; zero where there is none.
+	// MayServeUntil returns the lease expiry, or the zero time if there is no lease.
 	MayServeUntil func() time.Time
 	// Master is the name of mfsmaster's container.
 	Master string
-	// GuardedUntil is when the node is reset unless it hears of the quorum before;
-	// false where it gave no such word.
+	// GuardedUntil returns the time at which the node must self-fence unless it reaches the quorum first. It returns
+	// false if the node has no guard.
 	GuardedUntil func() (time.Time, bool)
-	// Deadline from the loss of the lease until the node is reset. The last Tell of it
-	// is for the event of that to get to the journal and the console.
+	// Deadline is the time from the loss of the lease until the reset. Its last part, EventDelay, lets the fence event
+	// reach the journal and the console.
 	Deadline, Tell time.Duration
-	// Feed keeps the watchdog quiet, if there is one.
+	// Feed feeds the watchdog, if there is one.
 	Feed func() error
-	// FeedInterval is a small part of the watchdog's timeout.
+	// FeedInterval must be a small fraction of the watchdog timeout.
 	FeedInterval time.Duration
 	// Reset resets the machine.
 	Reset func() error
@@ -39,7 +40,7 @@ type FenceController struct {
 	Events events.Emitter
 	// Now is the monotonic clock.
 	Now func() time.Time
-	// CanAnswer says whether the process may still answer a client.
+	// CanAnswer reports whether the process might still answer a client.
 	CanAnswer func(pid int) bool
 }
 
@@ -49,7 +50,7 @@ func (*FenceController) Name() string { return "node.FenceController" }
 // Inputs implements controller.Controller.
 func (c *FenceController) Inputs() []controller.Input {
 	return []controller.Input{
-		// Only so that a lease that ends before its time is seen at once.
+		// Only a trigger, so that a lease lost before its expiry is noticed immediately.
 		safe.Input[*resources.AuthorityStatus](controller.InputWeak),
 		resources.Input(resources.ContainerStatusType, c.Master),
 	}
@@ -80,7 +81,7 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 			due = true
 		}
 
-		// Before the watchdog is fed, so that it is not where this doesn't succeed.
+		// Check before feeding, so that the watchdog is not fed if the check or the reset fails.
 		left, err := c.guard(logger)
 		if err != nil {
 			return err
@@ -113,8 +114,8 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 	}
 }
 
-// guard resets a node whose word to the quorum has come due: its volumes are about
-// to be given to others. It returns how long that is ahead, 0 where it gave none.
+// enforceGuard resets the node if its guard has expired, because its volumes are about to be released to other nodes.
+// It returns the time until the guard expires, or 0 if there is no guard.
 func (c *FenceController) guard(logger *zap.Logger) (time.Duration, error) {
 	until, guarded := c.GuardedUntil()
 	if !guarded {
@@ -125,10 +126,10 @@ func (c *FenceController) guard(logger *zap.Logger) (time.Duration, error) {
 		return left, nil
 	}
 
-	return 0, c.Fence("nothing was heard of the quorum for so long that this node's volumes go to others", logger)
+	return 0, c.Fence("the quorum has been unreachable for so long that this node's volumes will be released to other nodes", logger)
 }
 
-// sooner of two waits, of which 0 is none.
+// sooner returns the shorter of two delays, where 0 means unset.
 func sooner(a, b time.Duration) time.Duration {
 	if a == 0 || b == 0 {
 		return max(a, b)
@@ -137,9 +138,9 @@ func sooner(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// Fence resets the node, once the word of it had the time to get out.
+// Fence self-fences the node: it emits an event, waits EventDelay for its delivery, and resets the machine.
 func (c *FenceController) Fence(why string, logger *zap.Logger) error {
-	logger.Error("resetting this node", zap.String("reason", why))
+	logger.Error("self-fencing: resetting this node", zap.String("reason", why))
 
 	if c.Events != nil {
 		c.Events.Emit(events.NodeFence, 0, why+": resetting this node")
@@ -153,11 +154,11 @@ func (c *FenceController) Fence(why string, logger *zap.Logger) error {
 func (c *FenceController) feed(logger *zap.Logger) {
 	err := c.Feed()
 	if err != nil {
-		logger.Warn("watchdog", zap.Error(err))
+		logger.Warn("failed to feed the watchdog", zap.Error(err))
 	}
 }
 
-// master returns the process of a running master, or 0.
+// masterPID returns the PID of the running mfsmaster, or 0.
 func (c *FenceController) master(ctx context.Context, r controller.Reader) (int, error) {
 	master, err := resources.Spec[*resources.ContainerStatus](ctx, r, c.Master)
 	if err != nil || master == nil {

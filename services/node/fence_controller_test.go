@@ -19,21 +19,20 @@ import (
 	"antler/services/node"
 )
 
-// machine is a node on which mfsmaster runs as process 7 and can't be stopped.
+// machine is a fake node on which mfsmaster runs as PID 7 and cannot be stopped.
 type machine struct {
 	until   func() time.Time
 	guarded func() (time.Time, bool)
-	// fails is what an attempt to reset the machine does.
+	// resetErr is returned by every attempt to reset the machine.
 	fails      error
 	told       chan string
 	reset, fed chan struct{}
 }
 
-// Emit implements node.Events. It never holds the controller up.
+// Emit implements events.Emitter. It never blocks.
 func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { _ = signal(m.told, string(kind)) }
 
-// run has the controller look after a node whose StatusController hangs: the
-// resource says for ever that the lease is valid.
+// run starts the controller on a node whose StatusController hangs, so the resource always shows a valid lease.
 func (m *machine) run(t *testing.T) {
 	t.Helper()
 
@@ -67,7 +66,7 @@ func (m *machine) run(t *testing.T) {
 	})
 }
 
-// guard is GuardedUntil; a machine gives no word unless a test says so.
+// guard implements GuardedUntil. By default the node has no guard.
 func (m *machine) guard() (time.Time, bool) {
 	if m.guarded == nil {
 		return time.Time{}, false
@@ -76,7 +75,7 @@ func (m *machine) guard() (time.Time, bool) {
 	return m.guarded()
 }
 
-// signal sends unless nobody has looked for long.
+// signal sends the value, or drops it if the channel is full.
 func signal[T any](to chan<- T, what T) error {
 	select {
 	case to <- what:
@@ -86,7 +85,7 @@ func signal[T any](to chan<- T, what T) error {
 	return nil
 }
 
-func TestALeaseThatEndsCostsTheNodeWhateverTheResourceSays(t *testing.T) {
+func TestFenceOnLeaseExpiryDespiteStaleResource(t *testing.T) {
 	end := time.Now().Add(50 * time.Millisecond)
 	m := &machine{until: func() time.Time { return end }}
 	m.run(t)
@@ -96,7 +95,7 @@ func TestALeaseThatEndsCostsTheNodeWhateverTheResourceSays(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(end), 30*time.Millisecond)
 }
 
-func TestAWordToTheQuorumThatComesDueCostsTheNode(t *testing.T) {
+func TestFenceOnGuardExpiry(t *testing.T) {
 	due := time.Now().Add(50 * time.Millisecond)
 	m := &machine{
 		until:   func() time.Time { return time.Now().Add(time.Hour) },
@@ -109,7 +108,7 @@ func TestAWordToTheQuorumThatComesDueCostsTheNode(t *testing.T) {
 	require.False(t, time.Now().Before(due))
 }
 
-func TestANodeThatCannotBeResetLeavesTheWatchdogHungry(t *testing.T) {
+func TestFailedResetStopsFeedingWatchdog(t *testing.T) {
 	m := &machine{
 		until:   func() time.Time { return time.Now().Add(time.Hour) },
 		guarded: func() (time.Time, bool) { return time.Time{}, true },
@@ -122,13 +121,13 @@ func TestANodeThatCannotBeResetLeavesTheWatchdogHungry(t *testing.T) {
 	select {
 	case <-m.fed:
 		require.Fail(t, "the watchdog was fed")
-	case <-time.After(100 * time.Millisecond): // five times its interval
+	case <-time.After(100 * time.Millisecond): // five feed intervals
 	}
 }
 
-var errReset = errors.New("no sysrq here")
+var errReset = errors.New("sysrq is unavailable")
 
-func TestAnAuthorityThatHangsLeavesTheWatchdogHungry(t *testing.T) {
+func TestBlockedAuthorityStopsFeedingWatchdog(t *testing.T) {
 	asked, hangs := make(chan struct{}, 9), make(chan struct{})
 	m := &machine{until: func() time.Time {
 		_ = signal(asked, struct{}{})
@@ -144,6 +143,6 @@ func TestAnAuthorityThatHangsLeavesTheWatchdogHungry(t *testing.T) {
 	select {
 	case <-m.fed:
 		require.Fail(t, "the watchdog was fed")
-	case <-time.After(100 * time.Millisecond): // five times its interval
+	case <-time.After(100 * time.Millisecond): // five feed intervals
 	}
 }

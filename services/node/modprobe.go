@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// Modprobe loads modules with the modprobe(8) of the host.
+// Modprobe is a Loader that runs the host's modprobe(8).
 type Modprobe struct{}
 
 // Load implements Loader.

@@ -15,22 +15,21 @@ import (
 	"antler/api/resources"
 )
 
-// Loader puts a kernel module in.
+// Loader loads kernel modules.
 type Loader interface {
-	// Load returns nil when the module is in the kernel, loaded now or before.
+	// Load returns nil if the module is loaded, whether by this call or earlier.
 	Load(ctx context.Context, module string, parameters ...string) error
 }
 
-// ModuleController loads the kernel modules that this node's roles need, and
-// sees to it that DRBD calls our handler.
+// ModuleController loads the kernel modules that this node's roles need, and ensures that DRBD calls Antler's
+// fence-peer handler.
 type ModuleController struct {
 	Loader Loader
-	// SysModule is /sys/module but in tests; Helper is what the kernel
-	// executes as DRBD's usermode helper.
+	// SysModule is /sys/module except in tests. Helper is the program that the kernel runs as DRBD's usermode helper.
 	SysModule string
 	Helper    string
-	// Helpless reports whether the DRBD that was loaded needs no helper; nil
-	// stands for one that does.
+	// FenceHandlerUnused reports whether the loaded DRBD version needs no usermode helper. If it is nil, the helper is
+	// required.
 	Helpless func() bool
 }
 
@@ -90,7 +89,7 @@ type module struct {
 
 func (c *ModuleController) needed(self config.Member) []module {
 	modules := []module{
-		// tcp_diag lets stale connections to the floating address be ended.
+		// tcp_diag is needed to close stale connections to the floating address.
 		{name: "tcp_diag"},
 		{name: "vsock"},
 		{name: "fuse"},
@@ -99,7 +98,7 @@ func (c *ModuleController) needed(self config.Member) []module {
 	if self.Has(config.RoleMetadata) {
 		modules = append(modules, module{
 			name: "drbd",
-			// One minor is all we use; the helper is the fence-peer handler.
+			// Antler uses only one minor. The helper is the fence-peer handler.
 			parameters: map[string]string{"usermode_helper": c.Helper, "minor_count": "4"},
 		})
 	}
@@ -127,14 +126,14 @@ func (c *ModuleController) ensure(ctx context.Context, m module) error {
 	return c.setHelper(m.name, helper)
 }
 
-// setHelper corrects a module that was loaded by somebody else with another
-// helper: without ours the quorum is never asked, and frozen I/O stays frozen.
+// setHelper corrects the usermode helper of a module that was already loaded with a different one. Without Antler's
+// handler, DRBD never consults the quorum and suspended I/O is never resumed.
 func (c *ModuleController) setHelper(name, helper string) error {
 	path := filepath.Join(c.SysModule, name, "parameters", "usermode_helper")
 
 	current, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("read DRBD's handler: %w", err)
+		return fmt.Errorf("read DRBD's usermode helper: %w", err)
 	}
 
 	if strings.TrimSpace(string(current)) == helper {
@@ -143,7 +142,7 @@ func (c *ModuleController) setHelper(name, helper string) error {
 
 	err = os.WriteFile(path, []byte(helper), 0o644)
 	if err != nil {
-		return fmt.Errorf("make %s DRBD's handler: %w (load drbd with usermode_helper=%s)", helper, err, helper)
+		return fmt.Errorf("set DRBD's usermode helper to %s: %w (load drbd with usermode_helper=%s)", helper, err, helper)
 	}
 
 	return nil

@@ -20,19 +20,19 @@ import (
 	"antler/services/node"
 )
 
-// loaded is a Loader of modules that are all there already.
+// loaded is a Loader for which every module is already loaded.
 type loaded struct{}
 
 func (loaded) Load(context.Context, string, ...string) error { return nil }
 
-func TestTheHelperOfDRBD(t *testing.T) {
+func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 	for name, c := range map[string]struct {
 		helpless func() bool
 		want     string
 	}{
-		"8.4 calls our handler, whoever loaded it":   {nil, "/usr/bin/antler-fence"},
-		"9 calls nobody, and is to stay so":          {func() bool { return true }, "disabled\n"},
-		"what isn't known to be 9 calls our handler": {func() bool { return false }, "/usr/bin/antler-fence"},
+		"preloaded DRBD 8.4 gets the handler": {nil, "/usr/bin/antler-fence"},
+		"DRBD 9 keeps its helper disabled":    {func() bool { return true }, "disabled\n"},
+		"unknown version gets the handler":    {func() bool { return false }, "/usr/bin/antler-fence"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sys := t.TempDir()

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// Resident is a Loader that loads nothing: on Talos only Talos does. It says what
-// is missing.
+// PreloadedModules is a Loader that only checks that a module is present, because on Talos only the operating system
+// can load modules.
 type Resident struct {
-	// SysModule is /sys/module, Builtin the kernel's modules.builtin.
+	// SysModule is /sys/module. Builtin is the path of the kernel's modules.builtin.
 	SysModule, Builtin string
-	// OnDemand are the modules that the kernel loads itself when they are first used.
+	// OnDemand lists the modules that the kernel loads automatically on first use.
 	OnDemand []string
 }
 
@@ -43,11 +43,11 @@ func (r Resident) Load(_ context.Context, module string, parameters ...string) e
 	return fmt.Errorf("kernel module %s is not loaded: add it to machine.kernel.modules of this node's machine configuration%s", module, with)
 }
 
-// builtIn reports whether the kernel has the module without a file of its own.
+// builtIn reports whether the module is compiled into the kernel.
 func builtIn(list, module string) (bool, error) {
 	file, err := os.Open(list)
 	if err != nil {
-		return false, fmt.Errorf("look whether kernel module %s is built in: %w", module, err)
+		return false, fmt.Errorf("check whether kernel module %s is built in: %w", module, err)
 	}
 	defer file.Close()
 

@@ -10,7 +10,7 @@ import (
 	"antler/services/node"
 )
 
-func TestResidentSaysWhatIsMissing(t *testing.T) {
+func TestPreloadedModulesReportsMissingModule(t *testing.T) {
 	dir := t.TempDir()
 	builtin := filepath.Join(dir, "modules.builtin")
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "drbd"), 0o755))
@@ -26,5 +26,5 @@ func TestResidentSaysWhatIsMissing(t *testing.T) {
 		"kernel module dm_mod is not loaded: add it to machine.kernel.modules of this node's machine configuration with the parameters a=1 b=2")
 
 	require.NoError(t, os.Remove(builtin))
-	require.ErrorContains(t, loader.Load(t.Context(), "dm_mod"), "look whether kernel module dm_mod is built in")
+	require.ErrorContains(t, loader.Load(t.Context(), "dm_mod"), "check whether kernel module dm_mod is built in")
 }

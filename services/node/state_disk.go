@@ -15,15 +15,15 @@ import (
 	"antler/services/host/ext4"
 )
 
-// StateDiskController looks at the disk now and then.
+// StateDiskController periodically checks that the disk with the node's state is writable.
 type StateDiskController struct {
-	// Look returns why nothing more can be written, nil if it can.
+	// Check returns an error if the disk is not writable.
 	Look func() error
-	// Interval between two looks.
+	// Interval is the time between checks.
 	Interval time.Duration
 }
 
-// StateDiskInterval is the product's.
+// StateDiskInterval is the check interval in production.
 const StateDiskInterval = 30 * time.Second
 
 // Name implements controller.Controller.
@@ -52,7 +52,7 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("report the state's disk: %w", err)
+			return fmt.Errorf("update the state disk status: %w", err)
 		}
 
 		r.ResetRestartBackoff()
@@ -65,18 +65,16 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 	}
 }
 
-// leastState is what must be free for the quorum's log, the configuration and the system's
-// log, in bytes.
+// minStateFree is the free space, in bytes, required for the Raft log, the configuration and the journal.
 const leastState = 32 << 20
 
-// Writable returns why nothing more can be written below dir, nil if it can. It writes
-// nothing to find out.
+// CheckWritable returns an error if the file system of dir has failed, is read-only or is full. It does not write.
 func Writable(dir string) error {
 	var stat unix.Statfs_t
 
 	err := unix.Statfs(dir, &stat)
 	if err != nil {
-		return fmt.Errorf("look at the file system of %s: %w", dir, err)
+		return fmt.Errorf("stat the file system of %s: %w", dir, err)
 	}
 
 	failed, err := ext4.Errors(dir)
@@ -85,11 +83,11 @@ func Writable(dir string) error {
 	}
 
 	if failed > 0 || stat.Flags&unix.ST_RDONLY != 0 {
-		return errors.New("it takes no more writes after an error")
+		return errors.New("the file system is read-only after an error")
 	}
 
 	if free := stat.Bavail * uint64(stat.Bsize); free < leastState {
-		return fmt.Errorf("it is full, %d MiB are left", free>>20)
+		return fmt.Errorf("the file system is full (%d MiB free)", free>>20)
 	}
 
 	return nil

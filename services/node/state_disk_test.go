@@ -20,7 +20,7 @@ import (
 	"antler/services/node"
 )
 
-func TestACardThatTakesNoMoreWritesIsToldOf(t *testing.T) {
+func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
 	var wrong atomic.Pointer[error]
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
@@ -51,12 +51,12 @@ func TestACardThatTakesNoMoreWritesIsToldOf(t *testing.T) {
 
 	says("")
 
-	worn := errors.New("it takes no more writes after an error")
+	worn := errors.New("the file system is read-only after an error")
 	wrong.Store(&worn)
-	says("it takes no more writes after an error")
+	says("the file system is read-only after an error")
 }
 
-func TestADiskThatIsInOrderIsWritable(t *testing.T) {
+func TestCheckWritable(t *testing.T) {
 	require.NoError(t, node.Writable(t.TempDir()))
-	require.ErrorContains(t, node.Writable("/proc/no such directory"), "look at the file system")
+	require.ErrorContains(t, node.Writable("/proc/no such directory"), "stat the file system")
 }

@@ -10,37 +10,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watchdog is the machine's hardware (or software) watchdog: unless it is fed
-// in time it resets the machine, whatever antlerd or the kernel are stuck in.
+// Watchdog is the host's hardware or software watchdog. Unless it is fed in time, it resets the machine even if
+// antlerd or the kernel hangs.
 type Watchdog struct {
 	path    string
 	timeout time.Duration
 
 	mu       sync.Mutex
-	device   *os.File // nil until it was opened
-	wrong    error    // with its timeout
+	device   *os.File // nil until opened
+	wrong    error    // the result of setting the timeout
 	disarmed bool
 }
 
-// NewWatchdog returns the watchdog at path, which may not be there yet.
+// NewWatchdog returns the watchdog at path. The device need not exist yet.
 func NewWatchdog(path string, timeout time.Duration) *Watchdog {
 	return &Watchdog{path: path, timeout: timeout}
 }
 
-// WatchdogState is where the kernel tells whether the first watchdog, which /dev/watchdog is, was armed
+// WatchdogState is the sysfs file that shows whether the first watchdog, /dev/watchdog, is armed
 // (Documentation/ABI/testing/sysfs-class-watchdog).
 const WatchdogState = "/sys/class/watchdog/watchdog0/state"
 
-// WatchdogIdle reports whether that file says that it is not. False where nothing is known.
+// WatchdogIdle reports whether the state file shows an inactive watchdog. It returns false if the state is unknown.
 func WatchdogIdle(state string) bool {
 	said, err := os.ReadFile(state)
 
 	return err == nil && string(said) == "inactive\n"
 }
 
-// Arm opens the watchdog, which arms it, unless that was done before. The kernel rounds
-// the timeout to what the device can do: at most 15 s on a Raspberry Pi. Where it is not
-// what was asked for the watchdog is armed, and the error says so each time.
+// Arm opens the device, which arms the watchdog, unless it is already open. The kernel rounds the timeout to a value
+// that the device supports: at most 15 s on a Raspberry Pi. If the requested timeout could not be set, the watchdog is
+// still armed and every call returns the same error.
 func (w *Watchdog) Arm() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,7 +55,7 @@ func (w *Watchdog) Arm() error {
 	}
 
 	asked := int(w.timeout.Round(time.Second).Seconds())
-	// Where it can't be set the device keeps the one it has; it is armed all the same.
+	// If this fails, the device keeps its current timeout and is still armed.
 	setErr := unix.IoctlSetPointerInt(int(device.Fd()), unix.WDIOC_SETTIMEOUT, asked)
 	has, getErr := unix.IoctlGetInt(int(device.Fd()), unix.WDIOC_GETTIMEOUT)
 
@@ -64,24 +64,23 @@ func (w *Watchdog) Arm() error {
 	return w.wrong
 }
 
-// checkTimeout judges what came of setting the timeout, in seconds: one that is
-// shorter than asked for is as good.
+// checkTimeout checks the result of setting the timeout, in seconds. A timeout shorter than requested is acceptable.
 func checkTimeout(asked, has int, setErr, getErr error) error {
-	const advice = "use a driver of the watchdog that takes this timeout"
+	const advice = "use a watchdog driver that supports this timeout"
 
 	switch {
 	case getErr != nil:
-		return fmt.Errorf("set watchdog to %d s: how long it has can't be read: %w: %s", asked, errors.Join(setErr, getErr), advice)
+		return fmt.Errorf("set watchdog timeout to %d s: cannot read it back: %w: %s", asked, errors.Join(setErr, getErr), advice)
 	case setErr != nil:
-		return fmt.Errorf("set watchdog to %d s: it keeps its %d s: %w: %s", asked, has, setErr, advice)
+		return fmt.Errorf("set watchdog timeout to %d s: it remains %d s: %w: %s", asked, has, setErr, advice)
 	case has > asked:
-		return fmt.Errorf("set watchdog to %d s: it has %d s: %s", asked, has, advice)
+		return fmt.Errorf("set watchdog timeout to %d s: the device uses %d s: %s", asked, has, advice)
 	}
 
 	return nil
 }
 
-// Feed puts the reset off by the timeout, where the watchdog was armed.
+// Feed restarts the watchdog's timer. It does nothing if the watchdog has not been armed.
 func (w *Watchdog) Feed() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -98,8 +97,8 @@ func (w *Watchdog) Feed() error {
 	return nil
 }
 
-// Disarm ends the watch in order; a watchdog that is only closed, as by a
-// crash, goes on and resets the machine. One that is disarmed stays so.
+// Disarm stops the watchdog. A watchdog that is only closed, as in a crash, keeps running and resets the machine.
+// Disarm is idempotent, and the watchdog cannot be armed again.
 func (w *Watchdog) Disarm() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,12 +117,11 @@ func (w *Watchdog) Disarm() error {
 	return w.device.Close()
 }
 
-// Reset resets the machine at once, without sync or shutdown: what is not on
-// the replica yet must not get there any more.
+// Reset resets the machine immediately, without sync or shutdown: pending writes must not reach the replica.
 func Reset() error {
 	err := os.WriteFile("/proc/sysrq-trigger", []byte("b"), 0)
 	if err != nil {
-		return fmt.Errorf("reset this machine: %w (the watchdog will)", err)
+		return fmt.Errorf("reset this machine: %w (the watchdog will reset it)", err)
 	}
 
 	return nil

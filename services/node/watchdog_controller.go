@@ -12,18 +12,18 @@ import (
 	"antler/api/resources"
 )
 
-// WatchdogController arms the watchdog as soon as it is there: on a board its driver may be
-// loaded after antlerd was started. FenceController feeds it.
+// WatchdogController arms the watchdog as soon as the device exists. On a board, the driver may be loaded after
+// antlerd has started. FenceController feeds the watchdog.
 type WatchdogController struct {
-	// Arm may be called again after an error, and then arms what was not armed yet.
+	// Arm arms the watchdog. It must be safe to retry after an error.
 	Arm func() error
-	// Interval between two tries.
+	// Interval is the time between attempts.
 	Interval time.Duration
-	// Patience is how many tries a driver gets before the status tells that there is none.
+	// ReportAfter is the number of failed attempts after which the status reports the error. Retries continue.
 	Patience int
 }
 
-// WatchdogInterval and WatchdogPatience are the product's: a minute.
+// In production, a missing watchdog is reported after one minute.
 const (
 	WatchdogInterval = 3 * time.Second
 	WatchdogPatience = 20
@@ -59,7 +59,7 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 		}
 
 		if tries == c.Patience {
-			logger.Warn("this node is not sure to be reset in time where antlerd hangs or is gone", zap.Error(wrong))
+			logger.Warn("no usable watchdog: this node may not be reset in time if antlerd hangs or crashes", zap.Error(wrong))
 
 			err := report(ctx, r, wrong.Error())
 			if err != nil {
@@ -82,7 +82,7 @@ func report(ctx context.Context, w controller.Writer, wrong string) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("report the watchdog: %w", err)
+		return fmt.Errorf("update the watchdog status: %w", err)
 	}
 
 	return nil

@@ -20,10 +20,10 @@ import (
 	"antler/services/node"
 )
 
-func TestAWatchdogThatComesLateIsArmed(t *testing.T) {
+func TestWatchdogControllerArmsLateDevice(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "watchdog")
 	watchdog := node.NewWatchdog(path, 15*time.Second)
-	require.NoError(t, watchdog.Feed(), "there is none to feed")
+	require.NoError(t, watchdog.Feed(), "feeding a missing watchdog is a no-op")
 	require.NoError(t, watchdog.Disarm())
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
@@ -33,7 +33,7 @@ func TestAWatchdogThatComesLateIsArmed(t *testing.T) {
 	require.NoError(t, rt.RegisterController(&node.WatchdogController{
 		Interval: time.Millisecond, Patience: 3,
 		Arm: func() error {
-			// A file takes no timeout, which is told each time.
+			// A regular file does not support the timeout ioctl, so Arm always returns an error.
 			err := watchdog.Arm()
 			if _, missing := os.Stat(path); missing == nil {
 				return nil
@@ -59,7 +59,7 @@ func TestAWatchdogThatComesLateIsArmed(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	says("")
 
-	require.Error(t, watchdog.Arm(), "it is not opened twice")
+	require.Error(t, watchdog.Arm(), "Arm must not reopen the device")
 	require.NoError(t, watchdog.Feed())
 
 	fed, err := os.ReadFile(path)

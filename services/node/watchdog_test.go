@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWatchdogIsDisarmedOnce(t *testing.T) {
+func TestWatchdogDisarmIsIdempotent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "watchdog")
 	device, err := os.Create(path)
 	require.NoError(t, err)
@@ -17,7 +17,7 @@ func TestWatchdogIsDisarmedOnce(t *testing.T) {
 	w := &Watchdog{device: device}
 	require.NoError(t, w.Feed())
 	require.NoError(t, w.Disarm())
-	require.NoError(t, w.Disarm(), "whoever stops last says so again")
+	require.NoError(t, w.Disarm(), "a second Disarm must succeed")
 	require.Error(t, w.Feed())
 
 	said, err := os.ReadFile(path)
@@ -25,7 +25,7 @@ func TestWatchdogIsDisarmedOnce(t *testing.T) {
 	require.Equal(t, "\x00V", string(said))
 }
 
-func TestAWatchdogMustNotBeSlowerThanAskedFor(t *testing.T) {
+func TestCheckTimeout(t *testing.T) {
 	refused := errors.New("not supported")
 
 	for name, tc := range map[string]struct {
@@ -33,11 +33,11 @@ func TestAWatchdogMustNotBeSlowerThanAskedFor(t *testing.T) {
 		setErr, getErr error
 		want           string
 	}{
-		"as asked for": {has: 15},
+		"as requested": {has: 15},
 		"shorter":      {has: 10},
-		"longer":       {has: 16, want: "set watchdog to 15 s: it has 16 s"},
-		"not set":      {has: 60, setErr: refused, want: "set watchdog to 15 s: it keeps its 60 s: not supported"},
-		"not known":    {getErr: refused, want: "set watchdog to 15 s: how long it has can't be read: not supported"},
+		"longer":       {has: 16, want: "set watchdog timeout to 15 s: the device uses 16 s"},
+		"not set":      {has: 60, setErr: refused, want: "set watchdog timeout to 15 s: it remains 60 s: not supported"},
+		"unreadable":   {getErr: refused, want: "set watchdog timeout to 15 s: cannot read it back: not supported"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := checkTimeout(15, tc.has, tc.setErr, tc.getErr)
@@ -52,8 +52,8 @@ func TestAWatchdogMustNotBeSlowerThanAskedFor(t *testing.T) {
 	}
 }
 
-// One that may be counting must be fed at once.
-func TestAWatchdogIsIdleOnlyWhereTheKernelSaysSo(t *testing.T) {
+// A watchdog that might be running must be fed immediately.
+func TestWatchdogIdleRequiresInactiveState(t *testing.T) {
 	state := filepath.Join(t.TempDir(), "state")
 	require.False(t, WatchdogIdle(state))
 

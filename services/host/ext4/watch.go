@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch returns a channel that is sent to as soon as the kernel finds an error on the file
-// system that path is on, until ctx ends. It needs CAP_SYS_ADMIN and Linux
-// 5.16.
+// Watch returns a channel that receives a value as soon as the kernel finds an error on the file system containing
+// path. The watch stops when ctx is done. It requires CAP_SYS_ADMIN and Linux 5.16.
 func Watch(ctx context.Context, path string) (<-chan struct{}, error) {
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_NOTIF|unix.FAN_REPORT_FID|unix.FAN_CLOEXEC|unix.FAN_NONBLOCK, unix.O_RDONLY)
 	if err != nil {
@@ -26,14 +25,14 @@ func Watch(ctx context.Context, path string) (<-chan struct{}, error) {
 		return nil, fmt.Errorf("watch the file system of %s for errors: %w", path, err)
 	}
 
-	// One is enough: it only says that there was one.
+	// Notifications carry no data, so they can be coalesced.
 	failed := make(chan struct{}, 1)
 	stop := context.AfterFunc(ctx, func() { _ = notices.Close() })
 
 	go func() {
 		defer stop()
 
-		// Nothing else was asked for, so what is in a notice doesn't matter.
+		// Only FAN_FS_ERROR is subscribed, so the event does not need to be parsed.
 		notice := make([]byte, 4096)
 
 		for {

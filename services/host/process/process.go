@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CanAnswer reports whether the process may still answer a client. One
-// that is gone, a zombie, or in uninterruptible sleep (on frozen I/O) at its end or with
-// SIGKILL pending can't. Else it may only be writing to its disk.
+// CanAnswer reports whether the process might still answer a client. It cannot if it has exited, is a zombie, or is in
+// uninterruptible sleep (on suspended I/O) while exiting or with SIGKILL pending. Any other process in uninterruptible
+// sleep may just be writing to its disk.
 func CanAnswer(pid int) bool {
 	stat := processStat(pid)
 	if len(stat) == 0 || strings.Contains("ZX", stat[0]) {
@@ -29,7 +29,7 @@ func CanAnswer(pid int) bool {
 	return err == nil && !killPending(string(status)) && !exiting(stat)
 }
 
-// exiting looks at the kernel's flags of a process for PF_EXITING (linux/sched.h): SIGKILL isn't pending any more then.
+// exiting reports whether the process flags include PF_EXITING (linux/sched.h). By then SIGKILL is no longer pending.
 func exiting(stat []string) bool {
 	const flags, pfExiting = 6, 0x4
 
@@ -42,7 +42,7 @@ func exiting(stat []string) bool {
 	return err == nil && set&pfExiting != 0
 }
 
-// killPending looks for SIGKILL in the masks of pending signals, of which bit N-1 is signal N: proc_pid_status(5).
+// killPending reports whether SIGKILL is in a pending-signal mask. Bit N-1 is signal N; see proc_pid_status(5).
 func killPending(status string) bool {
 	for line := range strings.Lines(status) {
 		name, mask, _ := strings.Cut(line, ":")
@@ -59,21 +59,21 @@ func killPending(status string) bool {
 	return false
 }
 
-// Activity is what the kernel's scheduler says of a process of one thread.
+// Activity is a sample of the scheduler statistics of a single-threaded process.
 type Activity struct {
 	At time.Time
-	// State is the letter of proc_pid_stat(5), "" when the process is gone.
+	// State is the state letter from proc_pid_stat(5), or "" if the process no longer exists.
 	State string
-	// WaitsIn is the kernel's function in which it waits for a disk, where the kernel says.
+	// WaitChannel is the kernel function in which the process waits for I/O, if the kernel reports it.
 	WaitsIn string
-	// Ran is for how long it has run, Waited for how long it was ready to and had
-	// no processor, Turns how often it began to.
+	// Ran is the time spent on a CPU, and Waited the time spent runnable but waiting for one. Timeslices counts how
+	// often the process was scheduled.
 	Ran, Waited time.Duration
 	Turns       uint64
 }
 
-// ActivityOf looks at /proc/PID/schedstat (sched-stats in the kernel's
-// documentation: time spent on the cpu in ns, time spent waiting, timeslices).
+// ActivityOf samples /proc/PID/schedstat: CPU time in ns, run queue wait time and timeslices (see sched-stats in the
+// kernel documentation).
 func ActivityOf(pid int) Activity {
 	a := Activity{At: time.Now(), State: processState(pid)}
 	if a.State == "D" {
@@ -93,12 +93,12 @@ func ActivityOf(pid int) Activity {
 	return a
 }
 
-// spinning is the share of the time that a process runs which never sleeps.
+// spinningShare is the CPU share above which a process is considered to be in a busy loop.
 const spinning = 0.8
 
-// StuckSince reports whether the process has done nothing since before, or
-// nothing but run: it is stopped, waits for what never comes, or is in a loop.
-// One that waits for a disk or a processor, or runs and sleeps by turns, is slow.
+// StuckSince reports whether the process has either not run or run continuously since before: it is stopped, blocked
+// indefinitely, or in a busy loop. A process that waits for a disk or a CPU, or alternates between running and
+// sleeping, is slow rather than stuck.
 func (a Activity) StuckSince(before Activity) bool {
 	if a.Turns == before.Turns {
 		return !a.waits()
@@ -107,34 +107,34 @@ func (a Activity) StuckSince(before Activity) bool {
 	return float64(a.Ran-before.Ran) > spinning*float64(a.At.Sub(before.At))
 }
 
-// working is the least share of the time that a process at work runs, or would if it
-// had a processor. One that polls takes less.
+// workingShare is the minimum share of time that a working process is running or runnable. A process that only polls
+// uses less.
 const working = 0.2
 
-// WorkedSince reports whether the process was at work since before: it ran, waited for
-// a processor, or waits for a disk.
+// WorkedSince reports whether the process has been working since before: it ran, waited for a CPU, or is waiting for a
+// disk.
 func (a Activity) WorkedSince(before Activity) bool {
 	busy := a.Ran - before.Ran + a.Waited - before.Waited
 
 	return a.State == "D" || float64(busy) >= working*float64(a.At.Sub(before.At))
 }
 
-// waits says that it waits for a disk or a processor. One that is gone doesn't.
+// waitsForResource reports whether the process is waiting for a disk or a CPU. It is false if the process has exited.
 func (a Activity) waits() bool { return a.State == "D" || a.State == "R" }
 
-// Since says what the process has done since before, for people.
+// DescribeSince returns a human-readable summary of the process's activity since before.
 func (a Activity) Since(before Activity) string {
 	if a.State == "" {
-		return "it is gone"
+		return "the process has exited"
 	}
 
 	const ms = time.Millisecond
 
-	return fmt.Sprintf("in %s it ran %s in %d turns and waited %s for a processor; its state is %s",
+	return fmt.Sprintf("in %s the process ran for %s in %d timeslices and waited %s for a CPU; its state is %s",
 		a.At.Sub(before.At).Round(ms), (a.Ran - before.Ran).Round(ms), a.Turns-before.Turns, (a.Waited - before.Waited).Round(ms), a.Where())
 }
 
-// Where is the process's state, and the kernel's function in which it is, for people.
+// DescribeState returns the state letter and, if known, the wait channel.
 func (a Activity) Where() string {
 	if a.WaitsIn == "" {
 		return a.State
@@ -143,7 +143,7 @@ func (a Activity) Where() string {
 	return a.State + " in " + a.WaitsIn
 }
 
-// waitsIn is the function in which the kernel keeps the process, "" where it isn't told.
+// waitChannel returns the kernel function in which the process sleeps, or "" if it is unknown.
 func waitsIn(pid int) string {
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", pid))
 	if err != nil || string(content) == "0" {
@@ -153,7 +153,7 @@ func waitsIn(pid int) string {
 	return string(content)
 }
 
-// processState is the letter of proc_pid_stat(5), or "" when the process is gone.
+// processState returns the state letter from proc_pid_stat(5), or "" if the process does not exist.
 func processState(pid int) string {
 	stat := processStat(pid)
 	if len(stat) == 0 {
@@ -163,13 +163,13 @@ func processState(pid int) string {
 	return stat[0]
 }
 
-// processStat is what proc_pid_stat(5) has from the state on; nothing when the process is gone.
+// processStat returns the fields of proc_pid_stat(5) starting at the state, or nil if the process does not exist.
 func processStat(pid int) []string {
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return nil
 	}
 
-	// That follows the command, which stands in parentheses and may hold anything.
+	// The state follows the command name, which is in parentheses and may contain any character.
 	return strings.Fields(string(content[strings.LastIndexByte(string(content), ')')+1:]))
 }

@@ -21,7 +21,7 @@ func TestProcessCanAnswer(t *testing.T) {
 	require.False(t, process.CanAnswer(gone.Process.Pid))
 }
 
-func TestStuckOrAtWorkSince(t *testing.T) {
+func TestStuckSinceAndWorkedSince(t *testing.T) {
 	at := time.Unix(100, 0)
 	before := process.Activity{At: at, Ran: time.Second, Waited: time.Second, Turns: 50}
 
@@ -37,9 +37,9 @@ func TestStuckOrAtWorkSince(t *testing.T) {
 		{"stopped", "T", 0, 0, 0, true, false},
 		{"waits for a lock", "S", 0, 0, 0, true, false},
 		{"waits for its disk", "D", 0, 0, 0, false, true},
-		{"gets no processor", "R", 0, 990 * ms, 0, false, true},
-		{"gone", "", 0, 0, 0, true, false},
-		{"runs in circles", "R", 950 * ms, 0, 20, true, true},
+		{"starved of CPU", "R", 0, 990 * ms, 0, false, true},
+		{"exited", "", 0, 0, 0, true, false},
+		{"busy loop", "R", 950 * ms, 0, 20, true, true},
 		{"works", "S", 300 * ms, 0, 90, false, true},
 		{"polls", "S", 90 * ms, 20 * ms, 90, false, false},
 	} {
@@ -52,21 +52,20 @@ func TestStuckOrAtWorkSince(t *testing.T) {
 	}
 }
 
-func TestActivitySince(t *testing.T) {
+func TestActivityDescription(t *testing.T) {
 	before := process.Activity{At: time.Unix(100, 0), State: "S", Ran: time.Second, Waited: time.Second, Turns: 50}
 	after := process.Activity{At: time.Unix(110, 0), State: "R", Ran: 2 * time.Second, Waited: 9 * time.Second, Turns: 70}
 
-	assert.Equal(t, "in 10s it ran 1s in 20 turns and waited 8s for a processor; its state is R", after.Since(before))
+	assert.Equal(t, "in 10s the process ran for 1s in 20 timeslices and waited 8s for a CPU; its state is R", after.Since(before))
 
 	after.State, after.WaitsIn = "D", "jbd2_log_wait_commit"
 	assert.Contains(t, after.Since(before), "its state is D in jbd2_log_wait_commit")
 
-	assert.Equal(t, "it is gone", process.Activity{}.Since(before))
+	assert.Equal(t, "the process has exited", process.Activity{}.Since(before))
 }
 
-// The kernel's numbers are those the rule is about: a stopped process takes no
-// turns.
-func TestProcessActivityOfAStoppedProcess(t *testing.T) {
+// Checks the assumption behind StuckSince against the real kernel: a stopped process gets no timeslices.
+func TestActivityOfStoppedProcess(t *testing.T) {
 	sleeper := exec.Command("sh", "-c", "kill -STOP $$; while :; do :; done")
 	require.NoError(t, sleeper.Start())
 

@@ -7,23 +7,22 @@ import (
 	"path/filepath"
 )
 
-// goingDown is made by antler-going-down.service or, on Talos, by its service, and
-// gone after a reboot.
+// flagFile is created by antler-going-down.service or, on Talos, by the extension service. A reboot removes it.
 const goingDown = "going-down"
 
-// InProgress reports whether this machine is being shut down or rebooted in order,
-// and not only antlerd. run is its volatile directory.
+// InProgress reports whether the host, and not only antlerd, is in an orderly shutdown or reboot. run is antlerd's
+// runtime directory.
 func InProgress(run string) bool {
 	_, err := os.Stat(filepath.Join(run, goingDown))
 
 	return err == nil
 }
 
-// Announce tells antlerd so.
+// Announce creates the flag file that makes InProgress return true.
 func Announce(run string) error {
 	err := os.WriteFile(filepath.Join(run, goingDown), nil, 0o600)
 	if err != nil {
-		return fmt.Errorf("tell antlerd that this machine goes down: %w", err)
+		return fmt.Errorf("notify antlerd of the host shutdown: %w", err)
 	}
 
 	return nil

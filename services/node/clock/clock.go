@@ -1,15 +1,12 @@
-// Package clock keeps the wall clocks of a cluster together where nobody tells its nodes
-// the time. A Raspberry Pi has none that goes on without power: after each start it
-// begins where its system was built. MooseFS goes by the wall clock: a chunk that was
-// written to at a time which is yet to come counts as locked until then (chunk_unlock in
-// mfsmaster's chunks.c), so a failover to a node whose clock is a month behind would hold
-// up every write to what was written in that month.
+// Package clock keeps the wall clocks of a cluster in step when the nodes have no time source. A Raspberry Pi has no
+// battery-backed clock, so it boots with the build time of its image. MooseFS relies on the wall clock: a chunk with a
+// write time in the future stays locked until that time (chunk_unlock in mfsmaster's chunks.c). A failover to a node
+// whose clock is a month behind would therefore block writes to every chunk written in that month.
 //
-// So the clock of the node that serves is the one that counts, and goes only forward:
-// it stays neither behind what it has shown before nor behind the last change of the
-// metadata that is about to be served. The others follow it, forward only as well; a
-// wrong clock of another node takes nobody along. Where something like NTP disciplines a
-// clock it is left alone.
+// The active node's clock is the reference, and it only moves forward: it is never left behind its own earlier
+// reading, or behind the last change to the metadata that the node is about to serve. The other nodes follow it, also
+// only forward, so a wrong clock on one of them does not spread. A clock that is disciplined by NTP or similar is
+// never changed.
 package clock
 
 import (
@@ -23,35 +20,33 @@ import (
 	"antler/api/events"
 )
 
-// Tolerance is what clocks may differ by without being put right. MooseFS counts in
-// seconds.
+// Tolerance is the largest offset that is left uncorrected. MooseFS has a resolution of one second.
 const Tolerance = time.Second
 
-// Clock is the wall clock of this node. Its methods may be called from any goroutine.
+// Clock is this node's wall clock. It is safe for concurrent use.
 type Clock struct {
-	// Now by the wall clock, and Passed by a monotonic one, which nobody sets.
+	// Now reads the wall clock. Elapsed reads a monotonic clock, which cannot be set.
 	Now    func() time.Time
 	Passed func() time.Duration
-	// Disciplined reports whether something keeps the clock right.
+	// Disciplined reports whether a time service such as NTP synchronizes the clock.
 	Disciplined func() (bool, error)
-	// Set the wall clock.
+	// Set sets the wall clock.
 	Set func(time.Time) error
-	// Limit is the last moment that the clock is put to: after it the nodes would soon
-	// not take each other's certificates any more.
+	// Limit is the latest time to which the clock is advanced. Beyond it, the nodes' certificates would soon expire.
 	Limit time.Time
-	// Emit tells of a clock that was set.
+	// Emit reports that the clock was set.
 	Emit   func(kind events.Kind, message string)
 	Logger *zap.Logger
 
 	mu sync.Mutex
-	// mark is a time that the clock has shown, at markAt of the monotonic one.
+	// reading is an earlier reading of the wall clock, taken at readingAt on the monotonic clock.
 	mark   time.Time
 	markAt time.Duration
-	// said is what was last logged of a clock that stays behind, by behind what.
+	// logged holds, per time source, the last logged reason for not advancing the clock.
 	said map[string]string
 }
 
-// New returns the system's clock.
+// New returns the system clock.
 func New(limit time.Time, emit func(kind events.Kind, message string), logger *zap.Logger) *Clock {
 	begun := time.Now()
 
@@ -61,8 +56,8 @@ func New(limit time.Time, emit func(kind events.Kind, message string), logger *z
 	}
 }
 
-// Heard puts the clock forward if it is behind at, a time that has been somewhere: whose
-// says where, in words for people.
+// AdvanceTo steps the clock forward if it is behind at. source is a human-readable description of where that time was
+// observed.
 func (c *Clock) Heard(whose string, at time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,22 +65,23 @@ func (c *Clock) Heard(whose string, at time.Time) {
 	c.catchUp(whose, at)
 }
 
-// Keep puts the clock forward if it was set back since the last call.
+// UndoBackwardStep steps the clock forward if it was set back since the last call.
 func (c *Clock) Keep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	now := c.Passed()
-	if !c.mark.IsZero() && !c.catchUp("what it showed before", c.mark.Add(now-c.markAt)) {
+	if !c.mark.IsZero() && !c.catchUp("its own earlier reading", c.mark.Add(now-c.markAt)) {
 		return
 	}
 
 	c.mark, c.markAt = c.Now().Round(0), now
 }
 
-// catchUp reports whether the clock isn't behind, or isn't any more, or rightly so.
+// catchUp advances the clock to at if necessary. It returns false if the clock is still behind, unless the clock is
+// disciplined and therefore trusted.
 func (c *Clock) catchUp(whose string, at time.Time) bool {
-	// Without its monotonic part, which knows nothing of clocks that are set.
+	// Round(0) strips the monotonic reading, which does not reflect clock steps.
 	behind := at.Sub(c.Now().Round(0))
 	if behind <= Tolerance {
 		delete(c.said, whose)
@@ -95,13 +91,13 @@ func (c *Clock) catchUp(whose string, at time.Time) bool {
 
 	why, rightly := c.follow(at)
 	if why == "" {
-		c.Emit(events.ClockSet, fmt.Sprintf("the clock was %s behind %s, and nothing like NTP keeps it right: it was put forward", behind.Round(time.Second), whose))
+		c.Emit(events.ClockSet, fmt.Sprintf("stepped the clock forward: it was %s behind %s and is not synchronized by NTP", behind.Round(time.Second), whose))
 
 		return true
 	}
 
 	if c.said[whose] != why {
-		c.Logger.Warn("the clock is behind, and stays so", zap.String("than", whose), zap.Duration("by", behind), zap.String("why", why))
+		c.Logger.Warn("the clock is behind and was not stepped", zap.String("source", whose), zap.Duration("offset", behind), zap.String("reason", why))
 	}
 
 	if c.said == nil {
@@ -113,7 +109,7 @@ func (c *Clock) catchUp(whose string, at time.Time) bool {
 	return rightly
 }
 
-// follow sets the clock, or says why not; rightly, if the clock is right as it is.
+// step sets the clock, or returns the reason why it did not. trusted is true if the clock is correct as it is.
 func (c *Clock) follow(at time.Time) (why string, rightly bool) {
 	is, err := c.Disciplined()
 
@@ -121,9 +117,9 @@ func (c *Clock) follow(at time.Time) (why string, rightly bool) {
 	case err != nil:
 		return err.Error(), false
 	case is:
-		return "something like NTP keeps it right: the other one is wrong", true
+		return "the clock is synchronized by NTP or similar, so the other time is wrong", true
 	case at.After(c.Limit):
-		return "certificates are good for a month longer than " + c.Limit.UTC().Format(time.DateOnly) + " at most", false
+		return "the certificates expire at most a month after " + c.Limit.UTC().Format(time.DateOnly), false
 	}
 
 	if err := c.Set(at); err != nil {
@@ -133,15 +129,15 @@ func (c *Clock) follow(at time.Time) (why string, rightly bool) {
 	return "", false
 }
 
-// disciplined asks the kernel, which is told by whoever keeps the clock right:
-// systemd-timesyncd and Talos do, in one call with a step; chrony only with rtcsync, and
-// ntpd not with its steps.
+// disciplined reads the kernel's synchronization status, which the time service maintains. systemd-timesyncd and Talos
+// update it in the same call that steps the clock. chrony updates it only with rtcsync, and ntpd does not update it
+// when it steps.
 func disciplined() (bool, error) {
 	var state unix.Timex
 
 	_, err := unix.Adjtimex(&state)
 	if err != nil {
-		return false, fmt.Errorf("ask the kernel whether the clock is kept right: %w", err)
+		return false, fmt.Errorf("read the clock synchronization status: %w", err)
 	}
 
 	return state.Status&unix.STA_UNSYNC == 0, nil

@@ -13,7 +13,7 @@ import (
 	"antler/services/node/clock"
 )
 
-func TestAClockNeverStaysBehind(t *testing.T) {
+func TestAdvanceTo(t *testing.T) {
 	now := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 	month := 30 * 24 * time.Hour
 
@@ -22,15 +22,15 @@ func TestAClockNeverStaysBehind(t *testing.T) {
 		disciplined bool
 		fails       error
 		want        time.Time
-		// says is what the log has about a clock that stays behind.
+		// wantLog is the reason that is logged if the clock is not stepped.
 		says string
 	}{
-		"behind":                    {at: now.Add(month), want: now.Add(month)},
-		"behind by what may be":     {at: now.Add(clock.Tolerance), want: now},
-		"ahead":                     {at: now.Add(-month), want: now},
-		"kept right":                {at: now.Add(month), disciplined: true, want: now, says: "the other one is wrong"},
-		"after the certificate":     {at: now.Add(12 * month), want: now, says: "a month longer than 2026-08-28"},
-		"not allowed to set clocks": {at: now.Add(month), fails: errors.New("EPERM"), want: now, says: "EPERM"},
+		"behind":            {at: now.Add(month), want: now.Add(month)},
+		"within tolerance":  {at: now.Add(clock.Tolerance), want: now},
+		"ahead":             {at: now.Add(-month), want: now},
+		"disciplined":       {at: now.Add(month), disciplined: true, want: now, says: "the other time is wrong"},
+		"beyond the limit":  {at: now.Add(12 * month), want: now, says: "a month after 2026-08-28"},
+		"permission denied": {at: now.Add(month), fails: errors.New("EPERM"), want: now, says: "EPERM"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			is := now
@@ -62,17 +62,17 @@ func TestAClockNeverStaysBehind(t *testing.T) {
 				return
 			}
 
-			require.Len(t, log.All(), 1, "it says so once")
-			require.Contains(t, log.All()[0].ContextMap()["why"], tc.says)
+			require.Len(t, log.All(), 1, "the warning must be logged once")
+			require.Contains(t, log.All()[0].ContextMap()["reason"], tc.says)
 		})
 	}
 }
 
-// The clock that was set back goes on from where it was, unless NTP did it.
-func TestAClockIsNotSetBack(t *testing.T) {
+// A backward step is undone unless NTP made it.
+func TestUndoBackwardStep(t *testing.T) {
 	begun := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 
-	for name, disciplined := range map[string]bool{"by hand": false, "by NTP": true} {
+	for name, disciplined := range map[string]bool{"manual": false, "by NTP": true} {
 		t.Run(name, func(t *testing.T) {
 			var (
 				passed, off time.Duration
@@ -104,7 +104,7 @@ func TestAClockIsNotSetBack(t *testing.T) {
 
 			require.Equal(t, want, sets)
 
-			// From here on either is what the clock has shown.
+			// In both cases, the current time is the new reference.
 			passed += time.Second
 
 			c.Keep()
@@ -113,7 +113,7 @@ func TestAClockIsNotSetBack(t *testing.T) {
 			off += 10 * time.Minute
 
 			c.Keep()
-			require.Equal(t, want, sets, "ahead is where it may be put")
+			require.Equal(t, want, sets, "a forward step must be accepted")
 		})
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// bootMount is where the boot partition is while it is looked at.
+// bootMount is the temporary mount point of the boot partition.
 const bootMount = constants.RunDir + "/boot"
 
-// k3sNote says that the image lacks the k3s that the configuration asks for.
+// k3sNote returns a warning if the configuration enables k3s and the image does not include it.
 func k3sNote(cfg *config.Config) string {
 	missing := K3sMissing(cfg, "/")
 	if missing == "" {
@@ -26,9 +26,11 @@ func k3sNote(cfg *config.Config) string {
 	return "node.k3s: " + missing
 }
 
-// takeOver says on the console what came of it and no more: the node goes on
-// with the configuration that it has, if it has one. By then the partition is unmounted: whoever
-// reads it here and pulls the plug finds it on the card as well.
+// importBootConfig imports antler.yaml and prints the result on the console. It returns an error only if the file was
+// rejected; after any failure, the node continues with its stored configuration, if it has one.
+//
+// The result is printed after the partition is unmounted, so it is already on the boot device if an operator reads the
+// console and cuts the power.
 func takeOver(console io.Writer, device, kept string) error {
 	if kept == "" {
 		kept = config.DefaultPath
@@ -53,7 +55,7 @@ func takeOver(console io.Writer, device, kept string) error {
 	}
 
 	if err != nil {
-		fmt.Fprintln(console, "antlerd: going on with the configuration that is here:", err)
+		fmt.Fprintln(console, "antlerd: continuing with the stored configuration:", err)
 	}
 
 	return result.Refused

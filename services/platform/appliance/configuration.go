@@ -12,8 +12,8 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// Configuration is this node's, where antlerd is to change it. On the appliance the boot
-// partition has a copy, which counts at the next start of the machine.
+// Configuration lets antlerd replace this node's configuration. On the appliance, the boot partition holds a copy,
+// which takes precedence at the next boot.
 type Configuration struct{ Path string }
 
 // Check implements server.Configuration.
@@ -28,7 +28,7 @@ func (o Configuration) Replace(raw []byte) error {
 	})
 }
 
-// Restart implements server.Configuration. systemd starts antlerd again.
+// Restart implements server.Configuration. It terminates antlerd, and systemd restarts it.
 func (Configuration) Restart() error {
 	err := syscall.Kill(os.Getpid(), syscall.SIGTERM)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"antler/services/platform/appliance/journal"
 )
 
-// NewJournal an appliance, whose copy goes to the state partition.
+// NewJournal returns the appliance's journal, which is persisted on the state partition.
 func NewJournal(logger *zap.Logger) *journal.Journal {
 	return &journal.Journal{
 		Dir: filepath.Join(constants.StateDir, "journal"), Cursor: filepath.Join(constants.RunDir, "journal.cursor"),

@@ -16,25 +16,24 @@ import (
 	"antler/api/resources"
 )
 
-// k3sEnvironment tells the unit what k3s is to be; without it there is none.
+// k3sEnvironment passes the k3s role to the systemd unit. Without this file, k3s does not run.
 const k3sEnvironment = "run/antler/k3s.env"
 
-// k3sSettings are the part of k3s's configuration that is ours. What is not in
-// here is the user's, in config.yaml.
+// k3sSettings is the part of the k3s configuration that Antler manages. All other settings belong to the user, in
+// config.yaml.
 type k3sSettings struct {
 	NodeName string `yaml:"node-name"`
-	// NodeIP keeps the floating address, which moves, from being taken for the node's.
+	// NodeIP prevents k3s from choosing the floating address as the node's address.
 	NodeIP string `yaml:"node-ip"`
-	// DataDir is named so that no other file moves the data by chance.
+	// DataDir is explicit so that no other file moves the data by accident.
 	DataDir string `yaml:"data-dir"`
 	Server  string `yaml:"server,omitempty"`
 	Token   string `yaml:"token,omitempty"`
-	// KubeletArgs are added to those of other files: that is what the "+" says.
+	// KubeletArgs are appended to those of other files, as the "+" suffix specifies.
 	KubeletArgs []string `yaml:"kubelet-arg+,omitempty"`
 }
 
-// prepareK3s writes our drop-in, or takes away the one of a configuration that is
-// no longer in force.
+// prepareK3s writes Antler's drop-in, or removes it if k3s is no longer enabled.
 func prepareK3s(cfg *config.Config, root string) error {
 	dropIn := filepath.Join(root, constants.K3sDropIn)
 
@@ -67,9 +66,8 @@ func prepareK3s(cfg *config.Config, root string) error {
 	return write(root, k3sEnvironment, fmt.Sprintf("ANTLER_K3S_ROLE=%s\n", cfg.Node.K3s.Role))
 }
 
-// keepPrivate replaces a file on the state partition that only root may read, so
-// that after a power cut it is there whole. One that is right is left alone: a card
-// has only so many writes.
+// writePrivate atomically replaces a root-only file on the state partition, so that a power cut cannot leave it partly
+// written. An unchanged file is not rewritten, to limit flash wear.
 func keepPrivate(path string, content []byte) error {
 	last, err := os.ReadFile(path)
 	if err == nil && bytes.Equal(last, content) {
@@ -85,7 +83,7 @@ func keepPrivate(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	// After the rename there is nothing left to remove.
+	// This fails harmlessly after a successful rename.
 	defer func() { _ = os.Remove(file.Name()) }()
 
 	_, err = file.Write(content)
@@ -110,8 +108,8 @@ func remove(path string) error {
 	return err
 }
 
-// K3sMissing says why k3s will not run on the node though its configuration asks
-// for it; "" where it will, or nobody asked. Root is "/" but in tests.
+// K3sMissing returns the reason why k3s cannot run although the configuration enables it. It returns "" if k3s is
+// available or not enabled. root is "/" except in tests.
 func K3sMissing(cfg *config.Config, root string) string {
 	if !cfg.Node.K3s.Enabled() {
 		return ""
@@ -119,11 +117,11 @@ func K3sMissing(cfg *config.Config, root string) string {
 
 	_, err := os.Stat(filepath.Join(root, constants.K3sProgram))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "this image was built without k3s, so no pod runs here; all else works"
+		return "this image was built without k3s, so this node runs no pods; other services are not affected"
 	}
 
 	if err != nil {
-		return fmt.Sprintf("k3s can't be used: %v", err)
+		return fmt.Sprintf("k3s is unusable: %v", err)
 	}
 
 	return ""
@@ -131,7 +129,7 @@ func K3sMissing(cfg *config.Config, root string) string {
 
 // InspectK3s describes the k3s installation below root, which is "/" except in tests.
 func InspectK3s(cfg *config.Config, root string) *resources.K3sStatus {
-	// Without a version k3s works as well.
+	// The version file is optional.
 	version, _ := os.ReadFile(filepath.Join(root, constants.K3sVersion))
 
 	return resources.NewK3sStatus(resources.K3sStatusSpec{

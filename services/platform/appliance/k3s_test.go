@@ -22,7 +22,7 @@ func withK3s(k3s config.K3s) *config.Config {
 	}
 }
 
-func TestPrepareWritesOurDropInForK3s(t *testing.T) {
+func TestPrepareWritesK3sDropIn(t *testing.T) {
 	root := t.TempDir()
 	cfg := withK3s(config.K3s{Role: config.K3sAgent, Server: "https://10.5.0.2:6443", Token: "0123: '456'"})
 	cfg.Cluster.Kubernetes.KubeletDir = "/var/lib/pods"
@@ -32,7 +32,7 @@ func TestPrepareWritesOurDropInForK3s(t *testing.T) {
 	require.NoError(t, os.WriteFile(mine, []byte("disable: traefik\n"), 0o600))
 
 	require.NoError(t, appliance.Prepare(cfg, root))
-	require.Equal(t, "disable: traefik\n", read(t, root, "etc/rancher/k3s/config.yaml"), "the user's own")
+	require.Equal(t, "disable: traefik\n", read(t, root, "etc/rancher/k3s/config.yaml"), "the user's file must not change")
 	require.Equal(t, "ANTLER_K3S_ROLE=agent\n", read(t, root, "run/antler/k3s.env"))
 
 	const dropIn = "etc/rancher/k3s/config.yaml.d/10-antler.yaml"
@@ -47,19 +47,19 @@ func TestPrepareWritesOurDropInForK3s(t *testing.T) {
 
 	before, err := os.Stat(filepath.Join(root, dropIn))
 	require.NoError(t, err)
-	require.Equal(t, os.FileMode(0o600), before.Mode(), "it holds the token")
+	require.Equal(t, os.FileMode(0o600), before.Mode(), "the drop-in contains the token")
 
 	require.NoError(t, appliance.Prepare(cfg, root))
 	after, err := os.Stat(filepath.Join(root, dropIn))
 	require.NoError(t, err)
-	require.True(t, os.SameFile(before, after), "what is right is not written again")
+	require.True(t, os.SameFile(before, after), "an unchanged file must not be rewritten")
 
 	entries, err := os.ReadDir(filepath.Dir(filepath.Join(root, dropIn)))
 	require.NoError(t, err)
 	require.Len(t, entries, 1)
 }
 
-func TestPrepareTakesTheDropInAwayWithTheSetting(t *testing.T) {
+func TestPrepareRemovesDropInWhenK3sIsDisabled(t *testing.T) {
 	root := t.TempDir()
 	require.NoError(t, appliance.Prepare(withK3s(config.K3s{Role: config.K3sServer}), root))
 
@@ -75,7 +75,7 @@ func TestPrepareTakesTheDropInAwayWithTheSetting(t *testing.T) {
 
 func TestK3sMissing(t *testing.T) {
 	root := t.TempDir()
-	require.Empty(t, appliance.K3sMissing(withK3s(config.K3s{}), root), "nobody asked")
+	require.Empty(t, appliance.K3sMissing(withK3s(config.K3s{}), root), "k3s is not enabled")
 
 	server := withK3s(config.K3s{Role: config.K3sServer})
 	require.Contains(t, appliance.K3sMissing(server, root), "built without k3s")
@@ -86,7 +86,7 @@ func TestK3sMissing(t *testing.T) {
 	require.Empty(t, appliance.K3sMissing(server, root))
 }
 
-func TestK3sStatusNamesTheVersionOfTheImage(t *testing.T) {
+func TestInspectK3sReportsVersion(t *testing.T) {
 	root := t.TempDir()
 	server := withK3s(config.K3s{Role: config.K3sServer})
 	require.Contains(t, appliance.InspectK3s(server, root).TypedSpec().Error, "built without k3s")

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// refusedFlag is there when this start refused antler.yaml.
+	// rejectedFlag exists if antler.yaml was rejected during this boot.
 	refusedFlag = constants.RunDir + "/refused"
 	lights      = "/sys/class/leds"
-	// ledAnswer is how long antlerd gets to answer.
+	// ledStatusTimeout limits each status request to antlerd.
 	ledAnswer = 2 * time.Second
 )
 
-// condition asks antlerd, unless it is known already why that can't be well.
+// condition returns the condition to show. It queries antlerd unless the configuration was rejected or does not load.
 func condition(ctx context.Context, refused string, load func() (*config.Config, error), client antlerv1.ClusterServiceClient) led.Condition {
 	if _, err := os.Stat(refused); err == nil {
 		return led.Refused

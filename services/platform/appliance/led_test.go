@@ -15,7 +15,7 @@ import (
 	"antler/services/platform/appliance/led"
 )
 
-// answers stands for antlerd.
+// fakeClient returns a fixed status in place of antlerd.
 type answers struct {
 	antlerv1.ClusterServiceClient
 	cluster *antlerv1.ClusterStatus
@@ -26,7 +26,7 @@ func (a answers) GetStatus(context.Context, *antlerv1.GetStatusRequest, ...grpc.
 	return &antlerv1.GetStatusResponse{Cluster: a.cluster}, a.err
 }
 
-func TestConditionForTheLight(t *testing.T) {
+func TestLEDCondition(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "refused")
 	ours := func() (*config.Config, error) { return &config.Config{Node: config.Node{Name: "n1"}}, nil }
 	none := func() (*config.Config, error) { return nil, os.ErrNotExist }
@@ -35,7 +35,7 @@ func TestConditionForTheLight(t *testing.T) {
 		Nodes: []*antlerv1.NodeStatus{{Name: "n1", Alive: true}},
 	}}
 	alone := answers{cluster: &antlerv1.ClusterStatus{}}
-	silent := answers{err: errors.New("nobody listens")}
+	silent := answers{err: errors.New("connection refused")}
 
 	require.Equal(t, led.Healthy, condition(t.Context(), flag, ours, well))
 	require.Equal(t, led.Unhealthy, condition(t.Context(), flag, ours, alone))
@@ -43,5 +43,5 @@ func TestConditionForTheLight(t *testing.T) {
 	require.Equal(t, led.Unhealthy, condition(t.Context(), flag, none, well))
 
 	require.NoError(t, os.WriteFile(flag, nil, 0o644))
-	require.Equal(t, led.Refused, condition(t.Context(), flag, ours, well), "also of a node that goes on with what it had")
+	require.Equal(t, led.Refused, condition(t.Context(), flag, ours, well), "even if the node is healthy with its previous configuration")
 }

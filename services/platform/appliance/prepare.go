@@ -9,9 +9,8 @@ import (
 	"antler/api/config"
 )
 
-// Places that Prepare writes below its root. All of them but k3s's drop-in, which
-// is looked for in one place only, are volatile, so that a changed configuration
-// leaves nothing of the old one behind.
+// Paths that Prepare writes below its root. All are volatile, so a changed configuration leaves nothing stale behind.
+// Only the k3s drop-in is persistent, because k3s reads drop-ins from a single directory.
 const (
 	networkFile      = "run/systemd/network/10-antler.network"
 	resolvFile       = "run/antler/resolv.conf"
@@ -19,9 +18,8 @@ const (
 	hostnameFile     = "proc/sys/kernel/hostname"
 )
 
-// Prepare gives the machine its host name, its network configuration (in
-// systemd-networkd's own form) and, where the configuration asks for it, k3s its
-// settings and role, and the flag that starts a root shell on the console. Root is "/" but in tests.
+// Prepare sets the host name and writes the systemd-networkd configuration. If configured, it also writes the k3s
+// settings and role, and the flag file that starts a root shell on the console. root is "/" except in tests.
 func Prepare(cfg *config.Config, root string) error {
 	err := write(root, hostnameFile, cfg.Node.Name)
 	if err != nil {
@@ -52,14 +50,14 @@ func Prepare(cfg *config.Config, root string) error {
 
 	err = write(root, consoleShellFlag, "")
 	if err != nil {
-		return fmt.Errorf("open console shell: %w", err)
+		return fmt.Errorf("enable console shell: %w", err)
 	}
 
 	return nil
 }
 
-// networkUnit renders the systemd.network(5) file of the cluster's interface,
-// or "" where the configuration leaves the network to the system.
+// networkUnit renders the systemd.network(5) file for the cluster interface. It returns "" if the configuration leaves
+// networking to the operating system.
 func networkUnit(n config.Network) string {
 	if !n.Configured() {
 		return ""
@@ -72,13 +70,13 @@ func networkUnit(n config.Network) string {
 	line(&b, "Name", n.Interface)
 
 	if n.MAC == "" && n.Interface == "" {
-		// The wired port: what is made for pods has a kind (veth, bridge, vxlan).
+		// Match the wired port. Pod interfaces have a kind (veth, bridge, vxlan).
 		b.WriteString("Type=ether\nKind=!*\n")
 	}
 
 	b.WriteString("\n[Network]\n")
-	// The floating address is antlerd's: networkd must neither remove it when
-	// it reconfigures the link nor wait for an autoconfigured one.
+	// antlerd manages the floating address: networkd must neither remove it when it reconfigures the link nor wait for
+	// an autoconfigured address.
 	b.WriteString("KeepConfiguration=yes\nIPv6AcceptRA=no\nLinkLocalAddressing=ipv6\n")
 
 	if n.DHCP {

@@ -12,7 +12,7 @@ import (
 	"antler/services/platform/appliance"
 )
 
-func TestPrepareWritesWhatTheConfigurationSays(t *testing.T) {
+func TestPrepareWritesHostConfiguration(t *testing.T) {
 	root := t.TempDir()
 	cfg := &config.Config{Node: config.Node{
 		Name: "n1",
@@ -45,7 +45,7 @@ Gateway=10.77.0.1
 	require.FileExists(t, filepath.Join(root, "run/antler/console-shell"))
 }
 
-func TestPrepareFindsTheOnePort(t *testing.T) {
+func TestPrepareMatchesWiredPortByDefault(t *testing.T) {
 	root := t.TempDir()
 
 	require.NoError(t, appliance.Prepare(&config.Config{Node: config.Node{Name: "n1", Network: config.Network{DHCP: true}}}, root))
@@ -62,7 +62,7 @@ DHCP=yes
 `, read(t, root, "run/systemd/network/10-antler.network"))
 }
 
-func TestPrepareLeavesNetworkAndConsoleAlone(t *testing.T) {
+func TestPrepareSkipsUnconfiguredNetworkAndConsole(t *testing.T) {
 	root := t.TempDir()
 
 	require.NoError(t, appliance.Prepare(&config.Config{Node: config.Node{Name: "n1"}}, root))

@@ -22,12 +22,13 @@ import (
 	"antler/services/platform/appliance/upgrade"
 )
 
+// NewUpgrader returns the upgrader for this node's boot device.
 func HostUpgrade() *upgrade.Host {
 	return &upgrade.Host{Card: upgrade.NewHostCard(constants.RunDir), Paths: upgrade.HostPaths(constants.RunDir, constants.StateDir)}
 }
 
-// System tells the quorum of a restart as soon as it is sure. antlerd is stopped after
-// k3s, and meanwhile another node that is upgraded must not restart as well.
+// System is an upgrader that announces a reboot to the quorum as soon as the reboot is certain. antlerd stops only
+// after k3s, and in the meantime another node that is being upgraded must not reboot too.
 type System struct {
 	*upgrade.Host
 
@@ -46,7 +47,7 @@ func (s System) Restart() error {
 
 func verdictText(verdict error) string {
 	if verdict == nil {
-		return "healthy, it stays"
+		return "healthy, committing"
 	}
 
 	return verdict.Error()
@@ -55,7 +56,7 @@ func verdictText(verdict error) string {
 func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load func() (*config.Config, error)) error {
 	cfg, err := load()
 	if err != nil {
-		return fmt.Errorf("the new system does not take this node's configuration: %w", err)
+		return fmt.Errorf("the new image rejects this node's configuration: %w", err)
 	}
 
 	conn, err := grpc.NewClient("unix://"+constants.APISocket, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -82,16 +83,16 @@ func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load f
 	return trial.Run(ctx)
 }
 
-// endGuard ends what would reset the machine.
+// stopTrialGuard kills the guard process of image/init, which would otherwise reset the machine.
 func endGuard() error {
 	text, err := os.ReadFile(slots.GuardFile)
 	if err != nil {
-		return fmt.Errorf("end the guard of the trial: %w", err)
+		return fmt.Errorf("stop the trial boot guard: %w", err)
 	}
 
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
-		return fmt.Errorf("end the guard of the trial: %w", err)
+		return fmt.Errorf("stop the trial boot guard: %w", err)
 	}
 
 	return errors.Join(syscall.Kill(pid, syscall.SIGKILL), os.Remove(slots.GuardFile))
@@ -108,16 +109,16 @@ func RunTrial(ctx context.Context, console io.Writer, load func() (*config.Confi
 	}
 
 	if !started.Trial {
-		return errors.New("the system that runs is not on trial")
+		return errors.New("this is not a trial boot")
 	}
 
 	verdict := judge(ctx, host.Paths, started.TrialTime, load)
 
 	if stopped := ctx.Err(); stopped != nil {
-		return fmt.Errorf("nothing was decided on slot %s, and the old system comes back: %w", started.Slot, stopped)
+		return fmt.Errorf("the trial boot of slot %s was interrupted, so the node will roll back: %w", started.Slot, stopped)
 	}
 
-	fmt.Fprintf(console, "antlerd: the system in slot %s: %s\n", started.Slot, verdictText(verdict))
+	fmt.Fprintf(console, "antlerd: trial boot of slot %s: %s\n", started.Slot, verdictText(verdict))
 
 	return host.Settle(verdict, endGuard)
 }

@@ -12,27 +12,26 @@ import (
 	"antler/api/config"
 )
 
-// Check compares the configuration with what Talos knows of the node, before
-// anything of the node is touched.
+// Preflight compares the configuration with Talos's view of the node, before anything on the node is changed.
 type Check struct {
 	Machine Machine
-	// Path is where the devices that are Talos's are written for antlerd.
+	// Path is the file to which the devices reserved by Talos are written for antlerd.
 	Path   string
 	Logger *zap.Logger
-	// Patience is how long a node that just boots may take to get its name and its
-	// addresses, Interval is between two looks. Each look ends after LookTime.
+	// Timeout is how long a booting node may take to get its host name and addresses. Interval is the time between
+	// queries, and QueryTimeout limits each query.
 	Patience, Interval, LookTime time.Duration
 }
 
-// Times of a check. A serving node has its name and addresses, and waits for none.
+// Timing of the preflight check. An active node already has its host name and addresses, so it never waits.
 const (
 	Patience     = 10 * time.Second
 	LookInterval = time.Second
 	LookTime     = 3 * time.Second
 )
 
-// Run returns what differs, as config.Problems, if it still does after Patience. What
-// Talos doesn't say keeps no node from starting.
+// Run returns the mismatches that remain after Timeout, as config.Problems. Information that Talos does not provide
+// never prevents a node from starting.
 func (c Check) Run(ctx context.Context, cfg *config.Config) error {
 	patience, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
@@ -43,7 +42,7 @@ func (c Check) Run(ctx context.Context, cfg *config.Config) error {
 	for {
 		facts, err := c.look(ctx)
 		if err != nil {
-			c.Logger.Warn("the node's name, addresses and disks are not compared with the configuration", zap.Error(err))
+			c.Logger.Warn("cannot compare the node's host name, addresses and disks with the configuration", zap.Error(err))
 
 			return nil
 		}
@@ -63,7 +62,7 @@ func (c Check) Run(ctx context.Context, cfg *config.Config) error {
 			return err
 		}
 
-		c.Logger.Warn("the node has no name or no address yet, and is started as the configuration says")
+		c.Logger.Warn("the node has no host name or no address yet; starting with the configuration as it is")
 
 		return c.leave(facts)
 	}
@@ -79,21 +78,21 @@ func (c Check) look(ctx context.Context) (Facts, error) {
 func (c Check) leave(facts Facts) error {
 	err := facts.Taken.write(c.Path)
 	if err != nil {
-		c.Logger.Warn("a device of Talos's is refused only by what is on it", zap.Error(err))
+		c.Logger.Warn("cannot record the devices reserved by Talos; they will be rejected only by their content", zap.Error(err))
 	}
 
 	return nil
 }
 
-const otherNode = "apply NODE.talos-service.yaml of the node that this is"
+const otherNode = "apply the NODE.talos-service.yaml that was generated for this node"
 
-// Differ says where the configuration is that of another node.
+// Compare returns config.Problems if the configuration belongs to another node.
 func (f Facts) Differ(cfg *config.Config) error {
 	var problems config.Problems
 
 	if f.Hostname != "" && !f.named(cfg.Node.Name) {
 		problems = append(problems, config.Problem{
-			Path: "node.name", Reason: fmt.Sprintf("%s is not the host name that Talos has, %s", cfg.Node.Name, f.Hostname),
+			Path: "node.name", Reason: fmt.Sprintf("%s does not match the Talos host name %s", cfg.Node.Name, f.Hostname),
 			Hint: otherNode + ", or correct hostname in its machine configuration",
 		})
 	}
@@ -102,7 +101,7 @@ func (f Facts) Differ(cfg *config.Config) error {
 	if own >= 0 && len(f.Addresses) > 0 && !slices.Contains(f.Addresses, cfg.Cluster.Nodes[own].Address) {
 		problems = append(problems, config.Problem{
 			Path:   fmt.Sprintf("cluster.nodes[%d].address", own),
-			Reason: fmt.Sprintf("%s is not among the addresses that Talos has, %v", cfg.Cluster.Nodes[own].Address, f.Addresses),
+			Reason: fmt.Sprintf("%s is not among the node's addresses in Talos, %v", cfg.Cluster.Nodes[own].Address, f.Addresses),
 			Hint:   otherNode + ", or correct the network in its machine configuration",
 		})
 	}
@@ -114,7 +113,7 @@ func (f Facts) Differ(cfg *config.Config) error {
 	return problems
 }
 
-// named reports whether the node has the name, with its domain or without.
+// hasName reports whether name is the node's host name, with or without the domain.
 func (f Facts) named(name string) bool {
 	return strings.EqualFold(name, f.Hostname) || strings.EqualFold(name, f.Hostname+"."+f.Domainname)
 }

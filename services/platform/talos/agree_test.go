@@ -29,7 +29,7 @@ func nodeConfig(name string) *config.Config {
 	}
 }
 
-// check has patience enough for two looks.
+// newPreflight returns a check whose timeout allows two queries.
 func check(t *testing.T, machine talos.Machine) (talos.Check, *observer.ObservedLogs) {
 	t.Helper()
 
@@ -41,20 +41,20 @@ func check(t *testing.T, machine talos.Machine) (talos.Check, *observer.Observed
 	}, logs
 }
 
-func TestAnotherNodesConfigurationIsRefused(t *testing.T) {
+func TestPreflightRejectsAnotherNodesConfiguration(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, domain, address, node string
 		says                        []string
 	}{
-		"its own":                  {"n2", "", "192.168.1.12/24", "n2", nil},
-		"its own, with a domain":   {"n2", "example.org", "192.168.1.12/24", "n2", nil},
-		"its own, in upper case":   {"N2", "", "192.168.1.12/24", "n2", nil},
-		"another name":             {"n1", "", "192.168.1.12/24", "n2", []string{"node.name: n2 is not the host name that Talos has, n1"}},
-		"a name that begins alike": {"n22", "", "192.168.1.12/24", "n2", []string{"node.name: n2 is not the host name that Talos has, n22"}},
+		"match":               {"n2", "", "192.168.1.12/24", "n2", nil},
+		"match with a domain": {"n2", "example.org", "192.168.1.12/24", "n2", nil},
+		"match in upper case": {"N2", "", "192.168.1.12/24", "n2", nil},
+		"another name":        {"n1", "", "192.168.1.12/24", "n2", []string{"node.name: n2 does not match the Talos host name n1"}},
+		"common prefix":       {"n22", "", "192.168.1.12/24", "n2", []string{"node.name: n2 does not match the Talos host name n22"}},
 		"another address": {"n2", "", "192.168.1.99/24", "n2", []string{
-			"cluster.nodes[1].address: 192.168.1.12 is not among the addresses that Talos has, [10.0.0.1 192.168.1.99]",
+			"cluster.nodes[1].address: 192.168.1.12 is not among the node's addresses in Talos, [10.0.0.1 192.168.1.99]",
 		}},
-		"both": {"n1", "", "192.168.1.11/24", "n2", []string{"node.name: n2 is not", "cluster.nodes[1].address: 192.168.1.12 is not"}},
+		"both": {"n1", "", "192.168.1.11/24", "n2", []string{"node.name: n2 does not match", "cluster.nodes[1].address: 192.168.1.12 is not"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			machine, resources := machined(t)
@@ -83,7 +83,7 @@ func TestAnotherNodesConfigurationIsRefused(t *testing.T) {
 	}
 }
 
-func TestANodeIsGivenTimeToGetItsName(t *testing.T) {
+func TestPreflightWaitsForHostname(t *testing.T) {
 	name := hostname("talos-abc-def", "")
 
 	var (
@@ -92,7 +92,7 @@ func TestANodeIsGivenTimeToGetItsName(t *testing.T) {
 	)
 
 	machine, resources = machined(t, func(ctx context.Context, access state.Access) error {
-		// That is read last, so this is after the first look at the name.
+		// The system disk is read last, so the first query has already read the host name.
 		if access.ResourceType == block.SystemDiskType && name.TypedSpec().Hostname != "n1" {
 			name.TypedSpec().Hostname = "n1"
 
@@ -112,27 +112,27 @@ func TestANodeIsGivenTimeToGetItsName(t *testing.T) {
 	require.Equal(t, talos.Taken{"/dev/vda": "is Talos's system disk"}, taken)
 }
 
-func TestWhatTalosDoesNotSayKeepsNoNodeFromStarting(t *testing.T) {
+func TestPreflightToleratesMissingFacts(t *testing.T) {
 	machine, resources := machined(t)
 	create(t, resources, systemDisk("/dev/vda"))
 
 	unnamed, logs := check(t, machine)
 	require.NoError(t, unnamed.Run(t.Context(), nodeConfig("n1")))
-	require.Equal(t, 1, logs.FilterMessageSnippet("no name or no address yet").Len())
-	require.FileExists(t, unnamed.Path, "what is known of its disks counts")
+	require.Equal(t, 1, logs.FilterMessageSnippet("no host name or no address yet").Len())
+	require.FileExists(t, unnamed.Path, "the known devices must still be recorded")
 
 	gone, logs := check(t, talos.Machine{Socket: filepath.Join(t.TempDir(), "gone.sock")})
 	gone.Patience = time.Minute
 	require.NoError(t, gone.Run(t.Context(), nodeConfig("n1")))
-	require.Equal(t, 1, logs.FilterMessageSnippet("are not compared with the configuration").Len())
+	require.Equal(t, 1, logs.FilterMessageSnippet("cannot compare the node's host name").Len())
 
 	taken, err := talos.ReadTaken(gone.Path)
 	require.NoError(t, err)
 	require.Empty(t, taken)
 }
 
-// TestAMachinedThatHangs takes calls and answers none.
-func TestAMachinedThatHangs(t *testing.T) {
+// The socket accepts connections and never answers.
+func TestPreflightToleratesUnresponsiveMachined(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "machine.sock")
 	listener, err := net.Listen("unix", socket)
 	require.NoError(t, err)
@@ -145,13 +145,13 @@ func TestAMachinedThatHangs(t *testing.T) {
 	require.Equal(t, 1, logs.Len())
 }
 
-// TestTheLookLeavesTimeForTheWatchdog: a serving node to which antlerd doesn't come
-// back in time is reset, also where machined hangs.
-func TestTheLookLeavesTimeForTheWatchdog(t *testing.T) {
+// An active node is reset if antlerd does not restart in time, so a hanging machined must not delay the restart too
+// long.
+func TestQueryTimeoutFitsWatchdogTimeout(t *testing.T) {
 	require.Less(t, 3*talos.LookTime, timing.Default().WatchdogTimeout)
 }
 
-func TestADamagedListOfDevicesIsSaid(t *testing.T) {
+func TestReadReservedDevicesReportsCorruptFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "devices.yaml")
 	require.NoError(t, os.WriteFile(path, []byte("- half"), 0o600))
 

@@ -19,34 +19,34 @@ import (
 )
 
 const (
-	// namespace in containerd, apart from that of what antlerd supervises.
+	// namespace is the containerd namespace of antlerd itself, separate from that of the containers it supervises.
 	namespace = containers.Namespace + "-daemon"
-	// name of the log.
+	// name is the name of the log.
 	name    = "antlerd"
 	runtime = "io.containerd.runc.v2"
 )
 
-// ids of antlerd's container: the next is made beside the one that runs, which takes
-// seconds that the node would otherwise be without antlerd.
+// containerIDs are the two IDs that antlerd's container alternates between. The next container is created while the
+// previous one still runs, because creation takes seconds during which the node would otherwise have no antlerd.
 var ids = []string{name, name + ".b"}
 
-// startTime is what containerd gets to start antlerd: it takes seconds under
-// emulation, and longer while the node boots.
+// startTimeout limits how long containerd may take to start antlerd. That takes seconds under emulation, and longer
+// while the node boots.
 const startTime = time.Minute
 
-// Containerd is the real Node.
+// Containerd implements Launcher with the node's containerd.
 type Containerd struct {
 	Socket string
-	// Args is antlerd's command line, Config the file that it is to read.
+	// Args is antlerd's command line. Config is the path of the configuration file to pass to it.
 	Args   []string
 	Config string
-	// Kubelet is kubelet's directory, "" where no pod can have volumes.
+	// Kubelet is the kubelet's directory, or "" if Kubernetes volumes are disabled.
 	Kubelet string
-	// Out gets what antlerd logs.
+	// Out receives antlerd's log.
 	Out io.Writer
 }
 
-// daemon is the real Daemon.
+// daemon implements Daemon with a containerd task.
 type daemon struct {
 	client    *containerd.Client
 	container containerd.Container
@@ -55,7 +55,7 @@ type daemon struct {
 	endLog    func()
 }
 
-// Start implements Node.
+// Start implements Launcher.
 func (c *Containerd) Start(ctx context.Context) (Daemon, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
@@ -79,7 +79,7 @@ func (c *Containerd) Start(ctx context.Context) (Daemon, error) {
 }
 
 func (c *Containerd) start(ctx context.Context, client *containerd.Client) (*daemon, error) {
-	// An earlier antlerd is still to say how it ended.
+	// Follow the log first, to include the last lines of the previous antlerd.
 	d, life, err := c.follow(ctx, client)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (c *Containerd) start(ctx context.Context, client *containerd.Client) (*dae
 	return d, nil
 }
 
-// Running implements Node.
+// Running implements Launcher.
 func (c *Containerd) Running(ctx context.Context) (Daemon, error) {
 	client, err := containers.Connect(c.Socket, namespace)
 	if err != nil {
@@ -120,7 +120,7 @@ func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daem
 
 	task, err := running.Task(ctx, nil)
 	if err != nil {
-		return nil, fmt.Errorf("find the antlerd that runs: %w", err)
+		return nil, fmt.Errorf("find the running antlerd: %w", err)
 	}
 
 	d, life, err := c.follow(ctx, client)
@@ -135,8 +135,8 @@ func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daem
 	return d, nil
 }
 
-// follow returns a daemon that passes on what antlerd logs from now on, and the context
-// for which it does.
+// follow returns a daemon that forwards antlerd's log from now on, and a context that is canceled when the forwarding
+// stops.
 func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*daemon, context.Context, error) {
 	follow, err := containers.FollowLog(Places().LogDir(), name, func(line string) error {
 		_, err := fmt.Fprintln(c.Out, line)
@@ -147,7 +147,7 @@ func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*da
 		return nil, nil, err
 	}
 
-	// It lives longer than the call.
+	// The forwarding outlives this call.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	followed := make(chan struct{})
 
@@ -160,7 +160,7 @@ func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*da
 	return &daemon{client: client, exited: make(chan int, 1), endLog: func() { end(); <-followed }}, life, nil
 }
 
-// run antlerd, in place of an earlier one.
+// run starts antlerd, replacing the previous one.
 func (d *daemon) run(ctx context.Context, c *Containerd) error {
 	earlier, err := clearEnded(ctx, d.client)
 	if err != nil {
@@ -188,15 +188,15 @@ func (d *daemon) run(ctx context.Context, c *Containerd) error {
 	}
 
 	if earlier != nil {
-		// Where that fails the next start does it.
+		// If this fails, the next start removes the container.
 		_ = remove(ctx, d.client, earlier)
 	}
 
 	return nil
 }
 
-// prepare makes what the container is given. The configuration is copied because
-// the node has it where the service can't name it, for the service alone.
+// prepare creates the directories and the configuration file that the container mounts. The configuration is copied
+// because Talos mounts it only for the service, which does not know its path on the host.
 func (c *Containerd) prepare() error {
 	content, err := os.ReadFile(c.Config)
 	if err != nil {
@@ -208,7 +208,7 @@ func (c *Containerd) prepare() error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("make antlerd's directories: %w", err)
+		return fmt.Errorf("create antlerd's directories: %w", err)
 	}
 
 	err = os.WriteFile(ConfigPath+".new", content, 0o600)
@@ -217,7 +217,7 @@ func (c *Containerd) prepare() error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("hand the configuration on: %w", err)
+		return fmt.Errorf("copy the configuration for antlerd: %w", err)
 	}
 
 	return nil
@@ -236,7 +236,7 @@ func (d *daemon) Signal(ctx context.Context, signal syscall.Signal) error {
 	return err
 }
 
-// Leave implements Daemon. What was logged last is passed on before.
+// Detach implements Daemon. It forwards the remaining log lines first.
 func (d *daemon) Leave() error {
 	d.endLog()
 

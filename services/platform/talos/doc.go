@@ -1,19 +1,16 @@
 // Package talos runs antlerd on a Talos node.
 //
-// Talos gives an extension's service a PID namespace of its own and ends it with
-// SIGKILL, 10 s after SIGTERM. antlerd can't live in there: it holds the first
-// process of each container by a pidfd, to be sure that it can kill it, and doesn't
-// see them from another PID namespace. So what Talos runs is a Service that does no
-// more than start antlerd itself as a container of the node's containerd, with the
-// node's PID namespace, and pass on what it logs. Told to stop it leaves antlerd
-// running, unless the whole node goes down.
+// Talos runs an extension service in its own PID namespace and sends it SIGKILL 10 s after SIGTERM. antlerd cannot run
+// there: it holds a pidfd for the first process of each container, to be sure that it can kill it, and those processes
+// are not visible from another PID namespace. Talos therefore runs a Service that only starts antlerd as a container
+// of the node's containerd, in the host PID namespace, and forwards its log. When the Service is stopped, it leaves
+// antlerd running unless the host is shutting down.
 //
-// The container has the root of the extension, in which Talos has mounted a
-// writable layer for as long as the service runs. It is in a containerd namespace
-// of its own: what antlerd doesn't find wanted in its own, it removes.
+// The container uses the extension's root file system, on which Talos mounts a writable layer while the service runs.
+// It has its own containerd namespace, because antlerd removes unknown containers from the namespace that it manages.
 //
-// There is one antlerd at any time: a Service that was stopped or killed leaves its
-// antlerd, and the next one ends it before it starts another. What antlerd supervises
-// goes on meanwhile, as on any node. Beside a configuration that is refused the earlier
-// antlerd goes on as well, and the Service stays to tell it when the node goes down.
+// At most one antlerd runs at a time. A Service that is stopped or killed leaves its antlerd running, and the next
+// Service stops that antlerd before it starts another. The supervised processes keep running meanwhile, as on any
+// node. If the configuration is rejected, the previous antlerd also keeps running, and the Service stays up to notify
+// it of a host shutdown.
 package talos

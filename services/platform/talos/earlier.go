@@ -12,11 +12,11 @@ import (
 	"antler/services/containers"
 )
 
-// endTime is what an earlier antlerd gets to end by itself.
+// signalTimeout is how long the previous antlerd has to exit after each signal.
 const endTime = 5 * time.Second
 
-// replace ends the earlier antlerd and starts the next. Told to stop in between it goes
-// on all the same: the node would be left without either.
+// replace stops the previous antlerd and starts the next one. Once it has begun, it ignores the cancellation of ctx,
+// which would leave the node with neither.
 func replace(ctx context.Context, end, start func(context.Context) error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -27,7 +27,7 @@ func replace(ctx context.Context, end, start func(context.Context) error) error 
 
 	err := end(ctx)
 	if err != nil {
-		return fmt.Errorf("end the antlerd that runs: %w", err)
+		return fmt.Errorf("stop the running antlerd: %w", err)
 	}
 
 	err = start(ctx)
@@ -38,8 +38,8 @@ func replace(ctx context.Context, end, start func(context.Context) error) error 
 	return nil
 }
 
-// clearEnded removes what earlier runs of the service left that doesn't run, and
-// returns the antlerd that does, nil for none.
+// removeExited removes the containers left by earlier runs of the service that are not running. It returns the running
+// antlerd's container, or nil.
 func clearEnded(ctx context.Context, client *containerd.Client) (running containerd.Container, err error) {
 	for _, id := range ids {
 		container, err := client.LoadContainer(ctx, id)
@@ -48,12 +48,12 @@ func clearEnded(ctx context.Context, client *containerd.Client) (running contain
 		}
 
 		if err != nil {
-			return nil, fmt.Errorf("look for an earlier antlerd: %w", err)
+			return nil, fmt.Errorf("load the previous antlerd's container: %w", err)
 		}
 
 		alive, err := runs(ctx, container)
 		if err != nil {
-			return nil, fmt.Errorf("ask whether an earlier antlerd runs: %w", err)
+			return nil, fmt.Errorf("check whether the previous antlerd is running: %w", err)
 		}
 
 		if alive {
@@ -64,15 +64,15 @@ func clearEnded(ctx context.Context, client *containerd.Client) (running contain
 
 		err = remove(ctx, client, container)
 		if err != nil {
-			return nil, fmt.Errorf("remove an earlier antlerd that has ended: %w", err)
+			return nil, fmt.Errorf("remove the exited antlerd's container: %w", err)
 		}
 	}
 
 	return running, nil
 }
 
-// runs reports whether the container's process was started and has not ended. Where
-// containerd doesn't say that, nothing is taken for ended.
+// isRunning reports whether the container's process has started and has not exited. If containerd cannot report the
+// status, it returns an error rather than assume an exit.
 func runs(ctx context.Context, container containerd.Container) (bool, error) {
 	task, err := container.Task(ctx, nil)
 	if errdefs.IsNotFound(err) {
@@ -95,8 +95,8 @@ func runs(ctx context.Context, container containerd.Container) (bool, error) {
 	return status.Status != containerd.Created && status.Status != containerd.Stopped, nil
 }
 
-// end the antlerd, if there is one. It asks the quorum to wait for its next run when it
-// is told to stop.
+// terminate stops the antlerd in container, which may be nil. On SIGTERM, antlerd asks the quorum to wait for its
+// restart.
 func end(ctx context.Context, container containerd.Container) error {
 	if container == nil {
 		return nil
@@ -129,7 +129,7 @@ func end(ctx context.Context, container containerd.Container) error {
 		}
 	}
 
-	return fmt.Errorf("it has not ended %s after SIGKILL: it hangs in the kernel, only a reset of the node ends it", endTime)
+	return fmt.Errorf("still running %s after SIGKILL: the process is stuck in the kernel; reset the node", endTime)
 }
 
 func remove(ctx context.Context, client *containerd.Client, container containerd.Container) error {

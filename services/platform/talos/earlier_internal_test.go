@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestANodeIsNotLeftBetweenTwoAntlerds(t *testing.T) {
+func TestReplaceCompletesOnceStarted(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	started := false
 
 	require.NoError(t, replace(ctx, func(context.Context) error {
-		stop() // Talos tells the service to end in the middle of it
+		stop() // Talos stops the service during the replacement
 
 		return nil
 	}, func(ctx context.Context) error {
@@ -24,14 +24,14 @@ func TestANodeIsNotLeftBetweenTwoAntlerds(t *testing.T) {
 	require.True(t, started)
 
 	require.ErrorIs(t, replace(ctx, func(context.Context) error {
-		t.Error("the one that runs was ended for a service that ends as well")
+		t.Error("antlerd was stopped although the service was already stopping")
 
 		return nil
 	}, nil), context.Canceled)
 }
 
-func TestAnAntlerdThatDoesNotEndHasNoSuccessor(t *testing.T) {
-	hangs := errors.New("it hangs in the kernel")
+func TestReplaceDoesNotStartIfStopFails(t *testing.T) {
+	hangs := errors.New("stuck in the kernel")
 
 	require.ErrorIs(t, replace(t.Context(), func(context.Context) error { return hangs }, nil), hangs)
 }

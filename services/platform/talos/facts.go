@@ -9,17 +9,16 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 )
 
-// Facts are what Talos knows of the node. What it doesn't know yet is empty.
+// Facts is Talos's view of the node. Fields that Talos does not know yet are empty.
 type Facts struct {
 	Hostname, Domainname string
-	// Addresses that the node has had since it booted: one whose cable is pulled is
-	// still the node's.
+	// Addresses are all addresses that the node has had since boot, including those of links that are now down.
 	Addresses []netip.Addr
-	// Taken are the devices of Talos's own.
+	// Reserved are the devices that Talos uses itself.
 	Taken Taken
 }
 
-// Facts reads them. A part that Talos doesn't know yet is no error.
+// Facts queries machined. A resource that does not exist yet is not an error.
 func (m Machine) Facts(ctx context.Context) (Facts, error) {
 	machined, err := m.connect()
 	if err != nil {
@@ -32,7 +31,7 @@ func (m Machine) Facts(ctx context.Context) (Facts, error) {
 	for _, read := range []func(context.Context, reader) error{facts.readName, facts.readAddresses, facts.readDevices} {
 		err = read(ctx, machined)
 		if err != nil && !state.IsNotFoundError(err) {
-			return Facts{}, fmt.Errorf("ask machined about the node: %w", err)
+			return Facts{}, fmt.Errorf("query machined for node information: %w", err)
 		}
 	}
 
@@ -70,8 +69,8 @@ func (f *Facts) readAddresses(ctx context.Context, machined reader) error {
 	return err
 }
 
-// readDevices finds out which devices are Talos's: its system disk, the partitions
-// with its labels wherever they are, and its volumes.
+// readDevices finds the devices reserved by Talos: its system disk, partitions with its labels on any disk, and its
+// volumes.
 func (f *Facts) readDevices(ctx context.Context, machined reader) error {
 	f.Taken = Taken{}
 
@@ -97,7 +96,7 @@ func (f *Facts) readDevices(ctx context.Context, machined reader) error {
 	return err
 }
 
-// labels of the partitions that Talos makes for itself.
+// partitionLabels are the labels of the partitions that Talos creates for itself.
 var labels = map[string]bool{
 	"EFI": true, "BIOS": true, "BOOT": true, "META": true, "STATE": true, "EPHEMERAL": true, "IMAGECACHE": true,
 }
@@ -116,8 +115,8 @@ func (f *Facts) readPartitions(ctx context.Context, machined reader) error {
 	})
 }
 
-// rawVolume begins the id of a volume that Talos makes and leaves to others: that is
-// how a part of its disk is given to Antler.
+// rawVolumePrefix starts the ID of a volume that Talos creates but does not use. Such a volume is how Antler gets a
+// part of the system disk.
 const rawVolume = "r-"
 
 func (f *Facts) readVolumes(ctx context.Context, machined reader) error {
@@ -127,7 +126,7 @@ func (f *Facts) readVolumes(ctx context.Context, machined reader) error {
 	}
 
 	return each(ctx, machined, "VolumeStatuses.block.talos.dev", func(id string, v volume) {
-		// Others are directories, and what is in memory.
+		// Other locations are directories or in-memory file systems.
 		if strings.HasPrefix(v.Location, "/dev/") && !strings.HasPrefix(id, rawVolume) {
 			f.Taken.add(v.Location, v.Disk, "Talos's volume "+id)
 		}

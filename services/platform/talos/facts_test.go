@@ -62,11 +62,11 @@ func systemDisk(device string) *block.SystemDisk {
 	return out
 }
 
-func TestTheNodesNameAndAddressesAreRead(t *testing.T) {
+func TestFactsReadsHostnameAndAddresses(t *testing.T) {
 	machine, resources := machined(t)
 
 	facts, err := machine.Facts(t.Context())
-	require.NoError(t, err, "a node that just boots has none of it")
+	require.NoError(t, err, "a booting node has none of these resources yet")
 	require.Equal(t, talos.Facts{Taken: talos.Taken{}}, facts)
 
 	create(t, resources, hostname("n1", "example.org"), addresses("192.168.1.11/24", "fd00::11/64"))
@@ -78,7 +78,7 @@ func TestTheNodesNameAndAddressesAreRead(t *testing.T) {
 	require.Equal(t, []netip.Addr{netip.MustParseAddr("192.168.1.11"), netip.MustParseAddr("fd00::11")}, facts.Addresses)
 }
 
-func TestTalossDevicesAreRead(t *testing.T) {
+func TestFactsReadsReservedDevices(t *testing.T) {
 	machine, resources := machined(t)
 	create(t, resources,
 		systemDisk("/dev/vda"),
@@ -111,8 +111,8 @@ func TestTalossDevicesAreRead(t *testing.T) {
 	}, facts.Taken)
 }
 
-// TestEveryPartitionOfTalosIsKnown holds the labels against Talos's own list.
-func TestEveryPartitionOfTalosIsKnown(t *testing.T) {
+// Checks partitionLabels against Talos's own constants.
+func TestFactsRecognizesAllTalosPartitions(t *testing.T) {
 	machine, resources := machined(t)
 
 	for _, label := range []string{
@@ -127,7 +127,7 @@ func TestEveryPartitionOfTalosIsKnown(t *testing.T) {
 	require.Len(t, facts.Taken, 7)
 }
 
-func TestADeviceIsFoundByItsLinks(t *testing.T) {
+func TestLookupResolvesSymlinks(t *testing.T) {
 	dir := t.TempDir()
 	disk, link := filepath.Join(dir, "vda"), filepath.Join(dir, "by-id")
 

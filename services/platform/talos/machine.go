@@ -16,21 +16,19 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// MachineSocket is where machined lets an extension's service read the node's
-// resources. It answers the service alone, by its process or its mount namespace:
-// antlerd, in a container of its own, is refused.
+// MachineSocket is where machined serves the node's resources to extension services. machined identifies the service
+// by its process or mount namespace, so it rejects antlerd, which runs in a separate container.
 const MachineSocket = "/system/run/machined/machine.sock"
 
-// machined takes the caller's word for its role, as far as the service may have it.
-// Who names none may do nothing.
+// machined accepts the role that the caller claims, up to what the service is allowed. A caller that claims no role
+// has no access.
 const (
 	roleKey = "talos-role"
 	role    = "os:reader"
 )
 
-// Machine asks machined about the node. Only what is Talos's contract is named here;
-// its types come with all that they depend on, and are what the tests hold this
-// against.
+// Machine is a client for machined. It uses only the names in Talos's API contract, because Talos's Go types would
+// pull in all their dependencies. The tests check it against those types.
 type Machine struct {
 	Socket string
 }
@@ -50,8 +48,7 @@ func (m Machine) connect() (reader, error) {
 	return reader{conn, client.NewAdapter(v1alpha1.NewStateClient(conn))}, nil
 }
 
-// get decodes a resource into spec. The error is that of state.IsNotFoundError if
-// there is none.
+// get decodes a resource into spec. If the resource does not exist, the error satisfies state.IsNotFoundError.
 func (r reader) get(ctx context.Context, namespace, kind, id string, spec any) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, roleKey, role)
 
@@ -89,11 +86,11 @@ func each[T any](ctx context.Context, r reader, kind string, use func(id string,
 	return nil
 }
 
-// decode takes a resource in the form in which Talos shows it to people.
+// decode decodes the YAML form of a resource's spec, which is the form that Talos shows to users.
 func decode(from resource.Resource, into any) error {
 	sent, ours := from.(*protobuf.Resource)
 	if !ours {
-		return fmt.Errorf("%s is a %T, which can't be read", from.Metadata(), from)
+		return fmt.Errorf("read %s: unexpected type %T", from.Metadata(), from)
 	}
 
 	message, err := sent.Marshal()
@@ -109,7 +106,7 @@ func decode(from resource.Resource, into any) error {
 	return nil
 }
 
-// machineStatus is the type of the resource called machineID that has the node's stage.
+// The type and ID of the resource that holds the node's stage.
 const (
 	machineStatus = "MachineStatuses.runtime.talos.dev"
 	machineID     = "machine"
@@ -119,11 +116,11 @@ type machineStage struct {
 	Stage string `yaml:"stage"`
 }
 
-// leaving are the stages (MachineStatus.stage) in which the node goes down.
+// shutdownStages are the values of MachineStatus.stage in which the host is shutting down.
 var leaving = map[string]bool{"rebooting": true, "shutting down": true, "resetting": true, "upgrading": true}
 
-// GoesDown reports whether the node is being shut down, rebooted or upgraded, and
-// not only this service stopped.
+// HostShuttingDown reports whether the host is shutting down, rebooting, resetting or upgrading, as opposed to only
+// this service being stopped.
 func (m Machine) GoesDown(ctx context.Context) (bool, error) {
 	machined, err := m.connect()
 	if err != nil {
@@ -135,11 +132,11 @@ func (m Machine) GoesDown(ctx context.Context) (bool, error) {
 
 	err = machined.get(ctx, runtimeNamespace, machineStatus, machineID, &status)
 	if err == nil && status.Stage == "" {
-		err = errors.New("its answer has none")
+		err = errors.New("the response contains no stage")
 	}
 
 	if err != nil {
-		return false, fmt.Errorf("ask machined for the node's stage: %w", err)
+		return false, fmt.Errorf("query machined for the node's stage: %w", err)
 	}
 
 	return leaving[status.Stage], nil

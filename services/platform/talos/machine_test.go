@@ -27,9 +27,8 @@ import (
 	"antler/services/platform/talos"
 )
 
-// machined serves resources over a socket as Talos does, and answers only who says
-// that it may read (internal/app/machined/pkg/system/services/machined.go there).
-// Each rule is asked before a resource is read.
+// machined serves resources on a socket as Talos does, and answers only callers that claim the reader role
+// (internal/app/machined/pkg/system/services/machined.go in Talos). Each rule runs before a resource is read.
 func machined(t *testing.T, rules ...state.FilteringRule) (talos.Machine, state.State) {
 	t.Helper()
 
@@ -77,11 +76,11 @@ func mayRead(ctx context.Context) error {
 	return nil
 }
 
-func TestTheNodesStageIsAskedFor(t *testing.T) {
+func TestHostShuttingDownByStage(t *testing.T) {
 	machine, resources := machined(t)
 
 	_, err := machine.GoesDown(t.Context())
-	require.ErrorContains(t, err, "ask machined for the node's stage")
+	require.ErrorContains(t, err, "query machined for the node's stage")
 
 	status := runtime.NewMachineStatus()
 	require.NoError(t, resources.Create(t.Context(), status))
@@ -100,8 +99,8 @@ func TestTheNodesStageIsAskedFor(t *testing.T) {
 	}
 }
 
-// Machined is asked nothing more when the service is told to stop.
-func TestTheNodesEndIsHeardOf(t *testing.T) {
+// Once the watch has seen the shutdown, the result does not depend on a query to machined.
+func TestStageWatcherSeesShutdown(t *testing.T) {
 	asked := atomic.Bool{}
 	machine, resources := machined(t, func(_ context.Context, access state.Access) error {
 		if access.Verb == state.Get {
@@ -127,7 +126,7 @@ func TestTheNodesEndIsHeardOf(t *testing.T) {
 	}()
 
 	_, err := stage.GoesDown(t.Context())
-	require.ErrorContains(t, err, "too busy", "a running node's service asks")
+	require.ErrorContains(t, err, "too busy", "before the shutdown, the watcher must query machined")
 	require.True(t, asked.Load())
 
 	status.TypedSpec().Stage = runtime.MachineStageShuttingDown

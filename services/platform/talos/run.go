@@ -17,7 +17,7 @@ import (
 	"antler/services/host/shutdown"
 )
 
-// talosCheck is done here, since machined answers this process and not antlerd's.
+// newPreflight returns the preflight check. The service runs it because machined does not answer antlerd.
 func talosCheck(logger *zap.Logger) Check {
 	return Check{
 		Machine: Machine{Socket: MachineSocket}, Path: TakenPath, Logger: logger,
@@ -33,7 +33,7 @@ func talosService(load func() (*config.Config, error), stage *Stage, logger *zap
 
 	judge := func(ctx context.Context) error {
 		cfg, err := load()
-		// Where the last run of the service had a document, the place for it is still there.
+		// If the previous run of the service had a configuration document, an empty file remains.
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, config.ErrEmpty) {
 			return ErrUnconfigured
 		}
@@ -57,8 +57,8 @@ func talosService(load func() (*config.Config, error), stage *Stage, logger *zap
 	}
 }
 
-// runningConfig is what the antlerd on this node was started with: what the service is given
-// may have been refused.
+// runningConfig returns the configuration with which the running antlerd was started. The service's own configuration
+// may have been rejected.
 func runningConfig() (*config.Config, error) {
 	raw, err := os.ReadFile(ConfigPath)
 	if err != nil {
@@ -68,10 +68,9 @@ func runningConfig() (*config.Config, error) {
 	return config.Load(raw)
 }
 
-// yieldEarly has the peer serve when Talos begins to drain the node, while pods still use
-// their volumes: what is left for the 10 s that Talos gives is to end. It is a switchover like
-// any other, so a node that is drained and then stays can serve again. Once the service is told
-// to stop, antlerd hands over in any case.
+// switchoverOnDrain switches over to the peer when Talos starts to drain the node, while pods are still using their
+// volumes. Talos's 10 s stop timeout is then needed only for exiting. This is an ordinary switchover, so a node that
+// is drained but stays up can become active again. When the service is stopped, antlerd hands over in any case.
 func yieldEarly(ctx context.Context, leaving <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, target string) error) error {
 	select {
 	case <-ctx.Done():
@@ -81,7 +80,7 @@ func yieldEarly(ctx context.Context, leaving <-chan struct{}, running func() (*c
 
 	cfg, err := running()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // no antlerd was started here
+		return nil // antlerd has not been started on this node
 	}
 
 	if err != nil {
@@ -90,13 +89,13 @@ func yieldEarly(ctx context.Context, leaving <-chan struct{}, running func() (*c
 
 	peer, there := cfg.Peer()
 	if !there || !cfg.Self().Has(config.RoleMetadata) {
-		return nil // it never serves
+		return nil // no peer to switch over to
 	}
 
 	return switchover(ctx, peer.Name)
 }
 
-// switchover asks antlerd for it. Where the target serves already nothing happens.
+// switchover requests a switchover from antlerd. It is a no-op if the target is already active.
 func switchover(ctx context.Context, target string) error {
 	conn, err := grpc.NewClient("unix://"+constants.APISocket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -116,9 +115,8 @@ func switchover(ctx context.Context, target string) error {
 	return err
 }
 
-// tellOfTheEnd tells antlerd if the whole machine goes down, so that it hands over
-// what it serves, and reports whether it did. Where that isn't known what serves goes
-// on.
+// announceShutdown notifies antlerd if the host is shutting down, so that antlerd hands over the active role. It
+// reports whether it did so. If the stage is unknown, the node keeps serving.
 func tellOfTheEnd(ctx context.Context, stage *Stage, logger *zap.Logger) bool {
 	goesDown, err := stage.GoesDown(ctx)
 	if err == nil && goesDown {
@@ -126,7 +124,7 @@ func tellOfTheEnd(ctx context.Context, stage *Stage, logger *zap.Logger) bool {
 	}
 
 	if err != nil {
-		logger.Warn("whether the node goes down is not known, or antlerd can't be told", zap.Error(err))
+		logger.Warn("cannot determine whether the host is shutting down, or cannot notify antlerd", zap.Error(err))
 	}
 
 	return err == nil && goesDown

@@ -15,7 +15,7 @@ import (
 	"antler/api/config"
 )
 
-func TestANodeThatIsDrainedHasItsPeerServe(t *testing.T) {
+func TestSwitchoverOnDrain(t *testing.T) {
 	damaged := errors.New("the file is empty")
 	replicas := []config.Member{
 		{Name: "n1", Roles: []config.Role{config.RoleMetadata}}, {Name: "n2", Roles: []config.Role{config.RoleMetadata}},
@@ -30,13 +30,13 @@ func TestANodeThatIsDrainedHasItsPeerServe(t *testing.T) {
 		stays   bool
 		asked   []string
 	}{
-		"a replica":                  {node: "n1", members: replicas, asked: []string{"n2"}},
-		"the other one":              {node: "n2", members: replicas, asked: []string{"n1"}},
-		"the witness":                {node: "n3", members: replicas},
-		"the only node":              {node: "n1", members: replicas[:1]},
-		"a node that stays":          {node: "n1", members: replicas, stays: true},
-		"a node without antlerd":     {node: "n1", members: replicas, read: fs.ErrNotExist},
-		"a configuration that broke": {node: "n1", members: replicas, read: damaged, fails: damaged},
+		"first replica":         {node: "n1", members: replicas, asked: []string{"n2"}},
+		"second replica":        {node: "n2", members: replicas, asked: []string{"n1"}},
+		"witness":               {node: "n3", members: replicas},
+		"single node":           {node: "n1", members: replicas[:1]},
+		"no shutdown":           {node: "n1", members: replicas, stays: true},
+		"antlerd never started": {node: "n1", members: replicas, read: fs.ErrNotExist},
+		"corrupt configuration": {node: "n1", members: replicas, read: damaged, fails: damaged},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -66,12 +66,12 @@ func TestANodeThatIsDrainedHasItsPeerServe(t *testing.T) {
 	}
 }
 
-func TestATalosNodeWithoutADocumentIsToldWhatIsMissing(t *testing.T) {
+func TestValidateReportsMissingConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	load := func() (*config.Config, error) { return config.LoadFile(path, time.Now()) }
 	service := talosService(load, NewStage(Machine{}), zap.NewNop())
 	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured)
 
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
-	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured, "it had a document before")
+	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured, "a removed document leaves an empty file")
 }

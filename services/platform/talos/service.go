@@ -10,62 +10,60 @@ import (
 	"go.uber.org/zap"
 )
 
-// Node starts antlerd on the node.
+// Launcher starts antlerd on the node.
 type Node interface {
-	// Start starts antlerd, and ends one that is there before.
+	// Start starts antlerd, after stopping the previous one.
 	Start(ctx context.Context) (Daemon, error)
-	// Running returns the antlerd that is there, nil for none.
+	// Running returns the running antlerd, or nil.
 	Running(ctx context.Context) (Daemon, error)
 }
 
-// Daemon is an antlerd that runs, or ran.
+// Daemon is a running or exited antlerd.
 type Daemon interface {
-	// Exited gets the exit code once.
+	// Exited receives the exit code once.
 	Exited() <-chan int
-	// Signal the process; one that is gone is no error.
+	// Signal signals the process. It is not an error if the process has exited.
 	Signal(ctx context.Context, signal syscall.Signal) error
-	// Remove what is left of it, and follow it no longer.
+	// Remove deletes the container and stops following it.
 	Remove(ctx context.Context) error
-	// Leave it as it is, and follow it no longer.
+	// Detach stops following antlerd and leaves it running.
 	Leave() error
 }
 
-// ErrUnconfigured is what is wrong with a node that has no configuration at all.
+// ErrUnconfigured means that the node has no configuration.
 var ErrUnconfigured = errors.New("this node has no ExtensionServiceConfig called antler: patch its machine configuration with the " +
-	"NODE.talos-service.yaml that `antlerctl gen config --talos` made for it; if antlerd doesn't take it, `talosctl service ext-antler restart`")
+	"NODE.talos-service.yaml that `antlerctl gen config --talos` generated for it; if antlerd does not pick it up, run `talosctl service ext-antler restart`")
 
-// Service is what Talos runs.
+// Service is the extension service that Talos runs.
 type Service struct {
 	Node   Node
 	Logger *zap.Logger
-	// Judge returns what is wrong with the node's configuration.
+	// Validate checks the node's configuration.
 	Judge func(ctx context.Context) error
-	// GoesDown is asked when the service is told to stop: whether the whole node
-	// goes down, and antlerd knows. If not, antlerd runs on.
+	// HostShuttingDown is called when the service is stopped. It reports whether the host is shutting down and antlerd
+	// has been notified. If not, antlerd keeps running.
 	GoesDown func(ctx context.Context) bool
-	// AskTime is for GoesDown. StopTime, of which AskTime is part, is what antlerd
-	// gets on a node that goes down to hand over what it serves and to end;
-	// RemoveTime is for what is left of it then.
+	// StageTimeout limits HostShuttingDown. StopTimeout, which includes StageTimeout, is how long antlerd has to hand
+	// over and exit during a host shutdown. RemoveTimeout limits the removal of its container afterwards.
 	AskTime, StopTime, RemoveTime time.Duration
-	// RetryInterval is the pause between attempts to start antlerd while the
-	// node's containerd isn't there.
+	// RetryInterval is the time between attempts to start antlerd while containerd is unavailable.
 	RetryInterval time.Duration
-	// JudgeInterval is how often a configuration is judged anew that was refused, while an
-	// antlerd from before goes on. SecondThoughts is the pause before the service ends where
-	// there is none: Talos starts it again, and the outcome is the same until somebody mends it.
+	// ValidateInterval is how often a rejected configuration is validated again while the previous antlerd keeps
+	// running. If there is no previous antlerd, the service exits after ConfigErrorExitDelay: Talos restarts it, and
+	// the result is the same until the operator fixes the configuration.
 	JudgeInterval, SecondThoughts time.Duration
 }
 
-// Intervals of a service. What it does when it is told to stop has times of its own.
+// Intervals of the service in production. The shutdown timeouts are in timeouts.go.
 const (
 	RetryInterval = time.Second
 	JudgeInterval = time.Minute
 )
 
-// Run starts antlerd, in place of one that is there before, and returns when it has
-// ended, or when ctx has. The error says that it ended without being told to.
+// Run starts antlerd, replacing any previous one, and returns when antlerd exits or ctx is done. It returns an error
+// if antlerd exits unexpectedly.
 func (s *Service) Run(ctx context.Context) error {
-	// Talos counts from when it told the service to stop, whatever is under way then.
+	// Talos's stop timeout starts when it signals the service, whatever the service is doing then.
 	stopping, cancel := outliving(ctx, s.StopTime)
 	defer cancel()
 
@@ -90,7 +88,7 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// outliving returns a context that ends d after ctx has.
+// withGracePeriod returns a context that is canceled d after ctx is done.
 func outliving(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
@@ -111,23 +109,23 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// refuse a configuration, which touches nothing of the node. An antlerd that is there goes
-// on with the one it has, and the service stays with it, since nobody else would tell it when
-// the node goes down. It returns true once the configuration is right.
+// handleInvalidConfig reports a rejected configuration without changing the node. A running antlerd keeps its current
+// configuration, and the service stays up because nothing else would notify that antlerd of a host shutdown. It
+// returns true once the configuration is valid.
 func (s *Service) refuse(ctx, stopping context.Context, refused error) (mended bool, err error) {
 	s.tell(refused)
 
 	daemon, err := s.Node.Running(ctx)
 	if err != nil {
-		s.Logger.Warn("whether antlerd runs is not known", zap.Error(err))
+		s.Logger.Warn("cannot determine whether antlerd is running", zap.Error(err))
 	}
 
 	if daemon != nil {
 		return s.standBy(ctx, stopping, daemon, refused)
 	}
 
-	// Talos starts a service with its first document if it has ended in order, and leaves
-	// one alone that it starts again and again: that would never see the document.
+	// When the first configuration document arrives, Talos starts a service that has exited cleanly. It does not touch
+	// a service in a restart loop, which would therefore never see the document.
 	if errors.Is(refused, ErrUnconfigured) {
 		return false, nil
 	}
@@ -141,7 +139,7 @@ func (s *Service) refuse(ctx, stopping context.Context, refused error) (mended b
 	return false, refused
 }
 
-// standBy an antlerd from before while the configuration is refused.
+// awaitValidConfig follows the previous antlerd while the configuration is rejected.
 func (s *Service) standBy(ctx, stopping context.Context, daemon Daemon, refused error) (mended bool, err error) {
 	ticker := time.NewTicker(s.JudgeInterval)
 	defer ticker.Stop()
@@ -169,18 +167,18 @@ func (s *Service) standBy(ctx, stopping context.Context, daemon Daemon, refused 
 	}
 }
 
-// tell what is wrong, each thing on a line of its own.
+// logRejection logs the configuration errors, one per line.
 func (s *Service) tell(refused error) {
-	s.Logger.Warn(fmt.Sprintf("this node stays as it is until that is mended: %v", refused))
+	s.Logger.Warn(fmt.Sprintf("the configuration is rejected; this node is left unchanged until it is fixed: %v", refused))
 }
 
 func (s *Service) ended(daemon Daemon, code int) error {
 	s.remove(daemon)
 
-	return fmt.Errorf("antlerd ended with code %d, and is started again", code)
+	return fmt.Errorf("antlerd exited with code %d and will be restarted", code)
 }
 
-// start tries until it succeeds: containerd may be starting, or be restarted.
+// start retries until antlerd starts, because containerd may be starting or restarting.
 func (s *Service) start(ctx context.Context) (Daemon, error) {
 	ticker := time.NewTicker(s.RetryInterval)
 	defer ticker.Stop()
@@ -192,21 +190,20 @@ func (s *Service) start(ctx context.Context) (Daemon, error) {
 		}
 
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("told to stop before antlerd was started: %w", err)
+			return nil, fmt.Errorf("the service was stopped before antlerd started: %w", err)
 		}
 
-		s.Logger.Warn("antlerd can't be started yet", zap.Error(err))
+		s.Logger.Warn("cannot start antlerd yet; retrying", zap.Error(err))
 
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("told to stop before antlerd was started: %w", err)
+			return nil, fmt.Errorf("the service was stopped before antlerd started: %w", err)
 		case <-ticker.C:
 		}
 	}
 }
 
-// stopEarlier is stop where this run of the service has started no antlerd: one from before
-// may be there.
+// stopPrevious applies stop to an antlerd left by an earlier run of the service, if this run has started none.
 func (s *Service) stopEarlier(ctx context.Context) error {
 	daemon, err := s.Node.Running(ctx)
 	if err != nil || daemon == nil {
@@ -216,22 +213,22 @@ func (s *Service) stopEarlier(ctx context.Context) error {
 	return s.stop(ctx, daemon)
 }
 
-// stop ends antlerd, before ctx does, where the whole node goes down. Elsewhere Talos starts
-// the service again in a moment, with another configuration or because somebody asked for it:
-// then antlerd is replaced, and the node is not without it for as long as Talos takes.
+// stop terminates antlerd if the host is shutting down, and waits until it exits or ctx is done. Otherwise Talos is
+// about to restart the service, for a new configuration or at the operator's request. antlerd then keeps running until
+// it is replaced, so the node is not without it during the restart.
 func (s *Service) stop(ctx context.Context, daemon Daemon) error {
 	asking, answered := context.WithTimeout(ctx, s.AskTime)
 	defer answered()
 
 	if !s.GoesDown(asking) {
-		s.Logger.Info("antlerd runs on, until this service starts again and replaces it")
+		s.Logger.Info("leaving antlerd running until this service restarts and replaces it")
 
 		return daemon.Leave()
 	}
 
 	err := daemon.Signal(ctx, syscall.SIGTERM)
 	if err != nil {
-		s.Logger.Warn("tell antlerd that the node goes down", zap.Error(err))
+		s.Logger.Warn("failed to signal antlerd for the host shutdown", zap.Error(err))
 	}
 
 	select {
@@ -240,9 +237,9 @@ func (s *Service) stop(ctx context.Context, daemon Daemon) error {
 
 		return nil
 	case <-ctx.Done():
-		// Killed it would leave a master and its mounts for which nobody cares.
-		return errors.Join(fmt.Errorf("antlerd has not ended after %s, and goes on with it: "+
-			"the node can't unmount everything until it has", s.StopTime), daemon.Leave())
+		// Killing antlerd would leave mfsmaster and its mounts unsupervised.
+		return errors.Join(fmt.Errorf("antlerd has not exited after %s and is still shutting down: "+
+			"the node cannot unmount all file systems until it exits", s.StopTime), daemon.Leave())
 	}
 }
 
@@ -252,6 +249,6 @@ func (s *Service) remove(daemon Daemon) {
 
 	err := daemon.Remove(ctx)
 	if err != nil {
-		s.Logger.Warn("remove antlerd's container: the next start will", zap.Error(err))
+		s.Logger.Warn("failed to remove antlerd's container; the next start will retry", zap.Error(err))
 	}
 }

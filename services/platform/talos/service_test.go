@@ -15,11 +15,11 @@ import (
 	"antler/services/timing"
 )
 
-// fake is a Node whose antlerd ends upon the signals in obeys.
+// fake is a Launcher whose antlerd exits on the signals in exitsOn.
 type fake struct {
 	fails int
 	obeys []syscall.Signal
-	// before: an antlerd from before is there.
+	// hasPrevious is true if an antlerd from an earlier run is running.
 	before bool
 
 	mu      sync.Mutex
@@ -101,16 +101,16 @@ func service(node talos.Node) *talos.Service {
 	}
 }
 
-func TestAnAntlerdThatEndsEndsTheService(t *testing.T) {
+func TestServiceExitsWhenAntlerdExits(t *testing.T) {
 	node := newFake()
 	node.exited <- 78
 
-	require.ErrorContains(t, service(node).Run(t.Context()), "antlerd ended with code 78")
+	require.ErrorContains(t, service(node).Run(t.Context()), "antlerd exited with code 78")
 	require.Equal(t, 1, node.removed)
 	require.Empty(t, node.got)
 }
 
-func TestItIsStartedOnceContainerdIsThere(t *testing.T) {
+func TestServiceRetriesUntilContainerdIsUp(t *testing.T) {
 	node := newFake()
 	node.fails = 3
 	node.exited <- 0
@@ -119,7 +119,7 @@ func TestItIsStartedOnceContainerdIsThere(t *testing.T) {
 	require.Equal(t, 4, node.starts)
 }
 
-// stopped runs the service until it is told to stop, and returns how it ended.
+// runAndStop runs the service, stops it once antlerd has started, and returns the result.
 func stopped(t *testing.T, s *talos.Service, node *fake) error {
 	t.Helper()
 
@@ -133,7 +133,7 @@ func stopped(t *testing.T, s *talos.Service, node *fake) error {
 	return s.Run(ctx)
 }
 
-func TestOnANodeThatGoesDownAntlerdIsToldAndEnds(t *testing.T) {
+func TestHostShutdownTerminatesAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	s := service(node)
 	s.StopTime = time.Hour
@@ -143,17 +143,17 @@ func TestOnANodeThatGoesDownAntlerdIsToldAndEnds(t *testing.T) {
 	require.Equal(t, 1, node.removed)
 }
 
-// What it serves is in order only once it has handed that over.
-func TestAnAntlerdThatStillHandsOverIsNotKilled(t *testing.T) {
+// antlerd must finish its handover to leave the node in a clean state.
+func TestStopTimeoutDoesNotKillAntlerd(t *testing.T) {
 	node := newFake()
 
-	require.ErrorContains(t, stopped(t, service(node), node), "antlerd has not ended after 1ms, and goes on with it")
+	require.ErrorContains(t, stopped(t, service(node), node), "antlerd has not exited after 1ms and is still shutting down")
 	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
 	require.Zero(t, node.removed)
 	require.Equal(t, 1, node.left)
 }
 
-func TestOnANodeThatStaysAntlerdRunsOn(t *testing.T) {
+func TestServiceRestartLeavesAntlerdRunning(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	s := service(node)
 	s.AskTime, s.StopTime = time.Hour, time.Hour
@@ -165,18 +165,18 @@ func TestOnANodeThatStaysAntlerdRunsOn(t *testing.T) {
 	require.Equal(t, 1, node.left)
 }
 
-func TestToldToStopWhileContainerdIsNotThere(t *testing.T) {
+func TestStopWhileContainerdIsDown(t *testing.T) {
 	node := newFake()
 	node.fails = 1 << 30
 
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 
-	require.ErrorContains(t, service(node).Run(ctx), "told to stop before antlerd was started")
+	require.ErrorContains(t, service(node).Run(ctx), "the service was stopped before antlerd started")
 }
 
-// refused runs a service whose configuration is wrong until it is told to stop, which is once
-// it has been judged twice, and returns how it ended.
+// runWithInvalidConfig runs a service with an invalid configuration, stops it at the second validation, and returns
+// the result.
 func refused(t *testing.T, s *talos.Service) error {
 	t.Helper()
 
@@ -195,7 +195,7 @@ func refused(t *testing.T, s *talos.Service) error {
 	return s.Run(ctx)
 }
 
-func TestAnAntlerdThatRunsBesideARefusedConfigurationIsToldOfTheNodesEnd(t *testing.T) {
+func TestInvalidConfigHostShutdownTerminatesPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	node.before = true
 	s := service(node)
@@ -206,7 +206,7 @@ func TestAnAntlerdThatRunsBesideARefusedConfigurationIsToldOfTheNodesEnd(t *test
 	require.Zero(t, node.starts)
 }
 
-func TestAnAntlerdThatRunsBesideARefusedConfigurationIsLeftWhereTheNodeStays(t *testing.T) {
+func TestInvalidConfigServiceRestartKeepsPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	node.before = true
 	s := service(node)
@@ -217,7 +217,7 @@ func TestAnAntlerdThatRunsBesideARefusedConfigurationIsLeftWhereTheNodeStays(t *
 	require.Equal(t, 1, node.left)
 }
 
-func TestAConfigurationThatIsRefusedAndThenRightIsTaken(t *testing.T) {
+func TestCorrectedConfigStartsAntlerd(t *testing.T) {
 	node := newFake()
 	node.before = true
 	s := service(node)
@@ -229,17 +229,17 @@ func TestAConfigurationThatIsRefusedAndThenRightIsTaken(t *testing.T) {
 			return errors.New("node.name: n1 is not the host name")
 		}
 
-		node.exited <- 1 // the next one, so that the service ends
+		node.exited <- 1 // the new antlerd exits, so that Run returns
 
 		return nil
 	}
 
-	require.ErrorContains(t, s.Run(t.Context()), "antlerd ended with code 1")
+	require.ErrorContains(t, s.Run(t.Context()), "antlerd exited with code 1")
 	require.Equal(t, 1, node.starts)
-	require.Equal(t, 1, node.left, "the one from before is followed no longer")
+	require.Equal(t, 1, node.left, "the service must detach from the previous antlerd")
 }
 
-func TestWithoutAnAntlerdARefusedConfigurationEndsTheService(t *testing.T) {
+func TestInvalidConfigWithoutAntlerdFailsService(t *testing.T) {
 	node := newFake()
 	s := service(node)
 	wrong := errors.New("node.name: n1 is not the host name")
@@ -249,7 +249,7 @@ func TestWithoutAnAntlerdARefusedConfigurationEndsTheService(t *testing.T) {
 	require.Zero(t, node.starts)
 }
 
-func TestANodeWithoutAConfigurationIsOneForWhichTalosWaits(t *testing.T) {
+func TestUnconfiguredServiceExitsCleanly(t *testing.T) {
 	node := newFake()
 	s := service(node)
 	s.SecondThoughts = time.Hour
@@ -259,8 +259,8 @@ func TestANodeWithoutAConfigurationIsOneForWhichTalosWaits(t *testing.T) {
 	require.Zero(t, node.starts)
 }
 
-// The next antlerd could not be started any more, or containerd wasn't there.
-func TestToldToStopBeforeTheNextAntlerdWasStarted(t *testing.T) {
+// The service is stopped too early to start the new antlerd, or containerd is unavailable.
+func TestStopBeforeStartTerminatesPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	node.fails, node.before = 1<<30, true
 	s := service(node)
@@ -269,25 +269,25 @@ func TestToldToStopBeforeTheNextAntlerdWasStarted(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 
-	require.ErrorContains(t, s.Run(ctx), "told to stop before antlerd was started")
+	require.ErrorContains(t, s.Run(ctx), "the service was stopped before antlerd started")
 	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
 }
 
-// TestTheTimesFitIntoWhatTalosGives: SIGKILL comes to the service 10 s after SIGTERM.
-func TestTheTimesFitIntoWhatTalosGives(t *testing.T) {
+// Talos sends the service SIGKILL 10 s after SIGTERM.
+func TestShutdownTimeoutsFitTalosStopTimeout(t *testing.T) {
 	require.Equal(t, 9*time.Second, talos.StopTime+talos.RemoveTime)
 	require.Less(t, talos.AskTime, talos.StopTime)
 
 	timing := timing.Default()
-	require.Less(t, talos.SaveTime+timing.DrainTime+timing.ApplyTimeout, talos.HandOverTime, "the quorum's answer is waited for")
+	require.Less(t, talos.SaveTime+timing.DrainTime+timing.ApplyTimeout, talos.HandOverTime, "the handover must have time for the quorum's reply")
 	require.Less(t, talos.ContainerTime, talos.ContainersTime)
 }
 
-func TestAntlerdIsGivenTheNode(t *testing.T) {
+func TestSpecSharesHostNamespacesAndMounts(t *testing.T) {
 	spec := talos.Spec("antlerd", []string{"/usr/bin/antlerd"}, "/var/lib/kubelet")
 
-	require.Len(t, spec.Linux.Namespaces, 1, "its own mounts, and else the node's")
-	require.NotContains(t, spec.Process.Capabilities.Bounding, "CAP_SYS_MODULE", "Talos gives it to nobody")
+	require.Len(t, spec.Linux.Namespaces, 1, "only the mount namespace may be separate")
+	require.NotContains(t, spec.Process.Capabilities.Bounding, "CAP_SYS_MODULE", "Talos grants this capability to no process")
 	require.Contains(t, spec.Process.Capabilities.Bounding, "CAP_SYS_ADMIN")
 
 	shared := map[string]bool{}
@@ -297,7 +297,7 @@ func TestAntlerdIsGivenTheNode(t *testing.T) {
 		}
 	}
 
-	require.True(t, shared["/var/lib/antler"], "a mount has to reach the node, and pods")
+	require.True(t, shared["/var/lib/antler"], "mounts must propagate to the host and to pods")
 	require.True(t, shared["/var/lib/kubelet"])
 	require.Equal(t, "/usr/local/lib/containers/antler/usr/lib/antler/rootfs", talos.Places().RootFS)
 }

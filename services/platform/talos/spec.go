@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// Root of the extension on the node: Talos has it there by the service's name.
+	// Root is the extension's root file system on the host. Talos names it after the service.
 	Root = "/usr/local/lib/containers/antler"
-	// Helper is DRBD's handler as the node's kernel finds it: the immutable root is
-	// where the kernel looks for what it executes, and it is not mounted noexec.
+	// Helper is the host path of DRBD's fence-peer handler. The kernel resolves usermode helpers in the immutable root
+	// file system, which is not mounted noexec.
 	Helper = Root + "/usr/bin/antler-fence"
-	// configDir is where antlerd's container finds its configuration.
+	// configDir is the host directory that antlerd's container mounts for its configuration.
 	configDir = constants.RunDir + "/etc"
-	// ConfigPath is where the node has it: what antlerd was started with last.
+	// ConfigPath is the host path of the configuration with which antlerd was last started.
 	ConfigPath = configDir + "/config.yaml"
 )
 
-// Places of a Talos node.
+// Paths returns the container paths on a Talos node.
 func Places() containers.Places {
 	places := containers.DefaultPlaces(constants.RunDir)
 	places.RootFS, places.Usr = Root+places.RootFS, Root+places.Usr
@@ -28,27 +28,25 @@ func Places() containers.Places {
 	return places
 }
 
-// dropped are the capabilities that Talos gives to nobody: with them runc would
-// refuse to start anything.
+// droppedCapabilities are the capabilities that Talos grants to no process. runc refuses to start a container that
+// requests them.
 var dropped = map[string]bool{"CAP_SYS_BOOT": true, "CAP_SYS_MODULE": true}
 
-// oomScore keeps antlerd alive longer than what it supervises, as on the appliance.
+// oomScore makes the OOM killer choose the supervised processes before antlerd, as on the appliance.
 const oomScore = -900
 
-// openFiles is antlerd's limit.
+// openFiles is antlerd's RLIMIT_NOFILE.
 const openFiles = 1 << 20
 
-// priority of antlerd, as a nice value: it keeps a lease that is counted in tenths
-// of seconds. cpuWeight is that of its control group beside those of all others,
-// which have about 100: a nice value counts within one group only.
+// priority is antlerd's nice value: lease renewal has deadlines of tenths of a second. A nice value applies only
+// within a cgroup, so cpuWeight raises antlerd's cgroup above the others, which have about 100.
 const (
 	priority  = -20
 	cpuWeight = "200"
 )
 
-// Spec is the container of antlerd with that id. It sees the node's processes,
-// network, devices and mounts, and what it mounts below the state directory reaches
-// the node.
+// Spec returns the OCI spec of antlerd's container with the given ID. The container shares the host's processes,
+// network, devices and mounts, and its mounts below the state directory propagate to the host.
 func Spec(id string, args []string, kubelet string) *specs.Spec {
 	var capabilities []string
 
@@ -77,7 +75,7 @@ func Spec(id string, args []string, kubelet string) *specs.Spec {
 		Mounts: mounts(kubelet),
 		Linux: &specs.Linux{
 			CgroupsPath: "/" + id,
-			// Of its own it has the mounts alone, and what it mounts is shared.
+			// Only the mount namespace is separate, and its mounts are shared.
 			Namespaces:        []specs.LinuxNamespace{{Type: specs.MountNamespace}},
 			RootfsPropagation: "rshared",
 			Resources: &specs.LinuxResources{
@@ -108,7 +106,7 @@ func mounts(kubelet string) []specs.Mount {
 		bind(constants.RunDir, "rshared", "rw"),
 		bind(constants.StateDir, "rshared", "rw"),
 		from(configDir, "/etc/antler", "ro"),
-		// drbdmeta and drbdsetup lock and remember there.
+		// drbdmeta and drbdsetup keep their locks and state there.
 		from(constants.RunDir+"/drbd-lock", "/var/lock", "rw"),
 		from(constants.RunDir+"/drbd-run", "/var/run/drbd", "rw"),
 		bind("/usr/lib/modules", "ro"),

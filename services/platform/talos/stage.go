@@ -11,23 +11,22 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Stage hears from machined when the node begins to go down. Who asks only when the
-// service is told to stop gets the answer late: everything on the node ends in that
-// moment, and Talos waits for 10 s.
+// StageWatcher watches machined for the start of a host shutdown. A query made only when the service is stopped is
+// answered late, because everything on the node is stopping at that moment, and Talos waits only 10 s.
 type Stage struct {
 	machine Machine
 	leaving chan struct{}
 }
 
-// NewStage returns one that has heard nothing yet.
+// NewStageWatcher returns a watcher that has not seen a shutdown. Call Run to start it.
 func NewStage(machine Machine) *Stage {
 	return &Stage{machine: machine, leaving: make(chan struct{})}
 }
 
-// stageRetry is the pause after machined has ended a watch, or refused it.
+// stageRetryInterval is the delay before retrying a watch that machined has closed or rejected.
 const stageRetry = 5 * time.Second
 
-// Follow machined's word until ctx ends, or the node goes down. It is called once.
+// Run watches the stage until ctx is done or the host starts to shut down. It must be called only once.
 func (s *Stage) Follow(ctx context.Context, logger *zap.Logger) {
 	for told := ""; ctx.Err() == nil; {
 		err := s.watch(ctx)
@@ -37,7 +36,7 @@ func (s *Stage) Follow(ctx context.Context, logger *zap.Logger) {
 
 		if told != err.Error() {
 			told = err.Error()
-			logger.Info("machined doesn't tell when the node goes down: it is asked then", zap.Error(err))
+			logger.Info("cannot watch machined for a host shutdown; the stage will be queried when the service stops", zap.Error(err))
 		}
 
 		select {
@@ -47,7 +46,7 @@ func (s *Stage) Follow(ctx context.Context, logger *zap.Logger) {
 	}
 }
 
-// watch returns without an error once the node goes down.
+// watch returns nil once the host starts to shut down.
 func (s *Stage) watch(ctx context.Context) error {
 	machined, err := s.machine.connect()
 	if err != nil {
@@ -101,11 +100,11 @@ func stageOf(event state.Event) (goesDown bool, err error) {
 	return leaving[status.Stage], err
 }
 
-// Leaving is closed once machined has said that the node goes down: that is when it begins to
-// drain it, and before the service is told to stop.
+// ShutdownStarted returns a channel that is closed when machined reports a host shutdown. That happens when Talos
+// starts to drain the node, before it stops the service.
 func (s *Stage) Leaving() <-chan struct{} { return s.leaving }
 
-// GoesDown is Machine's, known at once where machined has said so already.
+// HostShuttingDown is like Machine.HostShuttingDown, but returns immediately if the watch has seen the shutdown.
 func (s *Stage) GoesDown(ctx context.Context) (bool, error) {
 	select {
 	case <-s.leaving:

@@ -2,18 +2,18 @@ package talos
 
 import "time"
 
-// Talos sends a service SIGKILL 10 s after SIGTERM, and has no setting for that. This is what is
-// done meanwhile on a node that goes down, one after the other, and for how long at most:
+// Talos sends a service SIGKILL 10 s after SIGTERM, and this is not configurable. During a host shutdown, the
+// following steps run in sequence within that time:
 //
-//	TellTime        0.5 s   tell antlerd, once machined has said that the node goes down
-//	HandOverTime    5 s     hand over what the node serves, of which SaveTime to save the metadata
-//	EndTime         0.75 s  end what runs in antlerd itself
-//	ContainersTime  2.25 s  end all containers, of which each has ContainerTime before it is killed
-//	RemoveTime      0.5 s   remove antlerd's own container
-//	                9 s
+//	NotifyTimeout      0.5 s   notify antlerd, once machined has reported the shutdown
+//	HandoverTimeout    5 s     hand over the active role, including SaveTimeout to save the metadata
+//	ExitTimeout        0.75 s  stop antlerd's own goroutines
+//	ContainersTimeout  2.25 s  stop all containers; each is killed after ContainerTimeout
+//	RemoveTimeout      0.5 s   remove antlerd's own container
+//	total              9 s
 //
-// What isn't done by then is left undone. That costs the next holder time, as after a power cut,
-// and nothing that was acknowledged.
+// Work that does not finish in time is abandoned. As after a power cut, that delays the next holder but loses no
+// acknowledged write.
 const (
 	TellTime       = 500 * time.Millisecond
 	HandOverTime   = 5 * time.Second
@@ -23,10 +23,10 @@ const (
 	ContainerTime  = 1500 * time.Millisecond
 	RemoveTime     = 500 * time.Millisecond
 
-	// StopTime is the service's, until antlerd has ended.
+	// StopTimeout is how long the service waits for antlerd to exit.
 	StopTime = TellTime + HandOverTime + EndTime + ContainersTime
-	// AskTime is for a machined that has not said it before. It answers late then, since
-	// everything on the node ends: antlerd goes on after the service has ended, and that is
-	// better than not to hand over.
+	// StageTimeout limits the query to machined if the watch has not reported the shutdown. machined answers late
+	// then, because everything on the node is stopping. antlerd may have to continue after the service has exited,
+	// which is better than not handing over.
 	AskTime = 8 * time.Second
 )

@@ -12,14 +12,14 @@ import (
 	"antler/api/constants"
 )
 
-// TakenPath is where the service leaves for antlerd which devices are Talos's:
-// machined tells the service only.
+// ReservedDevicesPath is the file in which the service passes Talos's devices to antlerd, because machined answers
+// only the service.
 const TakenPath = constants.RunDir + "/talos-devices.yaml"
 
-// Taken are devices that are Talos's: their paths in /dev, and what they are to it.
+// ReservedDevices maps the /dev path of each device that Talos uses to a description of that use.
 type Taken map[string]string
 
-// add a device, and the disk that it is a part of.
+// add records a device and the disk that contains it.
 func (t Taken) add(device, disk, what string) {
 	t[device] = "is " + what
 
@@ -28,19 +28,19 @@ func (t Taken) add(device, disk, what string) {
 	}
 }
 
-// By says what the device that path leads to is to Talos, "" if it is nothing. It may
-// be named by any link, such as those in /dev/disk.
+// Lookup returns how Talos uses the device at path, or "" if it does not. path may be a symbolic link, such as those
+// in /dev/disk.
 func (t Taken) By(path string) string {
 	device, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		// Who opens it finds out what is wrong.
+		// The caller gets the error when it opens the device.
 		return ""
 	}
 
 	return t[device]
 }
 
-// write leaves them at path.
+// write atomically replaces the file at path.
 func (t Taken) write(path string) error {
 	content, err := yaml.Marshal(t)
 	if err == nil {
@@ -52,13 +52,14 @@ func (t Taken) write(path string) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("tell antlerd which devices are Talos's: %w", err)
+		return fmt.Errorf("write the list of devices reserved by Talos: %w", err)
 	}
 
 	return nil
 }
 
-// ReadTaken reads what the service left at path: none, if it could not ask.
+// ReadReservedDevices reads the list that the service wrote to path. The list is empty if the service could not query
+// machined.
 func ReadTaken(path string) (Taken, error) {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,7 +72,7 @@ func ReadTaken(path string) (Taken, error) {
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("read which devices are Talos's: %w: remove %s, which the next start of the service writes again", err, path)
+		return nil, fmt.Errorf("read the list of devices reserved by Talos: %w: remove %s; the service recreates it at its next start", err, path)
 	}
 
 	return taken, nil

@@ -10,10 +10,9 @@ import (
 	"antler/api/config"
 )
 
-// clearSecrets removes the secrets from the boot partition and says in StatusFile that
-// the configuration is in force. The order is: rename, write without secrets,
-// overwrite, remove. Flash memory may still hold a copy that only its own
-// controller can reach: a card that held secrets is not given away.
+// clearSecrets removes the secrets from the boot partition and records in StatusFile that the configuration was
+// applied. It renames the file, writes a copy without secrets, then overwrites and removes the original. Flash memory
+// may still hold a copy that only its controller can reach, so a card that has held secrets should not be given away.
 func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) error {
 	stripped, had, err := strip(raw)
 	if err != nil {
@@ -25,12 +24,12 @@ func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) e
 	if had {
 		err = boot.MakeWritable()
 		if err != nil {
-			return fmt.Errorf("secrets stay on the boot partition: %w", err)
+			return fmt.Errorf("remove secrets from the boot partition: %w", err)
 		}
 
 		err = os.Rename(at(File), at(taken))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("secrets stay on the boot partition: %w", err)
+			return fmt.Errorf("remove secrets from the boot partition: %w", err)
 		}
 
 		err = replace(at(File), stripped)
@@ -41,7 +40,7 @@ func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) e
 
 	err = wipe(boot, at(taken))
 	if err != nil {
-		return fmt.Errorf("secrets stay on the boot partition: %w", err)
+		return fmt.Errorf("remove secrets from the boot partition: %w", err)
 	}
 
 	if note != "" {
@@ -53,14 +52,14 @@ func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) e
 		note += "\nNote: " + left.Error() + "\n"
 	}
 
-	return errors.Join(left, tell(boot, fmt.Sprintf("%s is in force: this is %s of cluster %s.\n\n"+
-		"Its secrets were moved to the node; in the file they read %q. Leave those\n"+
-		"lines as they are, edit others, and start the node again to change the configuration.\n",
+	return errors.Join(left, tell(boot, fmt.Sprintf("%s was applied: this is node %s of cluster %s.\n\n"+
+		"Its secrets were moved to the node and replaced in the file by %q.\n"+
+		"To change the configuration, leave those lines as they are, edit the others, and reboot the node.\n",
 		File, cfg.Node.Name, cfg.Cluster.Name, Kept)+note))
 }
 
-// wipe overwrites a file in place before it is removed: on a FAT its blocks
-// would else be read with any tool for lost photos.
+// wipe overwrites a file in place and then removes it. Otherwise any undelete tool could recover it from the FAT file
+// system.
 func wipe(boot Partition, path string) error {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +100,7 @@ func wipe(boot Partition, path string) error {
 	return os.Remove(path)
 }
 
-// tell writes StatusFile, unless it says so already.
+// writeStatus writes StatusFile unless its content is unchanged.
 func tell(boot Partition, text string) error {
 	path := filepath.Join(boot.Dir(), StatusFile)
 
@@ -122,8 +121,7 @@ func tell(boot Partition, text string) error {
 	return nil
 }
 
-// replace writes a file so that after a power cut it is there whole, the old one
-// or the new one.
+// replaceFile replaces a file atomically: after a power cut, it has either the old or the new content.
 func replace(path string, content []byte) error {
 	file, err := os.CreateTemp(filepath.Dir(path), "antler-new-")
 	if err != nil {

@@ -1,16 +1,13 @@
-// Package bootconfig takes over the configuration that a person put on the boot
-// partition: antler.yaml, on a FAT that any laptop can read and write.
+// Package bootconfig imports the configuration that the operator put on the boot partition: antler.yaml, on a FAT file
+// system that any computer can read and write.
 //
-// The file is validated whole. If it is right it becomes the node's
-// configuration, and its secrets are moved off the FAT: the file stays, for
-// people to read and to edit, with the word Kept in the place of each secret. An
-// edited file with that word in it is completed with the secrets that the node
-// has. If the file is wrong nothing changes but antler-status.txt beside it,
-// which says what is wrong: a card put back in the laptop tells.
+// The file is validated as a whole. A valid file becomes the node's configuration, and its secrets are moved off the
+// boot partition. The file remains there for reading and editing, with SecretPlaceholder in place of each secret. When
+// an edited file is imported, the placeholders are filled in from the stored configuration. An invalid file changes
+// nothing except antler-status.txt next to it, where the operator can read the error on another computer.
 //
-// Power may go at any moment. The node's own copy is on the state partition
-// before the first secret is removed from the FAT, and what a power cut leaves
-// half done the next start finishes.
+// The import is safe against power cuts. The stored configuration is on the state partition before the first secret is
+// removed from the boot partition, and the next boot completes an interrupted import.
 //
-// Nothing is written where nothing changed: a card has only so many writes.
+// Unchanged files are not rewritten, to limit flash wear.
 package bootconfig

@@ -12,7 +12,8 @@ const mountFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOA
 // mounted is a Partition on a block device.
 type mounted struct{ device, dir string }
 
-// Mount mounts the FAT of a device read-only and calls do with it. It waits for whoever has it there, also another process.
+// Mount mounts the device's FAT file system read-only on dir, calls do, and unmounts it. A file lock serializes users
+// of dir, including other processes.
 func Mount(device, dir string, do func(Partition) error) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err != nil {
@@ -27,7 +28,7 @@ func Mount(device, dir string, do func(Partition) error) error {
 
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX)
 	if err != nil {
-		return fmt.Errorf("wait for the boot partition: %w", err)
+		return fmt.Errorf("lock the boot partition: %w", err)
 	}
 
 	err = unix.Mount(device, dir, "vfat", mountFlags|unix.MS_RDONLY, "umask=0077")

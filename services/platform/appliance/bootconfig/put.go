@@ -9,14 +9,14 @@ import (
 	"antler/api/config"
 )
 
-// Check returns the whole configuration that the node would have with raw as its
-// antler.yaml, or what is wrong with that. Nothing is touched.
+// Check validates raw as the node's antler.yaml and returns the resulting configuration, including the stored secrets.
+// It changes nothing.
 func Check(raw []byte, kept string, now time.Time) (*config.Config, error) {
 	return complete(raw, lastTaken(kept), now)
 }
 
-// Put gives the node another antler.yaml, as a person does who has its card in a laptop, and
-// takes it over. One that is wrong changes nothing.
+// Replace writes raw to the boot partition as antler.yaml, as an operator would on another computer, and imports it.
+// An invalid file changes nothing.
 func Put(boot Partition, raw []byte, kept string, now time.Time, note Note) error {
 	_, err := Check(raw, kept, now)
 	if err != nil {

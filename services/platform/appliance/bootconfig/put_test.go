@@ -14,7 +14,7 @@ func (c *card) replace(text string) error {
 	return bootconfig.Put(c, []byte(text), c.kept, now(), func(*config.Config) string { return "" })
 }
 
-func TestPutTakesOverAtOnceAndForTheNextStart(t *testing.T) {
+func TestReplaceAppliesImmediatelyAndPersists(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
@@ -25,10 +25,10 @@ func TestPutTakesOverAtOnceAndForTheNextStart(t *testing.T) {
 	c.requireClean(cfg)
 
 	require.NoError(t, c.start().Refused)
-	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime, "the old one came back")
+	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime, "the next boot restored the old configuration")
 }
 
-func TestPutOfAWrongOneChangesNothing(t *testing.T) {
+func TestReplaceWithInvalidFileChangesNothing(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)

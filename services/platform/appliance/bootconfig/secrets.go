@@ -10,11 +10,11 @@ import (
 	"antler/api/config"
 )
 
-// tellable is the length in bytes from which on a line can be told from any other text.
+// minSecretLength is the length, in bytes, from which a line of a secret is distinguishable from ordinary text.
 const tellable = 8
 
-// remaining is an error where a comment holds a secret: it is nobody's to change but
-// who wrote it.
+// checkComments returns an error if a YAML comment contains a secret. Comments belong to the operator and are never
+// edited.
 func remaining(text []byte, cfg *config.Config) error {
 	var doc yaml.Node
 
@@ -43,10 +43,10 @@ func remaining(text []byte, cfg *config.Config) error {
 		return nil
 	}
 
-	return fmt.Errorf("%s still holds the value of %s, in a comment: take it out there", File, strings.Join(paths, ", "))
+	return fmt.Errorf("a comment in %s still contains the value of %s: remove it from the comment", File, strings.Join(paths, ", "))
 }
 
-// comments of the node and all beneath it.
+// comments returns the comments of node and its descendants.
 func comments(node *yaml.Node) string {
 	all := node.HeadComment + "\n" + node.LineComment + "\n" + node.FootComment + "\n"
 	for _, child := range node.Content {
@@ -56,8 +56,7 @@ func comments(node *yaml.Node) string {
 	return all
 }
 
-// strip puts Kept in the place of each secret and reports whether there was one.
-// Comments stay.
+// stripSecrets replaces each secret with SecretPlaceholder and reports whether it found any. Comments are preserved.
 func strip(raw []byte) ([]byte, bool, error) {
 	var doc yaml.Node
 
@@ -89,7 +88,7 @@ func strip(raw []byte) ([]byte, bool, error) {
 	return out.Bytes(), had, err
 }
 
-// mergeKey is YAML's: a mapping has what its value has, or its values have.
+// mergeKey is YAML's merge key: a mapping inherits the entries of its value, which is a mapping or a list of mappings.
 const mergeKey = "<<"
 
 // find returns the value at the path of keys, or nil.
@@ -112,9 +111,8 @@ func find(node *yaml.Node, path []string) *yaml.Node {
 	return node
 }
 
-// value of the key in a mapping, or nil. An alias stands for what it points to, and
-// what is merged in counts where the mapping doesn't have it, of several the first. An
-// alias may lead back to where it stands: seen are those that were looked at.
+// lookupKey returns the value of key in a mapping, or nil. It resolves aliases and merge keys: the mapping's own entry
+// wins, then the first merged one. seen holds the visited nodes, because aliases can form a cycle.
 func value(node *yaml.Node, key string, seen map[*yaml.Node]bool) *yaml.Node {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias

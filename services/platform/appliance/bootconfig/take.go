@@ -18,43 +18,40 @@ import (
 const (
 	// File is the configuration.
 	File = layout.ConfigFile
-	// StatusFile says what became of it.
+	// StatusFile reports the result of the import.
 	StatusFile = layout.StatusFile
-	// taken is File on its way out, with its secrets.
+	// originalFile is the name of File, still with its secrets, between the rename and the wipe.
 	taken = "antler-taken.yaml"
-	// maxSize is far above any configuration: the FAT is anybody's to write.
+	// maxSize is far larger than any configuration. The content of the boot partition is untrusted.
 	maxSize = 1 << 20
 )
 
-// Kept stands in antler.yaml for a secret that the node has.
+// SecretPlaceholder replaces a secret in antler.yaml once the node has stored it.
 const Kept = layout.SecretPlaceholder
 
 // Partition is the mounted boot partition.
 type Partition interface {
-	// Dir is where it is mounted, read-only at first.
+	// Dir returns the mount point. The mount is initially read-only.
 	Dir() string
-	// MakeWritable is called before anything is written, once or more often.
+	// MakeWritable is called before any write. It must be idempotent.
 	MakeWritable() error
 }
 
-// Result is what came of it. Where Refused is set the configuration at kept is
-// what it was before, if there was one.
+// Result is the outcome of an import. If Rejected is set, the stored configuration, if any, is unchanged.
 type Result struct {
-	// Message for the console; "" when there is nothing to tell.
+	// Message is for the console. It is empty if there is nothing to report.
 	Message string
-	// Refused says what is wrong with antler.yaml.
+	// Rejected is the reason why antler.yaml was not applied.
 	Refused error
-	// Incomplete says what could not be written to the boot partition. The
-	// configuration is in force nevertheless.
+	// Incomplete reports a failure to update the boot partition. It does not prevent the configuration from being
+	// applied.
 	Incomplete error
 }
 
-// Note says what a person should know of a configuration that is in force on this
-// system, and that is no reason to refuse it; "" for nothing.
+// Note returns a warning for the operator about a configuration that is valid and applied on this image, or "".
 type Note func(*config.Config) string
 
-// Take takes antler.yaml over to the file at kept. The certificates in it must
-// be valid at the time now.
+// Import validates antler.yaml and stores it at storedPath. Its certificates must be valid at now.
 func Take(boot Partition, kept string, now time.Time, note Note) Result {
 	raw, err := read(boot.Dir())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -72,32 +69,32 @@ func Take(boot Partition, kept string, now time.Time, note Note) Result {
 		return refuse(boot, kept, err)
 	}
 
-	// What says the same stays as it was written: a system on trial may know settings that the one before it doesn't, which
-	// has to read the file again if the trial fails.
+	// Do not rewrite an equivalent configuration. An image in a trial boot may write settings unknown to the previous
+	// image, which has to read the file again after a rollback.
 	changed := last == nil || !last.Equal(next)
 	if changed {
 		err = keep(kept, next)
 	}
 
 	if err != nil {
-		return Result{Refused: fmt.Errorf("keep the configuration: %w", err)}
+		return Result{Refused: fmt.Errorf("store the configuration: %w", err)}
 	}
 
 	result := Result{Incomplete: clearSecrets(boot, raw, next, note(next))}
 	if changed {
-		result.Message = fmt.Sprintf("took over the configuration of %s of cluster %s from %s", next.Node.Name, next.Cluster.Name, File)
+		result.Message = fmt.Sprintf("imported the configuration of node %s of cluster %s from %s", next.Node.Name, next.Cluster.Name, File)
 	}
 
 	return result
 }
 
-// absent is right on a node that was set up, and also where a power cut came
-// just after the file was renamed.
+// handleMissingFile handles a boot partition without antler.yaml. That is valid on a configured node, and also occurs
+// after a power cut that directly follows the rename in clearSecrets.
 func absent(boot Partition, kept string, note Note) Result {
 	last := lastTaken(kept)
 	if last == nil {
-		return refuse(boot, kept, fmt.Errorf("there is no %s on the boot partition, and this node was never configured: "+
-			"put the file there that `antlerctl gen config` made for this node", File))
+		return refuse(boot, kept, fmt.Errorf("the boot partition has no %s and this node was never configured: "+
+			"copy the file that `antlerctl gen config` generated for this node to the partition", File))
 	}
 
 	half, err := os.ReadFile(filepath.Join(boot.Dir(), taken))
@@ -117,14 +114,13 @@ func read(dir string) ([]byte, error) {
 	}
 
 	if info.Size() > maxSize {
-		return nil, fmt.Errorf("%s has %d bytes, more than any configuration", File, info.Size())
+		return nil, fmt.Errorf("%s is too large for a configuration (%d bytes)", File, info.Size())
 	}
 
 	return os.ReadFile(path)
 }
 
-// lastTaken is the configuration that the node has, or nil. One that can't be
-// read is as good as none.
+// loadStored returns the stored configuration, or nil if it is missing or unreadable.
 func lastTaken(kept string) *config.Config {
 	raw, err := os.ReadFile(kept)
 	if err != nil {
@@ -139,8 +135,7 @@ func lastTaken(kept string) *config.Config {
 	return last
 }
 
-// complete decodes the file, fills in the secrets that the node has already, and
-// validates the whole.
+// loadWithSecrets decodes raw, replaces placeholders with the stored secrets, and validates the result.
 func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, error) {
 	next, err := config.Load(raw)
 	if err != nil {
@@ -161,8 +156,8 @@ func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, e
 
 		if have == nil || *have[i].Value == "" {
 			missing = append(missing, config.Problem{
-				Path: secret.Path, Reason: "is " + Kept + ", but this node does not have it",
-				Hint: "copy the whole file here again that `antlerctl gen config` made for this node",
+				Path: secret.Path, Reason: "is " + Kept + ", but this node has no stored value",
+				Hint: "replace this file with the complete one that `antlerctl gen config` generated for this node",
 			})
 
 			continue
@@ -178,7 +173,7 @@ func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, e
 	return next, next.Validate(now)
 }
 
-// keep replaces the node's configuration in one step.
+// store atomically replaces the stored configuration.
 func keep(path string, next *config.Config) error {
 	raw, err := yaml.Marshal(next)
 	if err != nil {
@@ -189,12 +184,12 @@ func keep(path string, next *config.Config) error {
 }
 
 func refuse(boot Partition, kept string, err error) Result {
-	outcome := "This node does nothing until that is mended."
+	outcome := "This node stays idle until the error is fixed."
 	if lastTaken(kept) != nil {
-		outcome = "This node goes on with the configuration it had before."
+		outcome = "This node continues with its previous configuration."
 	}
 
-	text := fmt.Sprintf("%s: %v\n\n%s\nCorrect %s here, on the boot partition, and start the node again.\n", File, err, outcome, File)
+	text := fmt.Sprintf("%s: %v\n\n%s\nCorrect %s on this boot partition and reboot the node.\n", File, err, outcome, File)
 
 	return Result{
 		Refused:    fmt.Errorf("%s on the boot partition: %w\n%s", File, err, outcome),

@@ -20,14 +20,14 @@ import (
 
 func now() time.Time { return time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC) }
 
-// card is a boot partition and the node's state.
+// card is a fake boot device: a boot partition and the stored configuration.
 type card struct {
 	t          *testing.T
 	boot, kept string
-	// writable counts, refused makes it fail.
+	// writable counts the calls of MakeWritable, which returns remountErr.
 	writable int
 	refused  error
-	// note is what there is to say.
+	// note is returned by the Note function.
 	note string
 }
 
@@ -79,7 +79,7 @@ func (c *card) config() *config.Config {
 	return cfg
 }
 
-// generated is what `antlerctl gen config` makes for a node, with a comment.
+// generated returns a node's file as `antlerctl gen config` generates it, with an added comment.
 func generated(t *testing.T) (string, *config.Config) {
 	t.Helper()
 
@@ -103,7 +103,7 @@ func generated(t *testing.T) (string, *config.Config) {
 	return "# the one in the cellar\n" + string(raw), cfg
 }
 
-// requireClean fails if any file of the boot partition holds a secret.
+// requireClean fails if any file on the boot partition contains a secret.
 func (c *card) requireClean(cfg *config.Config) {
 	c.t.Helper()
 
@@ -121,7 +121,7 @@ func (c *card) requireClean(cfg *config.Config) {
 	}
 }
 
-func TestFirstStartTakesOverAndClears(t *testing.T) {
+func TestFirstBootImportsAndClearsSecrets(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
@@ -134,14 +134,14 @@ func TestFirstStartTakesOverAndClears(t *testing.T) {
 	require.Equal(t, cfg, c.config())
 	c.requireClean(cfg)
 	require.Contains(t, c.get(bootconfig.File), "# the one in the cellar")
-	require.Contains(t, c.get(bootconfig.StatusFile), "antler.yaml is in force: this is n1 of cluster home")
+	require.Contains(t, c.get(bootconfig.StatusFile), "antler.yaml was applied: this is node n1 of cluster home")
 
 	info, err := os.Stat(c.kept)
 	require.NoError(t, err)
-	require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), "it holds keys")
+	require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), "the file contains keys")
 }
 
-func TestNextStartWritesNothing(t *testing.T) {
+func TestSecondBootWritesNothing(t *testing.T) {
 	c := newCard(t)
 	text, _ := generated(t)
 	c.put(bootconfig.File, text)
@@ -153,11 +153,12 @@ func TestNextStartWritesNothing(t *testing.T) {
 	require.Zero(t, c.writable)
 	require.Equal(t, before, c.get(bootconfig.File))
 
-	// What says the same stays as another system wrote it, which may have to read it again.
+	// An equivalent file written by the previous image is left unchanged, because that image may have to read it
+	// again.
 	kept, err := os.ReadFile(c.kept)
 	require.NoError(t, err)
 
-	kept = append([]byte("# written by the system before\n"), kept...)
+	kept = append([]byte("# written by the previous image\n"), kept...)
 	require.NoError(t, os.WriteFile(c.kept, kept, 0o600))
 	require.Equal(t, bootconfig.Result{}, c.start())
 
@@ -166,7 +167,7 @@ func TestNextStartWritesNothing(t *testing.T) {
 	require.Equal(t, string(kept), string(now))
 }
 
-func TestAnEditedFileKeepsTheSecrets(t *testing.T) {
+func TestEditedFileKeepsSecrets(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
@@ -182,8 +183,8 @@ func TestAnEditedFileKeepsTheSecrets(t *testing.T) {
 	require.Equal(t, cfg, c.config())
 }
 
-// Written by hand, in ways that YAML allows.
-func TestASecretThatIsMergedInIsCleared(t *testing.T) {
+// A hand-written file may use YAML merge keys.
+func TestMergedSecretIsCleared(t *testing.T) {
 	for _, merged := range []string{"<<: {password: %s}", "<<: [{name: home}, {password: %s}]"} {
 		t.Run(merged, func(t *testing.T) {
 			c := newCard(t)
@@ -197,7 +198,7 @@ func TestASecretThatIsMergedInIsCleared(t *testing.T) {
 			require.Equal(t, cfg, c.config())
 			c.requireClean(cfg)
 
-			// What was written reads back.
+			// The rewritten file can be imported again.
 			c.edit("trashTime: 86400", "trashTime: 60")
 			require.NoError(t, c.start().Refused)
 			require.Equal(t, cfg.Cluster.Password, c.config().Cluster.Password)
@@ -205,8 +206,8 @@ func TestASecretThatIsMergedInIsCleared(t *testing.T) {
 	}
 }
 
-// YAML lets an alias lead back to where it stands, where nobody who reads the file looks.
-func TestAnAliasThatLeadsBackEndsNothing(t *testing.T) {
+// YAML allows an alias cycle in a part of the file that the decoder never visits.
+func TestImportToleratesAliasCycle(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	cfg.Node.K3s.Token = ""
@@ -217,8 +218,8 @@ func TestAnAliasThatLeadsBackEndsNothing(t *testing.T) {
 	require.Equal(t, cfg, c.config())
 }
 
-// What a power cut leaves is never loaded, so anything may be in it.
-func TestAnAliasThatLeadsBackInWhatAPowerCutLeft(t *testing.T) {
+// The file left by a power cut is never validated, so it may contain anything.
+func TestImportToleratesAliasCycleInLeftoverFile(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
@@ -231,7 +232,7 @@ func TestAnAliasThatLeadsBackInWhatAPowerCutLeft(t *testing.T) {
 	require.Equal(t, cfg, c.config())
 }
 
-func TestASecretThatIsNotThereStaysSo(t *testing.T) {
+func TestNullSecretStaysEmpty(t *testing.T) {
 	c := newCard(t)
 	text, _ := generated(t)
 	c.put(bootconfig.File, text)
@@ -243,17 +244,17 @@ func TestASecretThatIsNotThereStaysSo(t *testing.T) {
 	}
 }
 
-func TestASecretInACommentIsToldOf(t *testing.T) {
+func TestSecretInCommentIsReported(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text+"# it was "+cfg.Cluster.AdminPassword+" before\n")
 
-	for range 2 { // for as long as it is there
+	for range 2 { // reported at every boot until it is removed
 		result := c.start()
 		require.NoError(t, result.Refused)
-		require.ErrorContains(t, result.Incomplete, "still holds the value of cluster.adminPassword, in a comment")
-		require.Contains(t, c.get(bootconfig.StatusFile), "still holds the value of cluster.adminPassword")
-		require.Equal(t, cfg, c.config(), "it is in force all the same")
+		require.ErrorContains(t, result.Incomplete, "a comment in antler.yaml still contains the value of cluster.adminPassword")
+		require.Contains(t, c.get(bootconfig.StatusFile), "still contains the value of cluster.adminPassword")
+		require.Equal(t, cfg, c.config(), "the configuration must still be applied")
 	}
 
 	c.edit("# it was "+cfg.Cluster.AdminPassword+" before\n", "")
@@ -262,25 +263,25 @@ func TestASecretInACommentIsToldOf(t *testing.T) {
 	c.requireClean(cfg)
 }
 
-func TestRefusals(t *testing.T) {
+func TestImportRejectsInvalidFile(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		edit func(*card)
 		want string
 	}{
-		{"a key that is not known", func(c *card) { c.edit("version: 1", "version: 1\ncolour: red") }, `unknown key "colour"`},
+		{"unknown key", func(c *card) { c.edit("version: 1", "version: 1\ncolour: red") }, `unknown key "colour"`},
 		{"not YAML", func(c *card) { c.put(bootconfig.File, "version: {") }, "line 1"},
-		{"a value that makes no sense", func(c *card) { c.edit("copies: 1", "copies: 12") }, "cluster.storage.copies"},
+		{"invalid value", func(c *card) { c.edit("copies: 1", "copies: 12") }, "cluster.storage.copies"},
 		{"another node's certificate", func(c *card) { c.edit("name: n1\n    replica", "name: n2\n    replica") }, "node.name"},
-		{"far too large", func(c *card) { c.put(bootconfig.File, strings.Repeat("#", 2<<20)) }, "more than any configuration"},
+		{"too large", func(c *card) { c.put(bootconfig.File, strings.Repeat("#", 2<<20)) }, "too large for a configuration"},
 		{"empty", func(c *card) { c.put(bootconfig.File, "") }, "the file is empty"},
 		{"no file", func(c *card) { require.NoError(c.t, os.Remove(filepath.Join(c.boot, bootconfig.File))) }, "never configured"},
-		{"secrets that another card has", func(c *card) {
+		{"placeholders from another device", func(c *card) {
 			other := newCard(c.t)
 			other.put(bootconfig.File, c.get(bootconfig.File))
 			other.start()
 			c.put(bootconfig.File, other.get(bootconfig.File))
-		}, "pki.key: is (kept on the node), but this node does not have it"},
+		}, "pki.key: is (kept on the node), but this node has no stored value"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCard(t)
@@ -291,72 +292,71 @@ func TestRefusals(t *testing.T) {
 			result := c.start()
 			require.ErrorContains(t, result.Refused, tc.want)
 			require.NoError(t, result.Incomplete)
-			require.Contains(t, c.get(bootconfig.StatusFile), tc.want, "the card tells")
-			require.Contains(t, c.get(bootconfig.StatusFile), "does nothing until that is mended")
+			require.Contains(t, c.get(bootconfig.StatusFile), tc.want, "the status file must contain the error")
+			require.Contains(t, c.get(bootconfig.StatusFile), "stays idle until the error is fixed")
 			require.NoFileExists(t, c.kept)
 
 			c.put(bootconfig.File, text)
-			require.NoError(t, c.start().Refused, "mended")
-			require.Contains(t, c.get(bootconfig.StatusFile), "is in force")
+			require.NoError(t, c.start().Refused, "the corrected file must be accepted")
+			require.Contains(t, c.get(bootconfig.StatusFile), "was applied")
 		})
 	}
 }
 
-func TestAWrongEditLeavesTheLastConfiguration(t *testing.T) {
+func TestInvalidEditKeepsPreviousConfiguration(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
 	c.start()
 	c.edit("copies: 1", "copies: 12")
 
-	require.ErrorContains(t, c.start().Refused, "goes on with the configuration it had before")
+	require.ErrorContains(t, c.start().Refused, "continues with its previous configuration")
 	require.Equal(t, cfg, c.config())
-	require.Contains(t, c.get(bootconfig.StatusFile), "goes on with the configuration it had before")
+	require.Contains(t, c.get(bootconfig.StatusFile), "continues with its previous configuration")
 
 	c.writable = 0
 	c.start()
-	require.Zero(t, c.writable, "the card says so already")
+	require.Zero(t, c.writable, "an unchanged status must not be rewritten")
 }
 
-func TestSecretsOfAnotherClusterAreNotFilledIn(t *testing.T) {
+func TestSecretsAreNotReusedForAnotherCluster(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
 	c.start()
 	c.edit("id: "+cfg.Cluster.ID, "id: 5a3c6d3c-7f0e-4f5a-9b1e-0c8d5d6b7a11")
 
-	require.ErrorContains(t, c.start().Refused, "this node does not have it")
+	require.ErrorContains(t, c.start().Refused, "this node has no stored value")
 	require.Equal(t, cfg, c.config())
 }
 
-func TestANoteIsOnTheCardAsLongAsItIsTrue(t *testing.T) {
+func TestStatusFileShowsNoteWhileItApplies(t *testing.T) {
 	c := newCard(t)
 	text, _ := generated(t)
 	c.put(bootconfig.File, text)
-	c.note = "node.k3s: there is none"
+	c.note = "node.k3s: not installed"
 	require.NoError(t, c.start().Refused)
-	require.Contains(t, c.get(bootconfig.StatusFile), "is in force")
-	require.Contains(t, c.get(bootconfig.StatusFile), "Note: node.k3s: there is none\n")
+	require.Contains(t, c.get(bootconfig.StatusFile), "was applied")
+	require.Contains(t, c.get(bootconfig.StatusFile), "Note: node.k3s: not installed\n")
 
 	c.writable = 0
 	c.start()
-	require.Zero(t, c.writable, "the card says so already")
+	require.Zero(t, c.writable, "an unchanged status must not be rewritten")
 
 	c.note = ""
 	require.NoError(t, c.start().Incomplete)
 	require.NotContains(t, c.get(bootconfig.StatusFile), "Note")
 }
 
-// A setting that is new on the node, with what stands for a secret, is nothing
-// that the node could fill in.
-func TestASecretThatTheNodeNeverHadIsNotFilledIn(t *testing.T) {
+// A placeholder cannot be filled in for a secret that the node has never stored.
+func TestPlaceholderWithoutStoredSecretIsRejected(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, strings.Replace(text, "a-token-of-k3s", `""`, 1))
 	require.NoError(t, c.start().Refused)
 
 	c.edit(`token: ""`, `token: "`+bootconfig.Kept+`"`)
-	require.ErrorContains(t, c.start().Refused, "node.k3s.token: is (kept on the node), but this node does not have it")
+	require.ErrorContains(t, c.start().Refused, "node.k3s.token: is (kept on the node), but this node has no stored value")
 
 	c.edit(`token: "`+bootconfig.Kept+`"`, "token: a-token-of-k3s")
 	require.NoError(t, c.start().Refused)
@@ -364,8 +364,8 @@ func TestASecretThatTheNodeNeverHadIsNotFilledIn(t *testing.T) {
 	c.requireClean(cfg)
 }
 
-// A power cut may come between any two steps of taking the file over.
-func TestAPowerCutOnTheWayIsMadeUpFor(t *testing.T) {
+// The power may fail between any two steps of the import.
+func TestImportRecoversFromPowerCut(t *testing.T) {
 	text, cfg := generated(t)
 
 	configured := func(t *testing.T) *card {
@@ -380,7 +380,7 @@ func TestAPowerCutOnTheWayIsMadeUpFor(t *testing.T) {
 		name string
 		cut  func(*card)
 	}{
-		{"kept, and nothing removed", func(c *card) { c.put(bootconfig.File, text) }},
+		{"stored, secrets not yet removed", func(c *card) { c.put(bootconfig.File, text) }},
 		{"renamed", func(c *card) {
 			require.NoError(c.t, os.Remove(filepath.Join(c.boot, bootconfig.File)))
 			c.put("antler-taken.yaml", text)
@@ -404,20 +404,20 @@ func TestAPowerCutOnTheWayIsMadeUpFor(t *testing.T) {
 	}
 }
 
-func TestAReadOnlyCardIsToldOf(t *testing.T) {
+func TestReadOnlyBootPartitionIsReported(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
 	c.refused = errors.New("the lock switch is on")
 
 	result := c.start()
-	require.NoError(t, result.Refused, "the node works")
-	require.ErrorContains(t, result.Incomplete, "secrets stay on the boot partition: the lock switch is on")
+	require.NoError(t, result.Refused, "the configuration must still be applied")
+	require.ErrorContains(t, result.Incomplete, "remove secrets from the boot partition: the lock switch is on")
 	require.Equal(t, cfg, c.config())
 	require.Equal(t, text, c.get(bootconfig.File))
 }
 
-func TestANodeWithoutTheFileKeepsWhatItHas(t *testing.T) {
+func TestMissingFileKeepsStoredConfiguration(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)

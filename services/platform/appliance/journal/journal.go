@@ -1,6 +1,6 @@
-// Package journal keeps a copy of the system's journal that outlives a power cut. The
-// journal itself is in memory, since it is written to all the time and a card wears out. The
-// copy is made in long intervals, and bounded in size and in what is written each time.
+// Package journal persists a copy of the systemd journal so that it survives a power cut. The journal itself stays in
+// memory, because constant writes would wear out an SD card. The copy is flushed at long intervals, and both its size
+// and each flush are bounded.
 package journal
 
 import (
@@ -19,39 +19,39 @@ import (
 )
 
 const (
-	// Interval between copies: what came after the last is lost with the power.
+	// Interval is the time between flushes. A power cut loses the entries since the last flush.
 	Interval = 10 * time.Minute
-	// MaxFile is the size in bytes of each of the two files of the copy.
+	// MaxFileSize is the size limit, in bytes, of each of the two log files.
 	MaxFile = 4 << 20
-	// MaxAtOnce is what a copy takes of what is new, in bytes. With Interval it bounds what
-	// is written in a day to 36 MiB, whatever is said.
+	// MaxFlushSize is the most that one flush writes, in bytes. Together with Interval, it limits writes to 36 MiB a
+	// day regardless of the log volume.
 	MaxAtOnce = 256 << 10
-	// LastTime is for the last copy, on a machine that goes down.
+	// FinalFlushTimeout limits the flush during a host shutdown.
 	LastTime = 3 * time.Second
 )
 
-// Runner runs a program and returns what it wrote.
+// Runner runs a command and returns its output.
 type Runner interface {
 	Run(ctx context.Context, command ...string) (string, error)
-	// Follow calls line with each line until the program has ended, or ctx has.
+	// Follow calls line for each output line until the command exits or ctx is done.
 	Follow(ctx context.Context, line func(string), command ...string) error
 }
 
-// Journal is the system's, with the copy of what it said before.
+// Journal combines the systemd journal with the persistent copy of its earlier entries.
 type Journal struct {
-	// Dir of the copy, on a disk.
+	// Dir is the directory of the persistent copy.
 	Dir string
-	// Cursor is a file in memory that says how far the copy goes: it is lost when the
-	// journal is.
+	// Cursor is the path of a volatile file that holds the cursor of the last flushed entry. It is lost together with
+	// the journal.
 	Cursor string
 	Runner Runner
 	Logger *zap.Logger
 
-	// mu is held while the copy is made or read.
+	// mu is held while the copy is written or read.
 	mu sync.Mutex
 }
 
-// Run copies each Interval until ctx ends, also where it is run anew in less.
+// Run flushes the journal every Interval until ctx is done. It keeps that schedule across restarts of antlerd.
 func (j *Journal) Run(ctx context.Context) error {
 	wait := Interval
 	if last, err := os.Stat(j.Cursor); err == nil {
@@ -72,7 +72,8 @@ func (j *Journal) Run(ctx context.Context) error {
 	}
 }
 
-// Last copies what is left on a machine that goes down. A card that hangs doesn't hold it up.
+// FinalFlush flushes the remaining entries during a host shutdown. It returns after FinalFlushTimeout even if the disk
+// hangs.
 func (j *Journal) Last(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, LastTime)
 
@@ -85,7 +86,7 @@ func (j *Journal) Last(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// copy what is new. A failure costs a copy, and nothing else.
+// flush persists the new entries. A failure is only logged.
 func (j *Journal) copy(ctx context.Context) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -100,11 +101,11 @@ func (j *Journal) copy(ctx context.Context) {
 	}
 
 	if err != nil {
-		j.Logger.Warn("copy the journal", zap.Error(err))
+		j.Logger.Warn("failed to flush the journal", zap.Error(err))
 	}
 }
 
-// news are the lines that the copy lacks, and how far it goes with them.
+// unflushed returns the entries that have not been flushed, and the cursor of the last one.
 func (j *Journal) news(ctx context.Context) (text, cursor string, err error) {
 	known, err := os.ReadFile(j.Cursor)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -124,10 +125,10 @@ func (j *Journal) news(ctx context.Context) (text, cursor string, err error) {
 	return strings.TrimPrefix(text, "\n"), strings.TrimSpace(cursor), nil
 }
 
-// cursorMark is before the cursor that journalctl ends with.
+// cursorPrefix precedes the cursor on the last line of journalctl's output.
 const cursorMark = "-- cursor: "
 
-// command asks for what came after the cursor; "" is all.
+// command returns the journalctl command that prints the entries after cursor, or all entries if cursor is empty.
 func command(cursor string, options ...string) []string {
 	asks := append([]string{"journalctl", "--quiet", "--no-pager", "--no-hostname", "--output=short-iso"}, options...)
 	if cursor != "" {
@@ -137,7 +138,8 @@ func command(cursor string, options ...string) []string {
 	return asks
 }
 
-// keep appends the end of the text to the copy.
+// appendToFile appends text to the copy, and rotates the file if it is full. Only the last MaxFlushSize bytes of text
+// are kept.
 func (j *Journal) keep(text string) error {
 	if left := len(text) - MaxAtOnce; left > 0 {
 		_, whole, _ := strings.Cut(text[left:], "\n")
@@ -173,8 +175,8 @@ func (j *Journal) keep(text string) error {
 func (j *Journal) file() string  { return filepath.Join(j.Dir, "system.log") }
 func (j *Journal) older() string { return j.file() + ".1" }
 
-// Tail gives the last lines to each (0: all), those from before the last start included,
-// and goes on with new ones until ctx ends if follow is set.
+// Tail calls each for the last lines of the journal (0 means all), including those from earlier boots. If follow is
+// set, it continues with new lines until ctx is done.
 func (j *Journal) Tail(ctx context.Context, lines int, follow bool, each func(line string) error) error {
 	all, cursor, err := j.read(ctx)
 	if err != nil {
@@ -208,7 +210,7 @@ func (j *Journal) Tail(ctx context.Context, lines int, follow bool, each func(li
 		return err
 	}
 
-	// Whoever reads ends it.
+	// Cancellation by the caller is the normal way to stop following.
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		return cause
 	}
@@ -216,7 +218,7 @@ func (j *Journal) Tail(ctx context.Context, lines int, follow bool, each func(li
 	return nil
 }
 
-// read the copy, and what it lacks.
+// read returns the persistent copy followed by the unflushed entries.
 func (j *Journal) read(ctx context.Context) (lines []string, cursor string, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

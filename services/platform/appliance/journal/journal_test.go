@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 )
 
-// machine is a journal in memory, whose cursor is the number of a line.
+// fakeJournalctl is an in-memory journal whose cursor is a line number.
 type machine struct {
 	mu    sync.Mutex
 	lines []string
@@ -41,7 +41,7 @@ func (m *machine) Run(_ context.Context, command ...string) (string, error) {
 
 	from := m.after(command)
 	if from == len(m.lines) {
-		return "", nil // journalctl has no cursor to tell then
+		return "", nil // journalctl prints no cursor without entries
 	}
 
 	return strings.Join(m.lines[from:], "\n") + fmt.Sprintf("\n-- cursor: %d\n", len(m.lines)), nil
@@ -85,7 +85,7 @@ func (j *Journal) all(t *testing.T, lines int) []string {
 	return got
 }
 
-func TestWhatWasSaidBeforeAPowerCutIsThere(t *testing.T) {
+func TestFlushedEntriesSurvivePowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &machine{lines: []string{"one", "two"}}
 		j := newJournal(t, m)
@@ -106,7 +106,7 @@ func TestWhatWasSaidBeforeAPowerCutIsThere(t *testing.T) {
 		m.say("lost")
 		require.Equal(t, []string{"one", "two", "three", "lost"}, j.all(t, 0))
 
-		// The journal and the cursor were in memory. Nothing is copied meanwhile.
+		// Simulate a power cut: the journal and the cursor are volatile. No flush runs in the meantime.
 		m.lines = []string{"started"}
 		require.NoError(t, os.Remove(j.Cursor))
 
@@ -115,7 +115,7 @@ func TestWhatWasSaidBeforeAPowerCutIsThere(t *testing.T) {
 	})
 }
 
-func TestAnOrderlyEndKeepsEverything(t *testing.T) {
+func TestFinalFlushPersistsAllEntries(t *testing.T) {
 	m := &machine{lines: []string{"one"}}
 	j := newJournal(t, m)
 
@@ -126,8 +126,8 @@ func TestAnOrderlyEndKeepsEverything(t *testing.T) {
 	require.Equal(t, "one\n", string(kept))
 }
 
-// A daemon that goes mad must not wear out the card.
-func TestWhatIsWrittenIsBounded(t *testing.T) {
+// A daemon that floods the log must not wear out the boot device.
+func TestWritesAreBounded(t *testing.T) {
 	m := &machine{}
 	j := newJournal(t, m)
 
@@ -146,7 +146,7 @@ func TestWhatIsWrittenIsBounded(t *testing.T) {
 	require.Regexp(t, `^-- \d+ bytes are left out here --$`, j.all(t, 0)[0])
 }
 
-func TestAJournalThatCanNotBeReadIsToldOf(t *testing.T) {
+func TestTailReturnsJournalctlError(t *testing.T) {
 	m := &machine{fails: errors.New("no such file")}
 	j := newJournal(t, m)
 	j.copy(t.Context())
@@ -154,7 +154,7 @@ func TestAJournalThatCanNotBeReadIsToldOf(t *testing.T) {
 	require.ErrorContains(t, j.Tail(t.Context(), 0, false, nil), "no such file")
 }
 
-func TestFollowingGoesOnWhereThePastEnded(t *testing.T) {
+func TestFollowContinuesAfterHistory(t *testing.T) {
 	m := &machine{lines: []string{"one", "two"}}
 	j := newJournal(t, m)
 	j.copy(t.Context())

@@ -1,6 +1,5 @@
-// Package led tells with a board's own light that its node needs somebody: a
-// Raspberry Pi in a cupboard has no screen. It is a process apart from the daemon,
-// so that it also tells of a daemon that doesn't run.
+// Package led signals on a board's activity LED that the node needs attention, because a headless Raspberry Pi has no
+// screen. It runs in a process separate from the daemon, so that it can also signal that the daemon is down.
 package led
 
 import (
@@ -14,29 +13,29 @@ import (
 	"time"
 )
 
-// Condition of a node, as far as a light can tell.
+// Condition is the state of a node as shown by the LED.
 type Condition int
 
 const (
-	// Healthy in the cluster's eyes. The light does what it did before.
+	// Healthy means that the cluster considers the node healthy. The LED keeps its original trigger.
 	Healthy Condition = iota
-	// Unhealthy is a node with a problem, or one that is not there yet: 1 s on, 1 s off.
+	// Unhealthy means that the node has a problem or is still starting: 1 s on, 1 s off.
 	Unhealthy
-	// Refused is an antler.yaml that is wrong: two short flashes every 2 s.
+	// Rejected means that antler.yaml is invalid: two short flashes every 2 s.
 	Refused
 )
 
-// phase is a part of a pattern.
+// phase is one step of a blink pattern.
 type phase struct {
 	on     bool
 	length time.Duration
 }
 
-// calm is how long a healthy node is left alone.
+// healthyInterval is the time between checks while the node is healthy.
 const calm = 5 * time.Second
 
-// pattern of a condition, 2 s long. The Raspberry Pi's firmware flashes three times
-// or more when it can't start.
+// pattern returns the 2 s blink pattern of a condition. The Raspberry Pi firmware uses three or more flashes for its
+// own boot failures.
 func pattern(c Condition) []phase {
 	const short = 200 * time.Millisecond
 
@@ -47,24 +46,23 @@ func pattern(c Condition) []phase {
 	return []phase{{true, time.Second}, {false, time.Second}}
 }
 
-// Light is one below /sys/class/leds:
+// LED is a device below /sys/class/leds:
 // https://docs.kernel.org/leds/leds-class.html
 type Light struct {
 	dir string
-	// trigger is what has switched it so far, for example heartbeat.
+	// trigger is the LED's original trigger, for example heartbeat.
 	trigger string
 	taken   bool
 }
 
-// active stands in brackets in the list of triggers.
+// activeTrigger matches the active trigger, which is bracketed in the list of triggers.
 var active = regexp.MustCompile(`\[([^\]]+)\]`)
 
-// names of a Raspberry Pi's activity light: that of the mainline kernel's device
-// trees, and one of older ones.
+// names returns the names of a Raspberry Pi's activity LED in mainline and in older device trees.
 func names() []string { return []string{"ACT", "led0"} }
 
-// Find returns the board's light below root, which is /sys/class/leds but in tests.
-// Nil means that there is none.
+// Find returns the board's activity LED below root, which is /sys/class/leds except in tests. It returns nil if there
+// is none.
 func Find(root string) (*Light, error) {
 	for _, name := range names() {
 		dir := filepath.Join(root, name)
@@ -75,7 +73,7 @@ func Find(root string) (*Light, error) {
 		}
 
 		if err != nil {
-			return nil, fmt.Errorf("look at the light %s: %w", name, err)
+			return nil, fmt.Errorf("read the trigger of LED %s: %w", name, err)
 		}
 
 		light := &Light{dir: dir, trigger: "none"}
@@ -110,7 +108,7 @@ func (l *Light) set(on bool) error {
 	return l.write("brightness", "0")
 }
 
-// release gives the light back to what switched it.
+// release restores the LED's original trigger.
 func (l *Light) release() error {
 	if !l.taken {
 		return nil
@@ -121,12 +119,12 @@ func (l *Light) release() error {
 	return errors.Join(l.write("brightness", "0"), l.write("trigger", l.trigger))
 }
 
-// Show what judge finds until ctx ends, and give the light back then.
+// Show displays the condition returned by check until ctx is done, and then restores the original trigger.
 func (l *Light) Show(ctx context.Context, judge func(context.Context) Condition, sleep func(context.Context, time.Duration) error) error {
 	for ctx.Err() == nil {
 		err := l.round(ctx, judge(ctx), sleep)
 		if err != nil && ctx.Err() == nil {
-			return errors.Join(fmt.Errorf("switch the light %s: %w", l.dir, err), l.release())
+			return errors.Join(fmt.Errorf("set LED %s: %w", l.dir, err), l.release())
 		}
 	}
 

@@ -13,7 +13,7 @@ import (
 	"antler/services/platform/appliance/led"
 )
 
-// board is a directory like /sys/class/leds with one light.
+// board is a fake /sys/class/leds with one LED.
 type board struct {
 	t    *testing.T
 	root string
@@ -45,8 +45,7 @@ func (b *board) get(file string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// show returns what could be seen during so many pauses: a line for each, with
-// what switches the light, whether it is on, and for how long.
+// show runs Show for the given number of sleeps. It returns one line per sleep: trigger, brightness and duration.
 func (b *board) show(pauses int, conditions ...led.Condition) []string {
 	b.t.Helper()
 
@@ -81,29 +80,29 @@ func (b *board) show(pauses int, conditions ...led.Condition) []string {
 	return seen
 }
 
-func TestARefusedConfigurationFlashesTwice(t *testing.T) {
+func TestRejectedFlashesTwice(t *testing.T) {
 	b := newBoard(t, "ACT")
 	require.Equal(t, []string{
 		"none 1 200ms", "none 0 200ms", "none 1 200ms", "none 0 1.4s", "none 1 200ms",
 	}, b.show(5, led.Refused))
-	require.Equal(t, "heartbeat", b.get("trigger"), "the light is given back")
+	require.Equal(t, "heartbeat", b.get("trigger"), "the trigger must be restored")
 }
 
-func TestAnUnhealthyNodeBlinksUntilItIsWell(t *testing.T) {
+func TestUnhealthyBlinksUntilHealthy(t *testing.T) {
 	b := newBoard(t, "led0")
 	require.Equal(t, []string{
 		"none 1 1s", "none 0 1s", "heartbeat 0 5s", "heartbeat 0 5s", "none 1 1s",
 	}, b.show(5, led.Unhealthy, led.Healthy, led.Healthy, led.Unhealthy))
 }
 
-func TestAHealthyNodesLightIsLeftAlone(t *testing.T) {
+func TestHealthyKeepsTrigger(t *testing.T) {
 	b := newBoard(t, "ACT")
 	before := b.get("trigger")
 	b.show(3, led.Healthy)
 	require.Equal(t, before, b.get("trigger"))
 }
 
-func TestABoardWithoutALight(t *testing.T) {
+func TestFindWithoutActivityLED(t *testing.T) {
 	for _, root := range []string{t.TempDir(), filepath.Join(t.TempDir(), "gone"), newBoard(t, "input3::capslock").root} {
 		light, err := led.Find(root)
 		require.NoError(t, err)
@@ -111,12 +110,12 @@ func TestABoardWithoutALight(t *testing.T) {
 	}
 }
 
-func TestALightThatCannotBeSwitchedIsAnError(t *testing.T) {
+func TestShowReturnsWriteError(t *testing.T) {
 	b := newBoard(t, "ACT")
 	light, err := led.Find(b.root)
 	require.NoError(t, err)
 	require.NoError(t, os.RemoveAll(filepath.Join(b.root, "ACT")))
 
 	err = light.Show(t.Context(), func(context.Context) led.Condition { return led.Refused }, func(context.Context, time.Duration) error { return nil })
-	require.ErrorContains(t, err, "switch the light")
+	require.ErrorContains(t, err, "set LED")
 }

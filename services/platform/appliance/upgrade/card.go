@@ -13,44 +13,41 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// Card is what an upgrade writes to. What a call did is on the card, and not only
-// in memory, when it returns.
+// BootDevice is the disk that an upgrade writes to. Every change is durable when the call returns.
 type Card interface {
-	// Read a file of the boot partition; fs.ErrNotExist if it isn't there.
+	// Read reads a file on the boot partition. It returns fs.ErrNotExist if the file is missing.
 	Read(name string, into func(io.Reader) error) error
-	// Write a file of the boot partition anew.
+	// Write creates or truncates a file on the boot partition and fills it.
 	Write(name string, from io.Reader) error
-	// Overwrite a small file in place: it is as it was or as it becomes.
+	// Overwrite atomically overwrites a small file in place.
 	Overwrite(name string, content []byte) error
-	// Remove a file of the boot partition, if it is there.
+	// Remove removes a file from the boot partition, if it exists.
 	Remove(name string) error
-	// OpenRoot opens the root of a slot, and fails if that is in use.
+	// OpenRoot opens a slot's root partition. It fails if the partition is in use.
 	OpenRoot(slot string) (Root, error)
 }
 
-// Root is the partition with a slot's root.
+// Root is a slot's root partition.
 type Root interface {
 	io.WriterAt
 	io.ReaderAt
 	io.Closer
-	// Size in bytes.
+	// Size returns the size in bytes.
 	Size() (int64, error)
-	// Flush puts what was written on the card, and forgets it, so that it is read
-	// from there.
+	// Flush syncs the partition and drops its page cache, so that later reads come from the device.
 	Flush() error
 }
 
-// HostCard is the card that the node was started from.
+// HostBootDevice is the device from which the node booted.
 type HostCard struct {
-	// Boot calls do with the directory on which the boot partition is mounted,
-	// writable if that is asked for, and unmounts it.
+	// WithBootPartition mounts the boot partition, writable if requested, calls do with the mount point, and unmounts
+	// it.
 	Boot func(writable bool, do func(dir string) error) error
-	// Device of a slot's root.
+	// Device returns the path of a slot's root partition.
 	Device func(slot string) string
 }
 
-// NewHostCard returns the card whose partitions image/init has left links to in the
-// directory run.
+// NewHostBootDevice returns the boot device whose partitions image/init has symlinked in the directory run.
 func NewHostCard(run string) HostCard {
 	return HostCard{
 		Boot: func(writable bool, do func(dir string) error) error {
@@ -69,8 +66,8 @@ func NewHostCard(run string) HostCard {
 	}
 }
 
-// Read implements Card. What was written before is not in memory any more: the
-// partition was unmounted since.
+// Read implements BootDevice. It never reads cached data from an earlier write, because the partition is unmounted
+// between calls.
 func (c HostCard) Read(name string, into func(io.Reader) error) error {
 	return c.Boot(false, func(dir string) error {
 		f, err := os.Open(filepath.Join(dir, name))
@@ -83,7 +80,7 @@ func (c HostCard) Read(name string, into func(io.Reader) error) error {
 	})
 }
 
-// Write implements Card.
+// Write implements BootDevice.
 func (c HostCard) Write(name string, from io.Reader) error {
 	return c.Boot(true, func(dir string) error {
 		path := filepath.Join(dir, name)
@@ -108,8 +105,8 @@ func (c HostCard) Write(name string, from io.Reader) error {
 	})
 }
 
-// Overwrite implements Card. A file of the same size keeps its place, and one of
-// one sector is one write.
+// Overwrite implements BootDevice. The size must not change, so the file keeps its blocks, and a one-sector file takes
+// a single write.
 func (c HostCard) Overwrite(name string, content []byte) error {
 	missing := false
 
@@ -128,7 +125,7 @@ func (c HostCard) Overwrite(name string, content []byte) error {
 		}
 
 		if info.Size() != int64(len(content)) {
-			return fmt.Errorf("%s has %d bytes and not %d: somebody edited it: write the card anew", name, info.Size(), len(content))
+			return fmt.Errorf("%s has %d bytes, expected %d: the file was edited; reflash the boot device", name, info.Size(), len(content))
 		}
 
 		_, err = f.WriteAt(content, 0)
@@ -136,13 +133,13 @@ func (c HostCard) Overwrite(name string, content []byte) error {
 		return errors.Join(err, f.Sync())
 	})
 	if missing {
-		return fmt.Errorf("%s is gone from the boot partition: write the card anew", name)
+		return fmt.Errorf("%s is missing from the boot partition: reflash the boot device", name)
 	}
 
 	return err
 }
 
-// Remove implements Card.
+// Remove implements BootDevice.
 func (c HostCard) Remove(name string) error {
 	return c.Boot(true, func(dir string) error {
 		err := os.Remove(filepath.Join(dir, name))
@@ -154,7 +151,7 @@ func (c HostCard) Remove(name string) error {
 	})
 }
 
-// syncDir puts the whole file system on the card.
+// syncFS syncs the whole file system that contains dir.
 func syncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -165,10 +162,9 @@ func syncDir(dir string) error {
 	return unix.Syncfs(int(f.Fd()))
 }
 
-// OpenRoot implements Card.
+// OpenRoot implements BootDevice.
 func (c HostCard) OpenRoot(slot string) (Root, error) {
-	// The kernel refuses O_EXCL for a partition that is in use: the running
-	// system can't be written over, whatever is wrong here.
+	// The kernel rejects O_EXCL on a partition that is in use, so even a bug cannot overwrite the running image.
 	f, err := os.OpenFile(c.Device(slot), os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {
 		return nil, err
@@ -185,7 +181,7 @@ func (p partition) Size() (int64, error) { return p.Seek(0, io.SeekEnd) }
 // Flush implements Root.
 func (p partition) Flush() error {
 	err := p.Sync()
-	// Where the kernel can't forget, the check is worth less, and that is all.
+	// Best effort: if the cache cannot be dropped, the read-back check is only weaker.
 	_ = unix.IoctlSetInt(int(p.Fd()), unix.BLKFLSBUF, 0)
 	_ = unix.Fadvise(int(p.Fd()), 0, 0, unix.FADV_DONTNEED)
 

@@ -1,21 +1,19 @@
-// Package upgrade puts another system into the slot of the card that is not in
-// use, has it started once, and lets it stay if the cluster finds the node healthy.
+// Package upgrade implements A/B upgrades. It writes a new image to the inactive slot of the boot device, schedules a
+// trial boot, and commits the slot if the cluster finds the node healthy.
 //
-// A power cut at any moment leaves a node that starts, since the order is this, and
-// each step is on the card before the next begins:
+// A power cut at any point leaves the node bootable, because each step is durable before the next begins:
 //
-//  1. Nothing is to be tried, and the boot loader starts the slot in use.
-//  2. The other slot's entry is removed: there is nothing in it to start, also if
-//     the slot in use should be damaged.
-//  3. The root is written, read back, and checked against the hash that came with it.
-//  4. Kernel and initrd are written, read back and checked.
-//  5. The entry is written, with the hash of the root in it: the slot is whole.
-//  6. The slot is to be tried once, if the cluster can still do without the node: writing
-//     takes minutes, in which another node may have gone. The boot loader forgets that before it does so
-//     (antler/image/slots): from here on every start but the next is the old slot's.
-//  7. The new system is the one to start: written by the new system itself, once the
-//     cluster finds the node healthy.
+//  1. Cancel any pending trial boot, and make the running slot the default.
+//  2. Remove the inactive slot's boot entry, so that the boot loader never uses that slot, even if the running slot
+//     is damaged.
+//  3. Write the root file system, read it back, and verify it against the supplied hash.
+//  4. Write the kernel and the initrd, read them back, and verify them.
+//  5. Write the boot entry, which contains the root hash. The slot is now complete.
+//  6. Schedule one trial boot, if the cluster can still tolerate the node's restart: writing takes minutes, during
+//     which another node may have failed. The boot loader clears the request before it boots the slot
+//     (antler/image/slots), so every later boot uses the old slot.
+//  7. Make the new slot the default. The new image does this itself, once the cluster finds the node healthy.
 //
-// Steps 1, 6 and 7 overwrite one sector in place, which a disk does whole or not at
-// all. The files of the slot in use are never opened for writing.
+// Steps 1, 6 and 7 overwrite a single sector in place, which a disk does atomically. The files of the running slot
+// are never opened for writing.
 package upgrade

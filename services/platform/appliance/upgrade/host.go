@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// Host upgrades this node.
+// Upgrader upgrades this node.
 type Host struct {
 	Card  Card
 	Paths Paths
@@ -17,7 +17,7 @@ type Host struct {
 	mu sync.Mutex
 }
 
-// Look returns what the node is.
+// Inspect returns the node's boot and upgrade state.
 func (h *Host) Look() (Info, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -25,12 +25,12 @@ func (h *Host) Look() (Info, error) {
 	return Look(h.Card, h.Paths)
 }
 
-// Upgrade writes the other slot, has it tried at the next start, and returns its
-// name. mayTry is asked in between: if it has an error that is returned, and the node
-// starts as it did.
+// Upgrade writes the image to the inactive slot, schedules a trial boot, and returns the slot's name. It calls
+// checkRestart between the two steps. If that fails, Upgrade returns its error and the node keeps booting the running
+// slot.
 func (h *Host) Upgrade(ctx context.Context, system System, data io.Reader, progress Progress, mayTry func(context.Context) error) (string, error) {
 	if !h.mu.TryLock() {
-		return "", refused("another upgrade of this node is under way")
+		return "", refused("another upgrade of this node is in progress")
 	}
 	defer h.mu.Unlock()
 
@@ -58,24 +58,25 @@ func (h *Host) Upgrade(ctx context.Context, system System, data io.Reader, progr
 		return "", err
 	}
 
-	// After the slot: a record without a slot would tell of what never was.
+	// Write the record last, so that it never describes a trial boot that was not scheduled.
 	return slot, Record{Slot: slot}.Write(h.Paths.Record)
 }
 
-// rebootSignal asks systemd for an orderly restart: SIGRTMIN+5, systemd(1).
+// rebootSignal makes systemd reboot cleanly: SIGRTMIN+5, see systemd(1).
 const rebootSignal = syscall.Signal(34 + 5)
 
-// Restart the machine in order.
+// Restart starts a clean reboot of the machine.
 func (h *Host) Restart() error {
 	err := syscall.Kill(1, rebootSignal)
 	if err != nil {
-		return fmt.Errorf("restart this machine: %w", err)
+		return fmt.Errorf("reboot this machine: %w", err)
 	}
 
 	return nil
 }
 
-// Settle carries out what the trial found.
+// FinishTrial commits the running slot if trialErr is nil. Otherwise it records the failure and reboots, which rolls
+// back to the previous slot.
 func (h *Host) Settle(verdict error, endGuard func() error) error {
 	started, err := h.Paths.Started()
 	if err != nil {
@@ -90,7 +91,7 @@ func (h *Host) Settle(verdict error, endGuard func() error) error {
 
 	err = Commit(h.Card, started.Slot)
 	if err != nil {
-		return err // the guard goes on, and the old system comes back
+		return err // the guard keeps running and rolls the node back
 	}
 
 	return errors.Join(

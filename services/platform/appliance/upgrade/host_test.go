@@ -13,7 +13,7 @@ import (
 	"antler/image/slots"
 )
 
-func TestASystemIsTriedOnlyIfTheNodeMayRestartByThen(t *testing.T) {
+func TestUpgradeSchedulesTrialOnlyIfRestartIsSafe(t *testing.T) {
 	card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
 	card.holds(t, layout.SlotA, old)
 
@@ -21,7 +21,7 @@ func TestASystemIsTriedOnlyIfTheNodeMayRestartByThen(t *testing.T) {
 	host := Host{Card: card, Paths: Paths{Cmdline: filepath.Join(dir, "cmdline"), Record: filepath.Join(dir, "record")}}
 	require.NoError(t, os.WriteFile(host.Paths.Cmdline, []byte("antler.slot=a antler.loader"), 0o600))
 
-	errNeeded := errors.New("n2 is gone")
+	errNeeded := errors.New("n2 is unreachable")
 	releases := map[string]release{"next": next}
 
 	for _, needed := range []error{errNeeded, nil} {
@@ -31,7 +31,7 @@ func TestASystemIsTriedOnlyIfTheNodeMayRestartByThen(t *testing.T) {
 		}
 
 		_, err := host.Upgrade(context.Background(), next.system(), next.data(), quiet, func(context.Context) error {
-			require.Equal(t, "next", card.whole(layout.SlotB, releases), "it is asked last")
+			require.Equal(t, "next", card.whole(layout.SlotB, releases), "the check must run after the slot is written")
 			require.Equal(t, slots.State{Slot: layout.SlotA}, card.state(t))
 
 			return needed

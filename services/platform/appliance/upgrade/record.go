@@ -13,15 +13,15 @@ import (
 	"antler/image/verity"
 )
 
-// Record is what the node remembers of its last upgrade, across the restart.
+// Record describes the node's last upgrade. It persists across the reboot.
 type Record struct {
-	// Slot that was written.
+	// Slot is the slot that was written.
 	Slot string `json:"slot"`
-	// Outcome is what became of it; "" as long as nobody has said so.
+	// Outcome is the result of the trial boot, or "" if none has been recorded.
 	Outcome string `json:"outcome,omitempty"`
 }
 
-// ReadRecord returns nil if there was no upgrade.
+// ReadRecord reads the record at path. It returns nil if the node has never been upgraded.
 func ReadRecord(path string) (*Record, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -37,7 +37,7 @@ func ReadRecord(path string) (*Record, error) {
 	return record, json.Unmarshal(data, record)
 }
 
-// Write replaces the file whole.
+// Write atomically replaces the record at path.
 func (r Record) Write(path string) error {
 	data, err := json.Marshal(r)
 	if err != nil {
@@ -60,8 +60,7 @@ func (r Record) Write(path string) error {
 	return os.Rename(f.Name(), path)
 }
 
-// describe says how the upgrade ended for a node that was started so, and whose
-// next start is that of the state.
+// describe returns the outcome of the upgrade, given the current boot and the boot loader's state.
 func (r *Record) describe(started slots.BootInfo, state slots.State) string {
 	switch {
 	case r == nil:
@@ -71,39 +70,39 @@ func (r *Record) describe(started slots.BootInfo, state slots.State) string {
 	case started.Trial:
 		return ""
 	case state.Try == r.Slot:
-		return fmt.Sprintf("slot %s is written, and tried at the next start", r.Slot)
+		return fmt.Sprintf("slot %s is written; the next boot is its trial boot", r.Slot)
 	case state.Slot == r.Slot:
 		return fmt.Sprintf("slot %s was committed", r.Slot)
 	default:
-		return fmt.Sprintf("slot %s was tried and did not get as far as to say why it failed: its kernel panicked, or it lost its power; see its console", r.Slot)
+		return fmt.Sprintf("the trial boot of slot %s failed without recording a reason (kernel panic or power loss); check the node's console", r.Slot)
 	}
 }
 
-// Info is what a node says of its system.
+// Info is a node's boot and upgrade state.
 type Info struct {
 	Started slots.BootInfo
 	State   slots.State
-	// Root is the argument that names the root.
+	// Root is the kernel argument that identifies the root file system.
 	Root string
-	// BootID is another one after every start.
+	// BootID changes with every boot.
 	BootID string
-	// Missing is what a trial waits for.
+	// Unmet is the health condition that a trial boot is waiting for.
 	Missing string
-	// Last says how the last upgrade ended.
+	// LastUpgrade is the outcome of the last upgrade.
 	Last string
-	// NotUpgradable says why the node can't be upgraded in place.
+	// NotUpgradable is the reason why the node cannot be upgraded in place, or "".
 	NotUpgradable string
 }
 
-// Paths of a node.
+// Paths locates the files that hold the boot and upgrade state.
 type Paths struct {
-	// Cmdline and BootID are the kernel's.
+	// Cmdline and BootID are provided by the kernel.
 	Cmdline, BootID string
-	// Record is kept, Missing is volatile.
+	// Record is persistent. Unmet, which holds a trial boot's unmet health condition, is volatile.
 	Record, Missing string
 }
 
-// HostPaths are those of the appliance.
+// HostPaths returns the paths on the appliance.
 func HostPaths(run, state string) Paths {
 	return Paths{
 		Cmdline: "/proc/cmdline", BootID: "/proc/sys/kernel/random/boot_id",
@@ -111,14 +110,14 @@ func HostPaths(run, state string) Paths {
 	}
 }
 
-// Started reads how this machine was started.
+// BootInfo parses the kernel command line of the current boot.
 func (p Paths) Started() (slots.BootInfo, error) {
 	cmdline, err := os.ReadFile(p.Cmdline)
 
 	return slots.ParseBootInfo(string(cmdline)), err
 }
 
-// root is the argument that names the root, "" without one.
+// root returns the kernel argument that identifies the root file system, or "" if there is none.
 func (p Paths) root() string {
 	cmdline, err := os.ReadFile(p.Cmdline)
 	if err != nil {
@@ -133,7 +132,7 @@ func (p Paths) root() string {
 	return root.Argument()
 }
 
-// Look returns what the node is.
+// inspect returns the node's boot and upgrade state.
 func Look(card Card, paths Paths) (Info, error) {
 	var info Info
 
@@ -161,7 +160,7 @@ func Look(card Card, paths Paths) (Info, error) {
 
 	record, err := ReadRecord(paths.Record)
 	if err != nil {
-		return info, fmt.Errorf("read what became of the last upgrade: %w", err)
+		return info, fmt.Errorf("read the record of the last upgrade: %w", err)
 	}
 
 	info.Last = record.describe(started, info.State)
@@ -172,9 +171,9 @@ func Look(card Card, paths Paths) (Info, error) {
 func notUpgradable(started slots.BootInfo) string {
 	switch {
 	case started.Slot == "":
-		return "this node's system is not in one of two slots, and can't be upgraded in place: write its card anew with `antlerctl flash`"
+		return "this node did not boot from an A/B slot and cannot be upgraded in place: reflash its boot device with `antlerctl flash`"
 	case !started.Loader:
-		return "this node was not started by the boot loader of its card, which would have to start the other slot"
+		return "this node was not started by the boot loader on its boot device, which is required to boot the other slot"
 	default:
 		return ""
 	}

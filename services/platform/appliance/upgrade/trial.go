@@ -10,33 +10,33 @@ import (
 	"antler/services/health"
 )
 
-// Times of a trial.
+// Timing of a trial boot.
 const (
-	// TrialTime is how long a system on trial gets to be healthy: a replica has to
-	// catch up with what it missed meanwhile. image/init's guard waits longer.
+	// TrialTimeout is how long the node has to become healthy, which includes the resync of its replica. The guard in
+	// image/init waits longer.
 	TrialTime = 15 * time.Minute
-	// steady is how long it must be healthy without a break.
+	// stablePeriod is how long the node must be continuously healthy.
 	steady = 10 * time.Second
-	// trialPoll is between two looks.
+	// pollInterval is the time between health checks.
 	trialPoll = 2 * time.Second
 )
 
-// Trial decides whether the system that runs is to stay.
+// Trial decides whether a trial boot has succeeded.
 type Trial struct {
-	// Node is this one.
+	// Node is this node's name.
 	Node string
-	// Time that the system gets; TrialTime if it is 0, and never more.
+	// Timeout shortens TrialTimeout if it is positive. It cannot extend it.
 	Time time.Duration
-	// Status is what this node knows of the whole cluster.
+	// Status returns this node's view of the cluster.
 	Status func(context.Context) (*antlerv1.ClusterStatus, error)
-	// Tell is told what is still missing, whenever that changes.
+	// Report is called whenever the unmet health condition changes.
 	Tell func(missing string)
 	// Now and Sleep are the clock.
 	Now   func() time.Time
 	Sleep func(context.Context, time.Duration) error
 }
 
-// Run returns nil when the system is to stay, and what was missing when it is not.
+// Run returns nil once the node has been healthy for stablePeriod. On timeout, the error names the unmet condition.
 func (t Trial) Run(ctx context.Context) error {
 	var since time.Time
 
@@ -78,7 +78,7 @@ func (t Trial) Run(ctx context.Context) error {
 
 func orUnsteady(missing string) string {
 	if missing == "" {
-		return fmt.Sprintf("it was, but not for %s", steady)
+		return fmt.Sprintf("it was healthy, but for less than %s", steady)
 	}
 
 	return missing
@@ -87,17 +87,17 @@ func orUnsteady(missing string) string {
 func (t Trial) missing(ctx context.Context) string {
 	status, err := t.Status(ctx)
 	if err != nil {
-		return fmt.Sprintf("antlerd does not answer: %v", err)
+		return fmt.Sprintf("antlerd is unreachable: %v", err)
 	}
 
 	return health.NodeProblem(status, t.Node)
 }
 
-// Commit makes the running slot the one to start.
+// Commit makes the running slot the default.
 func Commit(card Card, running string) error {
 	err := card.Overwrite(slots.StateFile, slots.State{Slot: running}.Bytes())
 	if err != nil {
-		return fmt.Errorf("make slot %s the one to start: %w", running, err)
+		return fmt.Errorf("make slot %s the default: %w", running, err)
 	}
 
 	return nil

@@ -14,7 +14,7 @@ import (
 	"antler/image/slots"
 )
 
-// healthy is a cluster of three in which n1 serves.
+// healthy returns the status of a three-node cluster in which n1 is active.
 func healthy() *antlerv1.ClusterStatus {
 	replica := func() *antlerv1.Replica { return &antlerv1.Replica{Disk: "UpToDate", UpToDate: true} }
 
@@ -30,7 +30,7 @@ func healthy() *antlerv1.ClusterStatus {
 	}
 }
 
-// run is a trial whose answers come from a list by the second; the last one stays.
+// run runs a trial on a fake clock. answer returns the status for the given number of elapsed seconds.
 func run(t *testing.T, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, told []string, err error) {
 	t.Helper()
 
@@ -59,7 +59,7 @@ func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv
 	return now.Sub(begin), told, err
 }
 
-func TestTrialWaitsForSteadyHealth(t *testing.T) {
+func TestTrialWaitsForStableHealth(t *testing.T) {
 	took, told, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
 		status := healthy()
 
@@ -73,11 +73,11 @@ func TestTrialWaitsForSteadyHealth(t *testing.T) {
 		return status, nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, 40*time.Second, took, "ten seconds after it was healthy for good")
+	require.Equal(t, 40*time.Second, took, "ten seconds after the node last became healthy")
 	require.Len(t, told, 4)
 }
 
-func TestTrialGivesUp(t *testing.T) {
+func TestTrialTimesOut(t *testing.T) {
 	took, _, err := run(t, func(int) (*antlerv1.ClusterStatus, error) {
 		status := healthy()
 		status.Space.Chunkservers = 1
@@ -88,7 +88,7 @@ func TestTrialGivesUp(t *testing.T) {
 	require.InDelta(t, TrialTime.Seconds(), took.Seconds(), 5)
 }
 
-func TestATrialMayBeShorterAndNotLonger(t *testing.T) {
+func TestTrialTimeoutIsCapped(t *testing.T) {
 	for limit, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, time.Hour: TrialTime, -time.Hour: TrialTime} {
 		took, _, err := runFor(t, limit, func(int) (*antlerv1.ClusterStatus, error) { return nil, errors.New("no such socket") })
 		require.ErrorContains(t, err, "the node was not healthy within "+want.String())
@@ -96,7 +96,7 @@ func TestATrialMayBeShorterAndNotLonger(t *testing.T) {
 	}
 }
 
-func TestTrialGivesUpOnWhatComesAndGoes(t *testing.T) {
+func TestTrialFailsOnFlappingHealth(t *testing.T) {
 	_, _, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
 		status := healthy()
 		status.Authority.Quorum = second%8 < 4
@@ -106,7 +106,7 @@ func TestTrialGivesUpOnWhatComesAndGoes(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestRecordSaysHowItEnded(t *testing.T) {
+func TestRecordDescribesOutcome(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "upgrade.json")
 	none, err := ReadRecord(path)
 	require.NoError(t, err)
@@ -117,9 +117,9 @@ func TestRecordSaysHowItEnded(t *testing.T) {
 	require.NoError(t, err)
 
 	a, b := slots.State{Slot: layout.SlotA}, slots.State{Slot: layout.SlotB}
-	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, slots.State{Slot: "a", Try: "b"}), "tried at the next start")
-	require.Empty(t, record.describe(slots.BootInfo{Slot: "b", Trial: true}, a), "it is being tried")
-	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, a), "did not get as far as to say why")
+	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, slots.State{Slot: "a", Try: "b"}), "the next boot is its trial boot")
+	require.Empty(t, record.describe(slots.BootInfo{Slot: "b", Trial: true}, a), "the trial boot is in progress")
+	require.Contains(t, record.describe(slots.BootInfo{Slot: "a"}, a), "failed without recording a reason")
 	require.Contains(t, record.describe(slots.BootInfo{Slot: "b"}, b), "committed")
 
 	record.Outcome = "given up"
@@ -127,7 +127,7 @@ func TestRecordSaysHowItEnded(t *testing.T) {
 }
 
 func TestNotUpgradable(t *testing.T) {
-	require.Contains(t, notUpgradable(slots.BootInfo{}), "write its card anew")
+	require.Contains(t, notUpgradable(slots.BootInfo{}), "reflash its boot device")
 	require.Contains(t, notUpgradable(slots.BootInfo{Slot: "a"}), "boot loader")
 	require.Empty(t, notUpgradable(slots.BootInfo{Slot: "a", Loader: true}))
 }

@@ -13,69 +13,68 @@ import (
 	"antler/image/verity"
 )
 
-// System is what comes: the root, then the kernel, then the initrd.
+// Image describes the upgrade stream, which contains the root file system, the kernel and the initrd, in that order.
 type System struct {
-	// Arguments of the kernel; the hash of the root is among them.
+	// Arguments is the kernel command line, including the root hash.
 	Arguments                        string
 	RootSize, KernelSize, InitrdSize int64
 	KernelSHA256, InitrdSHA256       []byte
 }
 
-// Steps that a Progress is told of.
+// Steps reported to a Progress function.
 const (
 	Writing   = "writing"
 	Verifying = "verifying"
 )
 
-// Progress is told how far a step has come, in bytes.
+// Progress receives the progress of a step, in bytes.
 type Progress func(step string, done, total int64)
 
-// ErrRefused is in errors about what is asked for and not about the card: nothing
-// was written.
+// ErrRefused marks errors that are caused by the request rather than by the boot device. Nothing has been written.
 var ErrRefused = errors.New("nothing was changed")
 
 func refused(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", fmt.Errorf(format, args...), ErrRefused)
 }
 
-// limit of kernel and initrd in bytes: the room that the boot loader has for them.
+// maxKernelSize is the space, in bytes, that the boot loader has for the kernel. The initrd may use a quarter of that.
 const limit = 64 << 20
 
-// check returns the root that the arguments name.
+// validate checks the description and returns the root hash from the kernel arguments.
 func (s System) check() (verity.Root, error) {
 	_, err := slots.ParseEntry(slots.Entry(s.Arguments))
 	if err != nil {
-		return verity.Root{}, refused("the new system: %w", err)
+		return verity.Root{}, refused("invalid image: %w", err)
 	}
 
 	root, err := verity.Parse(s.Arguments)
 	if err != nil {
-		return verity.Root{}, refused("the new system: %w", err)
+		return verity.Root{}, refused("invalid image: %w", err)
 	}
 
 	if s.RootSize != root.Size() {
-		return verity.Root{}, refused("the new system's root has %d bytes, and its hash is of %d", s.RootSize, root.Size())
+		return verity.Root{}, refused("invalid image: the root file system has %d bytes, but its hash covers %d", s.RootSize, root.Size())
 	}
 
 	if s.KernelSize <= 0 || s.KernelSize > limit || s.InitrdSize <= 0 || s.InitrdSize > limit/4 {
-		return verity.Root{}, refused("the new system's kernel has %d bytes and its initrd %d, which the boot loader has no room for", s.KernelSize, s.InitrdSize)
+		return verity.Root{}, refused("invalid image: the kernel (%d bytes) or the initrd (%d bytes) is empty or too large for the boot loader", s.KernelSize, s.InitrdSize)
 	}
 
 	return root, nil
 }
 
-// boards says which ones an image is for.
+// describeBoard names the hardware that an image is built for, and the image's file name.
 func boards(board string) string {
 	if board == "" {
-		return "most boards (antler-VERSION-arm64.img.xz)"
+		return "generic boards (antler-VERSION-arm64.img.xz)"
 	}
 
-	return "a board " + board + " (antler-VERSION-arm64-" + board + ".img.xz)"
+	return "board " + board + " (antler-VERSION-arm64-" + board + ".img.xz)"
 }
 
 func (s System) total() int64 { return s.RootSize + s.KernelSize + s.InitrdSize }
 
-// ReadState returns what the boot loader will read.
+// ReadState returns the state that the boot loader will read at the next boot.
 func ReadState(card Card) (slots.State, error) {
 	var state slots.State
 
@@ -86,14 +85,14 @@ func ReadState(card Card) (slots.State, error) {
 		return err
 	})
 	if err != nil {
-		return slots.State{}, fmt.Errorf("read %s of the boot partition: %w", slots.StateFile, err)
+		return slots.State{}, fmt.Errorf("read %s from the boot partition: %w", slots.StateFile, err)
 	}
 
 	return state, nil
 }
 
-// Write puts the system that data holds into the slot that is not the running one,
-// and returns that slot. The node starts as it did, also after an error: see Try.
+// Write writes the image from data to the inactive slot and returns that slot. Whether or not it succeeds, the node
+// keeps booting the running slot; see ScheduleTrial.
 func Write(ctx context.Context, card Card, started slots.BootInfo, system System, data io.Reader, progress Progress) (string, error) {
 	root, err := system.check()
 	if err != nil {
@@ -101,7 +100,7 @@ func Write(ctx context.Context, card Card, started slots.BootInfo, system System
 	}
 
 	if board := slots.ParseBootInfo(system.Arguments).Board; board != started.Board {
-		return "", refused("the new system is from the image for %s, and this node runs the one for %s: take that one's next version", boards(board), boards(started.Board))
+		return "", refused("the new image is for %s, but this node runs the image for %s: upgrade with the matching image", boards(board), boards(started.Board))
 	}
 
 	state, err := ReadState(card)
@@ -110,7 +109,7 @@ func Write(ctx context.Context, card Card, started slots.BootInfo, system System
 	}
 
 	if started.Trial && state.Slot != started.Slot {
-		return "", refused("the system that runs is on trial: wait until it has made up its mind, or restart the node")
+		return "", refused("a trial boot is in progress: wait for it to finish, or reboot the node")
 	}
 
 	job := job{ctx: ctx, card: card, slot: slots.Other(started.Slot), system: system, data: data, progress: progress}
@@ -118,7 +117,7 @@ func Write(ctx context.Context, card Card, started slots.BootInfo, system System
 	return job.slot, job.run(state, started.Slot, root)
 }
 
-// job is one system on its way into a slot.
+// job writes one image to a slot.
 type job struct {
 	ctx      context.Context
 	card     Card
@@ -129,56 +128,56 @@ type job struct {
 	done     int64
 }
 
-// run takes the steps of the package's description in their order, up to the fifth.
+// run performs steps 1 to 5 of the package documentation.
 func (j *job) run(state slots.State, running string, root verity.Root) error {
-	// Where the slot to start is damaged, the boot loader took the other one: that
-	// is the one to keep.
+	// If the default slot is damaged, the boot loader has fallen back to the other one. Make the running slot the
+	// default.
 	keep := slots.State{Slot: running}
 	if state != keep {
 		err := j.card.Overwrite(slots.StateFile, keep.Bytes())
 		if err != nil {
-			return j.failed("have the running slot started, and none tried", err)
+			return j.failed("make the running slot the default", err)
 		}
 	}
 
-	// The entry goes first, and makes what follows harmless.
+	// Remove the entry first, which makes the following steps safe.
 	for _, name := range []string{slots.EntryFile, slots.Kernel, slots.Initrd} {
 		err := j.card.Remove(j.file(name))
 		if err != nil {
-			return j.failed("empty it", err)
+			return j.failed("remove the old boot files", err)
 		}
 	}
 
 	err := j.writeRoot(root)
 	if err != nil {
-		return j.failed("write its root", err)
+		return j.failed("write the root file system", err)
 	}
 
 	err = j.writeFile(slots.Kernel, j.system.KernelSize, j.system.KernelSHA256)
 	if err != nil {
-		return j.failed("write its kernel", err)
+		return j.failed("write the kernel", err)
 	}
 
 	err = j.writeFile(slots.Initrd, j.system.InitrdSize, j.system.InitrdSHA256)
 	if err != nil {
-		return j.failed("write its initrd", err)
+		return j.failed("write the initrd", err)
 	}
 
 	err = j.card.Write(j.file(slots.EntryFile), bytes.NewReader(slots.Entry(j.system.Arguments)))
 	if err != nil {
-		return j.failed("write its entry", err)
+		return j.failed("write the boot entry", err)
 	}
 
 	return nil
 }
 
-// Try has the slot that Write has filled started once, at the next start.
+// ScheduleTrial makes the next boot, and only that one, use the slot that Write has filled.
 func Try(card Card, running string) error {
 	slot := slots.Other(running)
 
 	err := card.Overwrite(slots.StateFile, slots.State{Slot: running, Try: slot}.Bytes())
 	if err != nil {
-		return failed(slot, "have it tried", err)
+		return failed(slot, "schedule the trial boot", err)
 	}
 
 	return nil
@@ -187,16 +186,15 @@ func Try(card Card, running string) error {
 func (j *job) failed(doing string, err error) error { return failed(j.slot, doing, err) }
 
 func failed(slot, doing string, err error) error {
-	return fmt.Errorf("slot %s: %s: %w (this node goes on with what it has: try again)", slot, doing, err)
+	return fmt.Errorf("slot %s: %s: %w (this node keeps its current image; retry the upgrade)", slot, doing, err)
 }
 
 func (j *job) file(name string) string { return j.slot + "/" + name }
 
 const (
-	// piece is what is read and written at a time.
+	// bufferSize is the size of each read and write.
 	piece = 1 << 20
-	// flushEvery bounds what waits in memory for a slow card while others of this
-	// node want their writes done.
+	// flushEvery bounds the dirty data queued for a slow device, which would delay the node's other writes.
 	flushEvery = 16 << 20
 )
 
@@ -213,7 +211,7 @@ func (j *job) writeRoot(want verity.Root) error {
 	}
 
 	if room < j.system.RootSize {
-		return fmt.Errorf("the slot has room for %d MiB, and the system has %d: write the card anew", room>>20, j.system.RootSize>>20)
+		return fmt.Errorf("the slot holds %d MiB, but the image needs %d MiB: reflash the boot device", room>>20, j.system.RootSize>>20)
 	}
 
 	buffer := make([]byte, piece)
@@ -244,13 +242,13 @@ func (j *job) writeRoot(want verity.Root) error {
 	return j.verifyRoot(root, want)
 }
 
-// read fills the buffer from what comes.
+// read fills buffer from the upgrade stream.
 func (j *job) read(buffer []byte) (int, error) {
 	n, err := io.ReadFull(j.data, buffer)
 	j.done += int64(n)
 
 	if err != nil {
-		return n, fmt.Errorf("the new system ends after %d of %d bytes: %w", j.done, j.system.total(), err)
+		return n, fmt.Errorf("the image is truncated after %d of %d bytes: %w", j.done, j.system.total(), err)
 	}
 
 	return n, j.ctx.Err()
@@ -261,13 +259,13 @@ func (j *job) verifyRoot(root Root, want verity.Root) error {
 
 	err := verity.Check(bufio.NewReaderSize(from, piece), want)
 	if err != nil {
-		return fmt.Errorf("read it back: %w: it was damaged on its way, or the card is", err)
+		return fmt.Errorf("read back: %w: the image was corrupted in transit, or the boot device is faulty", err)
 	}
 
 	return nil
 }
 
-// counter tells of progress in reading back.
+// verifyReader reports progress while the root file system is read back.
 type counter struct {
 	r    io.Reader
 	job  *job
@@ -301,17 +299,17 @@ func (j *job) writeFile(name string, size int64, sum []byte) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("read it back: %w", err)
+		return fmt.Errorf("read back: %w", err)
 	}
 
 	if !bytes.Equal(hash.Sum(nil), sum) {
-		return errors.New("what is read back is not what was to be written: it was damaged on its way, or the card is")
+		return errors.New("read back: checksum mismatch: the image was corrupted in transit, or the boot device is faulty")
 	}
 
 	return nil
 }
 
-// exactly is the next bytes of what comes, and an error if there are fewer.
+// exactReader reads a fixed number of bytes from the upgrade stream, and fails if the stream is shorter.
 type exactly struct {
 	job  *job
 	left int64

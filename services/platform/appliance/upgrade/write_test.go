@@ -18,7 +18,7 @@ import (
 	"antler/image/verity"
 )
 
-// release is a system that can be told from others.
+// release is a test image with recognizable content.
 type release struct {
 	root, kernel, initrd []byte
 	hash                 verity.Root
@@ -48,13 +48,13 @@ func (r release) data() io.Reader {
 	return io.MultiReader(bytes.NewReader(r.root), bytes.NewReader(r.kernel), bytes.NewReader(r.initrd))
 }
 
-// files is a card whose partitions are a directory and two files.
+// fakeDevice is a boot device backed by a directory and two files.
 type files struct {
 	HostCard
 	dir string
 }
 
-// memoryDir is in memory if it can be: each step of an upgrade is put on the disk.
+// memoryDir returns a directory on tmpfs if possible, because every upgrade step syncs.
 func memoryDir(t *testing.T) string {
 	t.Helper()
 
@@ -90,7 +90,7 @@ func newFiles(t *testing.T) files {
 	}}
 }
 
-// holds puts a release into a slot as a card is made with it.
+// install puts a release into a slot, as flashing does.
 func (f files) holds(t *testing.T, slot string, r release) {
 	t.Helper()
 
@@ -111,7 +111,7 @@ func (f files) holds(t *testing.T, slot string, r release) {
 	}
 }
 
-// whole says which of the releases is in a slot, "" if it could not start.
+// installed returns the name of the release in a slot, or "" if the slot is not bootable.
 func (f files) whole(slot string, releases map[string]release) string {
 	get := func(name string) string {
 		content, _ := os.ReadFile(filepath.Join(f.dir, "boot", slot, name))
@@ -130,7 +130,7 @@ func (f files) whole(slot string, releases map[string]release) string {
 	return ""
 }
 
-// hasEntry reports whether the boot loader would look into the slot.
+// hasEntry reports whether the boot loader would consider the slot.
 func (f files) hasEntry(slot string) bool {
 	_, err := os.Stat(filepath.Join(f.dir, "boot", slot, slots.EntryFile))
 
@@ -148,7 +148,7 @@ func (f files) state(t *testing.T) slots.State {
 
 func quiet(string, int64, int64) {}
 
-// writeAndTry is an upgrade with nothing against it.
+// writeAndTry performs an upgrade without a restart check.
 func writeAndTry(card Card, started slots.BootInfo, system System, data io.Reader, progress Progress) (string, error) {
 	slot, err := Write(context.Background(), card, started, system, data, progress)
 	if err != nil {
@@ -158,7 +158,7 @@ func writeAndTry(card Card, started slots.BootInfo, system System, data io.Reade
 	return slot, Try(card, started.Slot)
 }
 
-func TestWriteFillsTheOtherSlot(t *testing.T) {
+func TestWriteFillsInactiveSlot(t *testing.T) {
 	card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 300)
 	card.holds(t, layout.SlotA, old)
 
@@ -183,23 +183,23 @@ func TestWriteFillsTheOtherSlot(t *testing.T) {
 
 	back, err := writeAndTry(card, runs(layout.SlotB), old.system(), old.data(), quiet)
 	require.NoError(t, err)
-	require.Equal(t, layout.SlotA, back, "they take turns")
+	require.Equal(t, layout.SlotA, back, "the slots must alternate")
 }
 
-// runs is a node that was started from the slot in the usual way.
+// bootedFrom describes a normal boot from the slot.
 func runs(slot string) slots.BootInfo { return slots.BootInfo{Slot: slot, Loader: true} }
 
-func TestWriteReplacesASlotThatDidNotStart(t *testing.T) {
+func TestWriteReplacesUnbootableDefaultSlot(t *testing.T) {
 	card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
 	card.holds(t, layout.SlotB, old)
 
 	slot, err := writeAndTry(card, runs(layout.SlotB), next.system(), next.data(), quiet)
 	require.NoError(t, err)
 	require.Equal(t, layout.SlotA, slot)
-	require.Equal(t, slots.State{Slot: layout.SlotB, Try: layout.SlotA}, card.state(t), "back to the one that runs")
+	require.Equal(t, slots.State{Slot: layout.SlotB, Try: layout.SlotA}, card.state(t), "the running slot must become the default")
 }
 
-func TestWriteRefusesBeforeItTouchesAnything(t *testing.T) {
+func TestWriteRejectsInvalidRequestBeforeWriting(t *testing.T) {
 	next := newRelease(t, 'n', 20)
 
 	for name, tc := range map[string]struct {
@@ -207,13 +207,13 @@ func TestWriteRefusesBeforeItTouchesAnything(t *testing.T) {
 		edit    func(*System)
 		want    string
 	}{
-		"a system on trial":        {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*System) {}, "made up its mind"},
+		"during a trial boot":      {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*System) {}, "a trial boot is in progress"},
 		"arguments without a hash": {runs(layout.SlotA), func(s *System) { s.Arguments = "quiet" }, "no argument antler.root="},
 		"two lines of arguments":   {runs(layout.SlotA), func(s *System) { s.Arguments += "\nslot=b" }, "not one line"},
-		"a root cut short":         {runs(layout.SlotA), func(s *System) { s.RootSize -= verity.Block }, "its hash is of"},
-		"one for another board":    {runs(layout.SlotA), func(s *System) { s.Arguments += " antler.board=pi5" }, "the image for a board pi5 (antler-VERSION-arm64-pi5.img.xz), and this node runs the one for most boards"},
-		"no kernel":                {runs(layout.SlotA), func(s *System) { s.KernelSize = 0 }, "no room for"},
-		"a giant initrd":           {runs(layout.SlotA), func(s *System) { s.InitrdSize = 1 << 40 }, "no room for"},
+		"truncated root":           {runs(layout.SlotA), func(s *System) { s.RootSize -= verity.Block }, "its hash covers"},
+		"another board":            {runs(layout.SlotA), func(s *System) { s.Arguments += " antler.board=pi5" }, "is for board pi5 (antler-VERSION-arm64-pi5.img.xz), but this node runs the image for generic boards"},
+		"no kernel":                {runs(layout.SlotA), func(s *System) { s.KernelSize = 0 }, "empty or too large"},
+		"oversized initrd":         {runs(layout.SlotA), func(s *System) { s.InitrdSize = 1 << 40 }, "empty or too large"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			card, old := newFiles(t), newRelease(t, 'o', 20)
@@ -231,13 +231,13 @@ func TestWriteRefusesBeforeItTouchesAnything(t *testing.T) {
 	}
 }
 
-func TestWriteNoticesDamage(t *testing.T) {
+func TestWriteDetectsCorruption(t *testing.T) {
 	for name, spoil := range map[string]func(*release){
 		"root":      func(r *release) { r.root[5*verity.Block] ^= 1 },
 		"tree":      func(r *release) { r.root[len(r.root)-1] ^= 1 },
 		"kernel":    func(r *release) { r.kernel[7] ^= 1 },
 		"initrd":    func(r *release) { r.initrd[7] ^= 1 },
-		"cut short": func(r *release) { r.initrd = r.initrd[1:] },
+		"truncated": func(r *release) { r.initrd = r.initrd[1:] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
@@ -247,14 +247,14 @@ func TestWriteNoticesDamage(t *testing.T) {
 			spoil(&next)
 
 			_, err := Write(context.Background(), card, runs(layout.SlotA), system, next.data(), quiet)
-			require.ErrorContains(t, err, "slot b: write its")
-			require.Equal(t, slots.State{Slot: layout.SlotA}, card.state(t), "it is not tried")
+			require.ErrorContains(t, err, "slot b: write the")
+			require.Equal(t, slots.State{Slot: layout.SlotA}, card.state(t), "no trial boot may be scheduled")
 			require.False(t, card.hasEntry(layout.SlotB))
 		})
 	}
 }
 
-// cutCard loses its power in the middle of a step.
+// powerCutDevice loses power in the middle of a step.
 type cutCard struct {
 	files
 	left *int
@@ -262,14 +262,14 @@ type cutCard struct {
 
 var errCut = errors.New("power cut")
 
-// cut reports whether the power goes now.
+// cut reports whether the power fails during this step.
 func (c cutCard) cut() bool {
 	*c.left--
 
 	return *c.left < 0
 }
 
-// Write leaves half of the file.
+// Write writes half of the file if the power fails.
 func (c cutCard) Write(name string, from io.Reader) error {
 	if !c.cut() {
 		return c.files.Write(name, from)
@@ -283,7 +283,7 @@ func (c cutCard) Write(name string, from io.Reader) error {
 	return errors.Join(c.files.Write(name, bytes.NewReader(content[:len(content)/2])), errCut)
 }
 
-// Overwrite is of one sector: it is done or not.
+// Overwrite writes a single sector, so it is atomic.
 func (c cutCard) Overwrite(name string, content []byte) error {
 	if len(content) != layout.Sector {
 		return errors.New("not one sector")
@@ -296,7 +296,7 @@ func (c cutCard) Overwrite(name string, content []byte) error {
 	return c.files.Overwrite(name, content)
 }
 
-// Remove is done or not.
+// Remove is atomic.
 func (c cutCard) Remove(name string) error {
 	if c.cut() {
 		return errCut
@@ -305,7 +305,7 @@ func (c cutCard) Remove(name string) error {
 	return c.files.Remove(name)
 }
 
-// OpenRoot implements Card.
+// OpenRoot implements BootDevice.
 func (c cutCard) OpenRoot(slot string) (Root, error) {
 	root, err := c.files.OpenRoot(slot)
 
@@ -318,7 +318,7 @@ type cutRoot struct {
 	card cutCard
 }
 
-// WriteAt leaves half of it.
+// WriteAt writes half of the data if the power fails.
 func (r cutRoot) WriteAt(p []byte, at int64) (int, error) {
 	if !r.card.cut() {
 		return r.Root.WriteAt(p, at)
@@ -329,9 +329,8 @@ func (r cutRoot) WriteAt(p []byte, at int64) (int, error) {
 	return n, errors.Join(err, errCut)
 }
 
-// TestAPowerCutAtAnyStepLeavesANodeThatStarts cuts an upgrade after each write to
-// the card, and looks at what the boot loader finds then, start after start.
-func TestAPowerCutAtAnyStepLeavesANodeThatStarts(t *testing.T) {
+// Cuts the power at each write of an upgrade in turn, and checks what the boot loader finds on the following boots.
+func TestPowerCutAtAnyStepLeavesNodeBootable(t *testing.T) {
 	old, before, next := newRelease(t, 'o', 20), newRelease(t, 'b', 25), newRelease(t, 'n', 260)
 	releases := map[string]release{"old": old, "before": before, "next": next}
 
@@ -351,14 +350,14 @@ func TestAPowerCutAtAnyStepLeavesANodeThatStarts(t *testing.T) {
 			}
 
 			starts := requireStarts(t, card, releases, steps)
-			require.Equal(t, "old", starts[1], "after %d steps: what is tried is tried once", steps)
+			require.Equal(t, "old", starts[1], "after %d steps: a trial boot must happen only once", steps)
 
 			if done {
 				require.Equal(t, "next", starts[0])
 				require.Greater(t, steps, 6)
 			}
 
-			// An upgrade that is repeated works, whatever was left.
+			// A retry succeeds from any intermediate state.
 			_, err = writeAndTry(card, runs(layout.SlotA), next.system(), next.data(), quiet)
 			require.NoError(t, err, "after %d steps", steps)
 			require.Equal(t, "next", requireStarts(t, card, releases, steps)[0])
@@ -366,7 +365,7 @@ func TestAPowerCutAtAnyStepLeavesANodeThatStarts(t *testing.T) {
 	}
 }
 
-// requireStarts is what two starts without a commit find.
+// requireBoots returns the releases that two consecutive boots without a commit would run.
 func requireStarts(t *testing.T, card files, releases map[string]release, steps int) []string {
 	t.Helper()
 
@@ -381,30 +380,30 @@ func requireStarts(t *testing.T, card files, releases map[string]release, steps 
 		for _, slot := range choice.Order {
 			if card.hasEntry(slot) {
 				system = card.whole(slot, releases)
-				require.NotEmpty(t, system, "after %d steps slot %s has an entry and is not whole", steps, slot)
+				require.NotEmpty(t, system, "after %d steps slot %s has an entry but is incomplete", steps, slot)
 
 				break
 			}
 		}
 
-		require.NotEmpty(t, system, "after %d steps nothing starts", steps)
+		require.NotEmpty(t, system, "after %d steps no slot is bootable", steps)
 		found = append(found, system)
 	}
 
 	return found
 }
 
-func TestACommitCutShortIsRepeatable(t *testing.T) {
+func TestInterruptedCommitKeepsState(t *testing.T) {
 	card := newFiles(t)
 	left := 0
 	require.ErrorIs(t, Commit(cutCard{card, &left}, layout.SlotB), errCut)
 	require.Equal(t, slots.State{Slot: layout.SlotA}, card.state(t))
 }
 
-func TestOverwriteOnlyWhatIsThere(t *testing.T) {
+func TestOverwriteRequiresExistingFileOfSameSize(t *testing.T) {
 	card := newFiles(t)
-	require.ErrorContains(t, card.Overwrite("gone", []byte("x")), "write the card anew")
-	require.ErrorContains(t, card.Overwrite(slots.StateFile, []byte("x")), "somebody edited it")
+	require.ErrorContains(t, card.Overwrite("gone", []byte("x")), "reflash the boot device")
+	require.ErrorContains(t, card.Overwrite(slots.StateFile, []byte("x")), "the file was edited")
 	require.NoError(t, card.Remove("gone"))
 	require.ErrorIs(t, card.Read("gone", nil), fs.ErrNotExist)
 }
