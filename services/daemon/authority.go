@@ -43,7 +43,7 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 		Members: authority.MembersOf(cfg.Cluster), AwaitRestore: cfg.Cluster.Metadata.AwaitRestore,
 		Self: cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
 		Timing: times, ServerTLS: serverTLS, ClientTLS: clientTLS, Now: time.Now, Logger: logger,
-		Heard: func(name string, at time.Time) { wall.Heard("the clock of "+name, at) }, Keep: wall.Keep,
+		Heard: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, Keep: wall.UndoBackwardStep,
 		Memory: leaseMemory{constants.LeasePath, lasting},
 		Boot:   bootID(logger), GuardMemory: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(constants.RunDir, "guard"))},
 	}

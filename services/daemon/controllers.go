@@ -68,11 +68,11 @@ func (d *antlerd) everywhere() []controller.Controller {
 		&authority.ReportController{Authority: d.authority, Version: constants.Version},
 		&node.ModuleController{
 			Loader: d.platform.loader, SysModule: sysModule, Helper: d.platform.helper,
-			Helpless: func() bool { return d.drbd.Version() == resources.DRBD9 },
+			FenceHandlerUnused: func() bool { return d.drbd.Version() == resources.DRBD9 },
 		},
-		&node.StateDiskController{Look: func() error { return node.Writable(constants.StateDir) }, Interval: node.StateDiskInterval},
+		&node.StateDiskController{Check: func() error { return node.CheckWritable(constants.StateDir) }, Interval: node.StateDiskInterval},
 		d.fence(),
-		&node.WatchdogController{Arm: d.arm, Interval: node.WatchdogInterval, Patience: node.WatchdogPatience},
+		&node.WatchdogController{Arm: d.arm, Interval: node.WatchdogInterval, ReportAfter: node.WatchdogReportAfter},
 		&containers.Controller{Runtime: d.tasks, LogDir: d.platform.places.LogDir()},
 		&containers.LogController{Dir: d.platform.places.LogDir()},
 	}
@@ -96,7 +96,7 @@ func (d *antlerd) fence() *node.FenceController {
 
 	d.fencer = &node.FenceController{
 		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,
-		Deadline: d.timing.FenceDeadline, Tell: fenceTell, FeedInterval: watchdogFeed,
+		Deadline: d.timing.FenceDeadline, EventDelay: fenceTell, FeedInterval: watchdogFeed,
 		Reset: node.Reset, Events: d.events, Now: time.Now, CanAnswer: process.CanAnswer, Feed: d.watchdog.Feed,
 	}
 
@@ -161,7 +161,7 @@ func (d *antlerd) serving() []controller.Controller {
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
 			Gate: gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
-			Activity: process.ActivityOf, ObserveTime: d.clock.Heard, SelfFence: d.relieve,
+			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.relieve,
 			FastShutdown: d.hurry, FastShutdownSaveTimeout: d.platform.patience.save,
 		},
 		&address.SpecController{},

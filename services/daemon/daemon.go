@@ -145,7 +145,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	d.standDown(context.WithoutCancel(ctx))
 
 	if d.journal != nil && shutdown.InProgress(constants.RunDir) {
-		d.journal.Last(context.WithoutCancel(ctx))
+		d.journal.FinalFlush(context.WithoutCancel(ctx))
 	}
 
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
@@ -278,7 +278,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},
-		Systems: appliance.System{Host: appliance.HostUpgrade(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
+		Systems: appliance.System{Upgrader: appliance.NewUpgrader(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
 		Interrupt: func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
 		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
 			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))

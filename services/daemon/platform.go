@@ -73,18 +73,18 @@ func NewPlatform(name, configPath string) (Platform, error) {
 		}
 
 		// An unreadable list must not keep the node from starting.
-		taken, err := talos.ReadTaken(talos.TakenPath)
+		taken, err := talos.ReadReservedDevices(talos.ReservedDevicesPath)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "antlerd: cannot list the devices that Talos uses; they will be recognized only by their content:", err)
 		}
 
-		loader := node.Resident{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
+		loader := node.PreloadedModules{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
 
 		return Platform{
-			helper: talos.Helper, places: talos.Places(), loader: loader, taken: taken.By, impatient: true,
+			helper: talos.Helper, places: talos.Paths(), loader: loader, taken: taken.Lookup, impatient: true,
 			patience: patience{
-				handOver: talos.HandOverTime, save: talos.SaveTime, end: talos.EndTime,
-				containers: talos.ContainersTime, container: talos.ContainerTime,
+				handOver: talos.HandoverTimeout, save: talos.SaveTimeout, end: talos.ExitTimeout,
+				containers: talos.ContainersTimeout, container: talos.ContainerTimeout,
 			},
 		}, nil
 	}

@@ -14,7 +14,7 @@ type deadman struct {
 // check reports whether to reset the node now. Otherwise it returns the delay until the next check is due; zero means
 // only when an input changes. until is the lease expiry. serving is true if this node runs an mfsmaster that could
 // still answer a client.
-func (d *deadman) verdict(now, until time.Time, serving bool) (reset bool, again time.Duration) {
+func (d *deadman) check(now, until time.Time, serving bool) (reset bool, recheck time.Duration) {
 	if !serving {
 		d.lost = time.Time{}
 

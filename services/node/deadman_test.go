@@ -13,29 +13,29 @@ func TestDeadman(t *testing.T) {
 		until   time.Duration // lease expiry
 		serving bool
 		reset   bool
-		again   time.Duration
+		recheck time.Duration
 	}
 
 	for name, history := range map[string][]observation{
 		"valid lease is rechecked at expiry": {
-			{at: 0, until: 3 * time.Second, serving: true, again: 3 * time.Second},
-			{at: 3 * time.Second, until: 5 * time.Second, serving: true, again: 2 * time.Second},
+			{at: 0, until: 3 * time.Second, serving: true, recheck: 3 * time.Second},
+			{at: 3 * time.Second, until: 5 * time.Second, serving: true, recheck: 2 * time.Second},
 		},
 		"master stops in time": {
-			{at: 0, serving: true, again: time.Second},
-			{at: 900 * time.Millisecond, serving: true, again: 100 * time.Millisecond},
+			{at: 0, serving: true, recheck: time.Second},
+			{at: 900 * time.Millisecond, serving: true, recheck: 100 * time.Millisecond},
 			{at: 950 * time.Millisecond},
 			{at: time.Hour},
 		},
 		"master that does not stop causes a reset": {
-			{at: 0, until: 5 * time.Second, serving: true, again: 5 * time.Second},
-			{at: 5 * time.Second, until: 5 * time.Second, serving: true, again: time.Second},
+			{at: 0, until: 5 * time.Second, serving: true, recheck: 5 * time.Second},
+			{at: 5 * time.Second, until: 5 * time.Second, serving: true, recheck: time.Second},
 			{at: 6 * time.Second, until: 5 * time.Second, serving: true, reset: true},
 		},
 		"regained lease restarts the deadline": {
-			{at: 0, serving: true, again: time.Second},
-			{at: 500 * time.Millisecond, until: time.Second, serving: true, again: 500 * time.Millisecond},
-			{at: 2 * time.Second, until: time.Second, serving: true, again: time.Second},
+			{at: 0, serving: true, recheck: time.Second},
+			{at: 500 * time.Millisecond, until: time.Second, serving: true, recheck: 500 * time.Millisecond},
+			{at: 2 * time.Second, until: time.Second, serving: true, recheck: time.Second},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,9 +43,9 @@ func TestDeadman(t *testing.T) {
 			d := deadman{deadline: time.Second}
 
 			for _, o := range history {
-				reset, again := d.verdict(start.Add(o.at), start.Add(o.until), o.serving)
+				reset, recheck := d.check(start.Add(o.at), start.Add(o.until), o.serving)
 				require.Equal(t, o.reset, reset, "reset at %s", o.at)
-				require.Equal(t, o.again, again, "next check at %s", o.at)
+				require.Equal(t, o.recheck, recheck, "next check at %s", o.at)
 			}
 		})
 	}

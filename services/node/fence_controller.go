@@ -29,7 +29,7 @@ type FenceController struct {
 	GuardedUntil func() (time.Time, bool)
 	// Deadline is the time from the loss of the lease until the reset. Its last part, EventDelay, lets the fence event
 	// reach the journal and the console.
-	Deadline, Tell time.Duration
+	Deadline, EventDelay time.Duration
 	// Feed feeds the watchdog, if there is one.
 	Feed func() error
 	// FeedInterval must be a small fraction of the watchdog timeout.
@@ -61,13 +61,13 @@ func (*FenceController) Outputs() []controller.Output { return nil }
 
 // Run implements controller.Controller.
 func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
-	dead := deadman{deadline: c.Deadline - c.Tell}
+	dead := deadman{deadline: c.Deadline - c.EventDelay}
 
 	ticker := time.NewTicker(c.FeedInterval)
 	defer ticker.Stop()
 
-	again := time.NewTimer(0)
-	defer again.Stop()
+	recheck := time.NewTimer(0)
+	defer recheck.Stop()
 
 	for {
 		due := false
@@ -76,25 +76,25 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
-		case <-again.C:
+		case <-recheck.C:
 		case <-ticker.C:
 			due = true
 		}
 
 		// Check before feeding, so that the watchdog is not fed if the check or the reset fails.
-		left, err := c.guard(logger)
+		left, err := c.enforceGuard(logger)
 		if err != nil {
 			return err
 		}
 
-		pid, err := c.master(ctx, r)
+		pid, err := c.masterPID(ctx, r)
 		if err != nil {
 			return err
 		}
 
 		until := c.MayServeUntil()
 
-		reset, wait := dead.verdict(c.Now(), until, pid != 0 && c.CanAnswer(pid))
+		reset, wait := dead.check(c.Now(), until, pid != 0 && c.CanAnswer(pid))
 		if reset {
 			err = c.Fence(fmt.Sprintf("mfsmaster (process %d) could not be stopped in time", pid), logger)
 			if err != nil {
@@ -103,7 +103,7 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 		}
 
 		if wait = sooner(wait, left); wait > 0 {
-			again.Reset(wait)
+			recheck.Reset(wait)
 		}
 
 		if due {
@@ -116,7 +116,7 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 
 // enforceGuard resets the node if its guard has expired, because its volumes are about to be released to other nodes.
 // It returns the time until the guard expires, or 0 if there is no guard.
-func (c *FenceController) guard(logger *zap.Logger) (time.Duration, error) {
+func (c *FenceController) enforceGuard(logger *zap.Logger) (time.Duration, error) {
 	until, guarded := c.GuardedUntil()
 	if !guarded {
 		return 0, nil
@@ -139,14 +139,14 @@ func sooner(a, b time.Duration) time.Duration {
 }
 
 // Fence self-fences the node: it emits an event, waits EventDelay for its delivery, and resets the machine.
-func (c *FenceController) Fence(why string, logger *zap.Logger) error {
-	logger.Error("self-fencing: resetting this node", zap.String("reason", why))
+func (c *FenceController) Fence(reason string, logger *zap.Logger) error {
+	logger.Error("self-fencing: resetting this node", zap.String("reason", reason))
 
 	if c.Events != nil {
-		c.Events.Emit(events.NodeFence, 0, why+": resetting this node")
+		c.Events.Emit(events.NodeFence, 0, reason+": resetting this node")
 	}
 
-	<-time.After(c.Tell)
+	<-time.After(c.EventDelay)
 
 	return c.Reset()
 }
@@ -159,7 +159,7 @@ func (c *FenceController) feed(logger *zap.Logger) {
 }
 
 // masterPID returns the PID of the running mfsmaster, or 0.
-func (c *FenceController) master(ctx context.Context, r controller.Reader) (int, error) {
+func (c *FenceController) masterPID(ctx context.Context, r controller.Reader) (int, error) {
 	master, err := resources.Spec[*resources.ContainerStatus](ctx, r, c.Master)
 	if err != nil || master == nil {
 		return 0, err

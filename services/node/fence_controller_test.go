@@ -24,27 +24,27 @@ type machine struct {
 	until   func() time.Time
 	guarded func() (time.Time, bool)
 	// resetErr is returned by every attempt to reset the machine.
-	fails      error
-	told       chan string
+	resetErr   error
+	events     chan string
 	reset, fed chan struct{}
 }
 
 // Emit implements events.Emitter. It never blocks.
-func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { _ = signal(m.told, string(kind)) }
+func (m *machine) Emit(kind events.Kind, _ uint64, _ string) { _ = signal(m.events, string(kind)) }
 
 // run starts the controller on a node whose StatusController hangs, so the resource always shows a valid lease.
 func (m *machine) run(t *testing.T) {
 	t.Helper()
 
-	m.told, m.reset, m.fed = make(chan string, 9), make(chan struct{}, 9), make(chan struct{}, 9)
+	m.events, m.reset, m.fed = make(chan string, 9), make(chan struct{}, 9), make(chan struct{}, 9)
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 	rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 	require.NoError(t, err)
 	require.NoError(t, rt.RegisterController(&node.FenceController{
-		Master: "mfsmaster", MayServeUntil: m.until, GuardedUntil: m.guard, Deadline: 30 * time.Millisecond, Tell: time.Millisecond, FeedInterval: 20 * time.Millisecond,
+		Master: "mfsmaster", MayServeUntil: m.until, GuardedUntil: m.guard, Deadline: 30 * time.Millisecond, EventDelay: time.Millisecond, FeedInterval: 20 * time.Millisecond,
 		Feed:  func() error { return signal(m.fed, struct{}{}) },
-		Reset: func() error { return errors.Join(signal(m.reset, struct{}{}), m.fails) }, Events: m, Now: time.Now, CanAnswer: func(pid int) bool { return pid == 7 },
+		Reset: func() error { return errors.Join(signal(m.reset, struct{}{}), m.resetErr) }, Events: m, Now: time.Now, CanAnswer: func(pid int) bool { return pid == 7 },
 	}))
 
 	stale := resources.NewAuthorityStatus()
@@ -90,7 +90,7 @@ func TestFenceOnLeaseExpiryDespiteStaleResource(t *testing.T) {
 	m := &machine{until: func() time.Time { return end }}
 	m.run(t)
 
-	require.Equal(t, "node.fence", <-m.told)
+	require.Equal(t, "node.fence", <-m.events)
 	<-m.reset
 	require.GreaterOrEqual(t, time.Since(end), 30*time.Millisecond)
 }
@@ -103,16 +103,16 @@ func TestFenceOnGuardExpiry(t *testing.T) {
 	}
 	m.run(t)
 
-	require.Equal(t, "node.fence", <-m.told)
+	require.Equal(t, "node.fence", <-m.events)
 	<-m.reset
 	require.False(t, time.Now().Before(due))
 }
 
 func TestFailedResetStopsFeedingWatchdog(t *testing.T) {
 	m := &machine{
-		until:   func() time.Time { return time.Now().Add(time.Hour) },
-		guarded: func() (time.Time, bool) { return time.Time{}, true },
-		fails:   errReset,
+		until:    func() time.Time { return time.Now().Add(time.Hour) },
+		guarded:  func() (time.Time, bool) { return time.Time{}, true },
+		resetErr: errReset,
 	}
 	m.run(t)
 
@@ -128,9 +128,9 @@ func TestFailedResetStopsFeedingWatchdog(t *testing.T) {
 var errReset = errors.New("sysrq is unavailable")
 
 func TestBlockedAuthorityStopsFeedingWatchdog(t *testing.T) {
-	asked, hangs := make(chan struct{}, 9), make(chan struct{})
+	requested, hangs := make(chan struct{}, 9), make(chan struct{})
 	m := &machine{until: func() time.Time {
-		_ = signal(asked, struct{}{})
+		_ = signal(requested, struct{}{})
 		<-hangs
 
 		return time.Time{}
@@ -138,7 +138,7 @@ func TestBlockedAuthorityStopsFeedingWatchdog(t *testing.T) {
 	m.run(t)
 	t.Cleanup(func() { close(hangs) })
 
-	<-asked
+	<-requested
 
 	select {
 	case <-m.fed:

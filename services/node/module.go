@@ -30,7 +30,7 @@ type ModuleController struct {
 	Helper    string
 	// FenceHandlerUnused reports whether the loaded DRBD version needs no usermode helper. If it is nil, the helper is
 	// required.
-	Helpless func() bool
+	FenceHandlerUnused func() bool
 }
 
 // Name implements controller.Controller.
@@ -119,7 +119,7 @@ func (c *ModuleController) ensure(ctx context.Context, m module) error {
 	}
 
 	helper, wanted := m.parameters["usermode_helper"]
-	if !wanted || c.Helpless != nil && c.Helpless() {
+	if !wanted || c.FenceHandlerUnused != nil && c.FenceHandlerUnused() {
 		return nil
 	}
 

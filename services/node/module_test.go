@@ -27,8 +27,8 @@ func (loaded) Load(context.Context, string, ...string) error { return nil }
 
 func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 	for name, c := range map[string]struct {
-		helpless func() bool
-		want     string
+		handlerUnused func() bool
+		want          string
 	}{
 		"preloaded DRBD 8.4 gets the handler": {nil, "/usr/bin/antler-fence"},
 		"DRBD 9 keeps its helper disabled":    {func() bool { return true }, "disabled\n"},
@@ -50,7 +50,7 @@ func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 			rt, err := runtime.NewRuntime(store, zaptest.NewLogger(t))
 			require.NoError(t, err)
 			require.NoError(t, rt.RegisterController(&node.ModuleController{
-				Loader: loaded{}, SysModule: sys, Helper: "/usr/bin/antler-fence", Helpless: c.helpless,
+				Loader: loaded{}, SysModule: sys, Helper: "/usr/bin/antler-fence", FenceHandlerUnused: c.handlerUnused,
 			}))
 
 			done := make(chan error, 1)

@@ -12,7 +12,7 @@ import (
 
 // PreloadedModules is a Loader that only checks that a module is present, because on Talos only the operating system
 // can load modules.
-type Resident struct {
+type PreloadedModules struct {
 	// SysModule is /sys/module. Builtin is the path of the kernel's modules.builtin.
 	SysModule, Builtin string
 	// OnDemand lists the modules that the kernel loads automatically on first use.
@@ -20,7 +20,7 @@ type Resident struct {
 }
 
 // Load implements Loader.
-func (r Resident) Load(_ context.Context, module string, parameters ...string) error {
+func (r PreloadedModules) Load(_ context.Context, module string, parameters ...string) error {
 	if slices.Contains(r.OnDemand, module) {
 		return nil
 	}

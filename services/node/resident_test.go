@@ -16,10 +16,10 @@ func TestPreloadedModulesReportsMissingModule(t *testing.T) {
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "drbd"), 0o755))
 	require.NoError(t, os.WriteFile(builtin, []byte("kernel/fs/fuse/fuse.ko\nkernel/lib/lru-cache.ko\n"), 0o600))
 
-	loader := node.Resident{SysModule: dir, Builtin: builtin, OnDemand: []string{"vsock"}}
+	loader := node.PreloadedModules{SysModule: dir, Builtin: builtin, OnDemand: []string{"vsock"}}
 
-	for _, there := range []string{"drbd", "fuse", "lru_cache", "vsock"} {
-		require.NoError(t, loader.Load(t.Context(), there), there)
+	for _, present := range []string{"drbd", "fuse", "lru_cache", "vsock"} {
+		require.NoError(t, loader.Load(t.Context(), present), present)
 	}
 
 	require.EqualError(t, loader.Load(t.Context(), "dm_mod", "a=1", "b=2"),

@@ -18,7 +18,7 @@ import (
 // StateDiskController periodically checks that the disk with the node's state is writable.
 type StateDiskController struct {
 	// Check returns an error if the disk is not writable.
-	Look func() error
+	Check func() error
 	// Interval is the time between checks.
 	Interval time.Duration
 }
@@ -45,7 +45,7 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 	for {
 		err := safe.WriterModify(ctx, r, resources.NewStateDiskStatus(), func(status *resources.StateDiskStatus) error {
 			status.TypedSpec().Error = ""
-			if wrong := c.Look(); wrong != nil {
+			if wrong := c.Check(); wrong != nil {
 				status.TypedSpec().Error = wrong.Error()
 			}
 
@@ -66,10 +66,10 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 }
 
 // minStateFree is the free space, in bytes, required for the Raft log, the configuration and the journal.
-const leastState = 32 << 20
+const minStateFree = 32 << 20
 
 // CheckWritable returns an error if the file system of dir has failed, is read-only or is full. It does not write.
-func Writable(dir string) error {
+func CheckWritable(dir string) error {
 	var stat unix.Statfs_t
 
 	err := unix.Statfs(dir, &stat)
@@ -86,7 +86,7 @@ func Writable(dir string) error {
 		return errors.New("the file system is read-only after an error")
 	}
 
-	if free := stat.Bavail * uint64(stat.Bsize); free < leastState {
+	if free := stat.Bavail * uint64(stat.Bsize); free < minStateFree {
 		return fmt.Errorf("the file system is full (%d MiB free)", free>>20)
 	}
 

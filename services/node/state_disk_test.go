@@ -29,7 +29,7 @@ func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, rt.RegisterController(&node.StateDiskController{
 		Interval: time.Millisecond,
-		Look: func() error {
+		Check: func() error {
 			if err := wrong.Load(); err != nil {
 				return *err
 			}
@@ -43,20 +43,20 @@ func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
 	running.Go(func() { assert.NoError(t, rt.Run(t.Context())) })
 	t.Cleanup(running.Wait)
 
-	says := func(want string) {
+	assertError := func(want string) {
 		rtestutils.AssertResource(t.Context(), t, st, resources.StateDiskStatusID, func(r *resources.StateDiskStatus, a *assert.Assertions) {
 			a.Equal(want, r.TypedSpec().Error)
 		})
 	}
 
-	says("")
+	assertError("")
 
-	worn := errors.New("the file system is read-only after an error")
-	wrong.Store(&worn)
-	says("the file system is read-only after an error")
+	readOnly := errors.New("the file system is read-only after an error")
+	wrong.Store(&readOnly)
+	assertError("the file system is read-only after an error")
 }
 
 func TestCheckWritable(t *testing.T) {
-	require.NoError(t, node.Writable(t.TempDir()))
-	require.ErrorContains(t, node.Writable("/proc/no such directory"), "stat the file system")
+	require.NoError(t, node.CheckWritable(t.TempDir()))
+	require.ErrorContains(t, node.CheckWritable("/proc/no such directory"), "stat the file system")
 }

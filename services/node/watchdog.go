@@ -16,10 +16,10 @@ type Watchdog struct {
 	path    string
 	timeout time.Duration
 
-	mu       sync.Mutex
-	device   *os.File // nil until opened
-	wrong    error    // the result of setting the timeout
-	disarmed bool
+	mu         sync.Mutex
+	device     *os.File // nil until opened
+	timeoutErr error    // the result of setting the timeout
+	disarmed   bool
 }
 
 // NewWatchdog returns the watchdog at path. The device need not exist yet.
@@ -33,9 +33,9 @@ const WatchdogState = "/sys/class/watchdog/watchdog0/state"
 
 // WatchdogIdle reports whether the state file shows an inactive watchdog. It returns false if the state is unknown.
 func WatchdogIdle(state string) bool {
-	said, err := os.ReadFile(state)
+	content, err := os.ReadFile(state)
 
-	return err == nil && string(said) == "inactive\n"
+	return err == nil && string(content) == "inactive\n"
 }
 
 // Arm opens the device, which arms the watchdog, unless it is already open. The kernel rounds the timeout to a value
@@ -46,7 +46,7 @@ func (w *Watchdog) Arm() error {
 	defer w.mu.Unlock()
 
 	if w.device != nil {
-		return w.wrong
+		return w.timeoutErr
 	}
 
 	device, err := os.OpenFile(w.path, os.O_WRONLY, 0)
@@ -54,27 +54,27 @@ func (w *Watchdog) Arm() error {
 		return fmt.Errorf("open watchdog: %w", err)
 	}
 
-	asked := int(w.timeout.Round(time.Second).Seconds())
+	requested := int(w.timeout.Round(time.Second).Seconds())
 	// If this fails, the device keeps its current timeout and is still armed.
-	setErr := unix.IoctlSetPointerInt(int(device.Fd()), unix.WDIOC_SETTIMEOUT, asked)
-	has, getErr := unix.IoctlGetInt(int(device.Fd()), unix.WDIOC_GETTIMEOUT)
+	setErr := unix.IoctlSetPointerInt(int(device.Fd()), unix.WDIOC_SETTIMEOUT, requested)
+	actual, getErr := unix.IoctlGetInt(int(device.Fd()), unix.WDIOC_GETTIMEOUT)
 
-	w.device, w.wrong = device, checkTimeout(asked, has, setErr, getErr)
+	w.device, w.timeoutErr = device, checkTimeout(requested, actual, setErr, getErr)
 
-	return w.wrong
+	return w.timeoutErr
 }
 
 // checkTimeout checks the result of setting the timeout, in seconds. A timeout shorter than requested is acceptable.
-func checkTimeout(asked, has int, setErr, getErr error) error {
+func checkTimeout(requested, actual int, setErr, getErr error) error {
 	const advice = "use a watchdog driver that supports this timeout"
 
 	switch {
 	case getErr != nil:
-		return fmt.Errorf("set watchdog timeout to %d s: cannot read it back: %w: %s", asked, errors.Join(setErr, getErr), advice)
+		return fmt.Errorf("set watchdog timeout to %d s: cannot read it back: %w: %s", requested, errors.Join(setErr, getErr), advice)
 	case setErr != nil:
-		return fmt.Errorf("set watchdog timeout to %d s: it remains %d s: %w: %s", asked, has, setErr, advice)
-	case has > asked:
-		return fmt.Errorf("set watchdog timeout to %d s: the device uses %d s: %s", asked, has, advice)
+		return fmt.Errorf("set watchdog timeout to %d s: it remains %d s: %w: %s", requested, actual, setErr, advice)
+	case actual > requested:
+		return fmt.Errorf("set watchdog timeout to %d s: the device uses %d s: %s", requested, actual, advice)
 	}
 
 	return nil

@@ -20,13 +20,13 @@ type WatchdogController struct {
 	// Interval is the time between attempts.
 	Interval time.Duration
 	// ReportAfter is the number of failed attempts after which the status reports the error. Retries continue.
-	Patience int
+	ReportAfter int
 }
 
 // In production, a missing watchdog is reported after one minute.
 const (
-	WatchdogInterval = 3 * time.Second
-	WatchdogPatience = 20
+	WatchdogInterval    = 3 * time.Second
+	WatchdogReportAfter = 20
 )
 
 // Name implements controller.Controller.
@@ -45,10 +45,10 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 	ticker := time.NewTicker(c.Interval)
 	defer ticker.Stop()
 
-	for tries := 1; ; tries++ {
+	for attempts := 1; ; attempts++ {
 		wrong := c.Arm()
 		if wrong == nil {
-			err := report(ctx, r, "")
+			err := reportWatchdog(ctx, r, "")
 			if err != nil {
 				return err
 			}
@@ -58,10 +58,10 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 			return nil
 		}
 
-		if tries == c.Patience {
+		if attempts == c.ReportAfter {
 			logger.Warn("no usable watchdog: this node may not be reset in time if antlerd hangs or crashes", zap.Error(wrong))
 
-			err := report(ctx, r, wrong.Error())
+			err := reportWatchdog(ctx, r, wrong.Error())
 			if err != nil {
 				return err
 			}
@@ -75,7 +75,7 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 	}
 }
 
-func report(ctx context.Context, w controller.Writer, wrong string) error {
+func reportWatchdog(ctx context.Context, w controller.Writer, wrong string) error {
 	err := safe.WriterModify(ctx, w, resources.NewWatchdogStatus(), func(status *resources.WatchdogStatus) error {
 		status.TypedSpec().Error = wrong
 

@@ -31,7 +31,7 @@ func TestWatchdogControllerArmsLateDevice(t *testing.T) {
 	rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 	require.NoError(t, err)
 	require.NoError(t, rt.RegisterController(&node.WatchdogController{
-		Interval: time.Millisecond, Patience: 3,
+		Interval: time.Millisecond, ReportAfter: 3,
 		Arm: func() error {
 			// A regular file does not support the timeout ioctl, so Arm always returns an error.
 			err := watchdog.Arm()
@@ -48,16 +48,16 @@ func TestWatchdogControllerArmsLateDevice(t *testing.T) {
 	running.Go(func() { assert.NoError(t, rt.Run(t.Context())) })
 	t.Cleanup(running.Wait)
 
-	says := func(want string) {
+	assertError := func(want string) {
 		rtestutils.AssertResource(t.Context(), t, st, resources.WatchdogStatusID, func(r *resources.WatchdogStatus, a *assert.Assertions) {
 			a.Equal(want, r.TypedSpec().Error)
 		})
 	}
 
-	says("open watchdog: open " + path + ": no such file or directory")
+	assertError("open watchdog: open " + path + ": no such file or directory")
 
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
-	says("")
+	assertError("")
 
 	require.Error(t, watchdog.Arm(), "Arm must not reopen the device")
 	require.NoError(t, watchdog.Feed())

@@ -20,27 +20,27 @@ func TestWatchdogDisarmIsIdempotent(t *testing.T) {
 	require.NoError(t, w.Disarm(), "a second Disarm must succeed")
 	require.Error(t, w.Feed())
 
-	said, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, "\x00V", string(said))
+	require.Equal(t, "\x00V", string(content))
 }
 
 func TestCheckTimeout(t *testing.T) {
 	refused := errors.New("not supported")
 
 	for name, tc := range map[string]struct {
-		has            int
+		actual         int
 		setErr, getErr error
 		want           string
 	}{
-		"as requested": {has: 15},
-		"shorter":      {has: 10},
-		"longer":       {has: 16, want: "set watchdog timeout to 15 s: the device uses 16 s"},
-		"not set":      {has: 60, setErr: refused, want: "set watchdog timeout to 15 s: it remains 60 s: not supported"},
+		"as requested": {actual: 15},
+		"shorter":      {actual: 10},
+		"longer":       {actual: 16, want: "set watchdog timeout to 15 s: the device uses 16 s"},
+		"not set":      {actual: 60, setErr: refused, want: "set watchdog timeout to 15 s: it remains 60 s: not supported"},
 		"unreadable":   {getErr: refused, want: "set watchdog timeout to 15 s: cannot read it back: not supported"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := checkTimeout(15, tc.has, tc.setErr, tc.getErr)
+			err := checkTimeout(15, tc.actual, tc.setErr, tc.getErr)
 			if tc.want == "" {
 				require.NoError(t, err)
 

@@ -16,27 +16,27 @@ func Watch(ctx context.Context, path string) (<-chan struct{}, error) {
 		return nil, fmt.Errorf("watch the file system of %s: %w", path, err)
 	}
 
-	notices := os.NewFile(uintptr(fd), "fanotify")
+	fanotify := os.NewFile(uintptr(fd), "fanotify")
 
 	err = unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, unix.FAN_FS_ERROR, unix.AT_FDCWD, path)
 	if err != nil {
-		_ = notices.Close()
+		_ = fanotify.Close()
 
 		return nil, fmt.Errorf("watch the file system of %s for errors: %w", path, err)
 	}
 
 	// Notifications carry no data, so they can be coalesced.
 	failed := make(chan struct{}, 1)
-	stop := context.AfterFunc(ctx, func() { _ = notices.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = fanotify.Close() })
 
 	go func() {
 		defer stop()
 
 		// Only FAN_FS_ERROR is subscribed, so the event does not need to be parsed.
-		notice := make([]byte, 4096)
+		event := make([]byte, 4096)
 
 		for {
-			_, err := notices.Read(notice)
+			_, err := fanotify.Read(event)
 			if err != nil {
 				return
 			}

@@ -65,7 +65,7 @@ type Activity struct {
 	// State is the state letter from proc_pid_stat(5), or "" if the process no longer exists.
 	State string
 	// WaitChannel is the kernel function in which the process waits for I/O, if the kernel reports it.
-	WaitsIn string
+	WaitChannel string
 	// Ran is the time spent on a CPU, and Waited the time spent runnable but waiting for one. Timeslices counts how
 	// often the process was scheduled.
 	Ran, Waited time.Duration
@@ -77,7 +77,7 @@ type Activity struct {
 func ActivityOf(pid int) Activity {
 	a := Activity{At: time.Now(), State: processState(pid)}
 	if a.State == "D" {
-		a.WaitsIn = waitsIn(pid)
+		a.WaitChannel = waitChannel(pid)
 	}
 
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", pid))
@@ -87,40 +87,40 @@ func ActivityOf(pid int) Activity {
 
 	_, err = fmt.Sscan(string(content), &a.Ran, &a.Waited, &a.Turns)
 	if err != nil {
-		return Activity{At: a.At, State: a.State, WaitsIn: a.WaitsIn}
+		return Activity{At: a.At, State: a.State, WaitChannel: a.WaitChannel}
 	}
 
 	return a
 }
 
 // spinningShare is the CPU share above which a process is considered to be in a busy loop.
-const spinning = 0.8
+const spinningShare = 0.8
 
 // StuckSince reports whether the process has either not run or run continuously since before: it is stopped, blocked
 // indefinitely, or in a busy loop. A process that waits for a disk or a CPU, or alternates between running and
 // sleeping, is slow rather than stuck.
 func (a Activity) StuckSince(before Activity) bool {
 	if a.Turns == before.Turns {
-		return !a.waits()
+		return !a.waitsForResource()
 	}
 
-	return float64(a.Ran-before.Ran) > spinning*float64(a.At.Sub(before.At))
+	return float64(a.Ran-before.Ran) > spinningShare*float64(a.At.Sub(before.At))
 }
 
 // workingShare is the minimum share of time that a working process is running or runnable. A process that only polls
 // uses less.
-const working = 0.2
+const workingShare = 0.2
 
 // WorkedSince reports whether the process has been working since before: it ran, waited for a CPU, or is waiting for a
 // disk.
 func (a Activity) WorkedSince(before Activity) bool {
 	busy := a.Ran - before.Ran + a.Waited - before.Waited
 
-	return a.State == "D" || float64(busy) >= working*float64(a.At.Sub(before.At))
+	return a.State == "D" || float64(busy) >= workingShare*float64(a.At.Sub(before.At))
 }
 
 // waitsForResource reports whether the process is waiting for a disk or a CPU. It is false if the process has exited.
-func (a Activity) waits() bool { return a.State == "D" || a.State == "R" }
+func (a Activity) waitsForResource() bool { return a.State == "D" || a.State == "R" }
 
 // DescribeSince returns a human-readable summary of the process's activity since before.
 func (a Activity) Since(before Activity) string {
@@ -136,15 +136,15 @@ func (a Activity) Since(before Activity) string {
 
 // DescribeState returns the state letter and, if known, the wait channel.
 func (a Activity) Where() string {
-	if a.WaitsIn == "" {
+	if a.WaitChannel == "" {
 		return a.State
 	}
 
-	return a.State + " in " + a.WaitsIn
+	return a.State + " in " + a.WaitChannel
 }
 
 // waitChannel returns the kernel function in which the process sleeps, or "" if it is unknown.
-func waitsIn(pid int) string {
+func waitChannel(pid int) string {
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", pid))
 	if err != nil || string(content) == "0" {
 		return ""

@@ -58,7 +58,7 @@ func TestActivityDescription(t *testing.T) {
 
 	assert.Equal(t, "in 10s the process ran for 1s in 20 timeslices and waited 8s for a CPU; its state is R", after.Since(before))
 
-	after.State, after.WaitsIn = "D", "jbd2_log_wait_commit"
+	after.State, after.WaitChannel = "D", "jbd2_log_wait_commit"
 	assert.Contains(t, after.Since(before), "its state is D in jbd2_log_wait_commit")
 
 	assert.Equal(t, "the process has exited", process.Activity{}.Since(before))

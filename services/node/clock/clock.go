@@ -26,8 +26,8 @@ const Tolerance = time.Second
 // Clock is this node's wall clock. It is safe for concurrent use.
 type Clock struct {
 	// Now reads the wall clock. Elapsed reads a monotonic clock, which cannot be set.
-	Now    func() time.Time
-	Passed func() time.Duration
+	Now     func() time.Time
+	Elapsed func() time.Duration
 	// Disciplined reports whether a time service such as NTP synchronizes the clock.
 	Disciplined func() (bool, error)
 	// Set sets the wall clock.
@@ -40,83 +40,83 @@ type Clock struct {
 
 	mu sync.Mutex
 	// reading is an earlier reading of the wall clock, taken at readingAt on the monotonic clock.
-	mark   time.Time
-	markAt time.Duration
+	reading   time.Time
+	readingAt time.Duration
 	// logged holds, per time source, the last logged reason for not advancing the clock.
-	said map[string]string
+	logged map[string]string
 }
 
 // New returns the system clock.
 func New(limit time.Time, emit func(kind events.Kind, message string), logger *zap.Logger) *Clock {
-	begun := time.Now()
+	start := time.Now()
 
 	return &Clock{
-		Now: time.Now, Passed: func() time.Duration { return time.Since(begun) },
+		Now: time.Now, Elapsed: func() time.Duration { return time.Since(start) },
 		Disciplined: disciplined, Set: set, Limit: limit, Emit: emit, Logger: logger,
 	}
 }
 
 // AdvanceTo steps the clock forward if it is behind at. source is a human-readable description of where that time was
 // observed.
-func (c *Clock) Heard(whose string, at time.Time) {
+func (c *Clock) AdvanceTo(source string, at time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	c.catchUp(whose, at)
+	c.catchUp(source, at)
 }
 
 // UndoBackwardStep steps the clock forward if it was set back since the last call.
-func (c *Clock) Keep() {
+func (c *Clock) UndoBackwardStep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	now := c.Passed()
-	if !c.mark.IsZero() && !c.catchUp("its own earlier reading", c.mark.Add(now-c.markAt)) {
+	now := c.Elapsed()
+	if !c.reading.IsZero() && !c.catchUp("its own earlier reading", c.reading.Add(now-c.readingAt)) {
 		return
 	}
 
-	c.mark, c.markAt = c.Now().Round(0), now
+	c.reading, c.readingAt = c.Now().Round(0), now
 }
 
 // catchUp advances the clock to at if necessary. It returns false if the clock is still behind, unless the clock is
 // disciplined and therefore trusted.
-func (c *Clock) catchUp(whose string, at time.Time) bool {
+func (c *Clock) catchUp(source string, at time.Time) bool {
 	// Round(0) strips the monotonic reading, which does not reflect clock steps.
 	behind := at.Sub(c.Now().Round(0))
 	if behind <= Tolerance {
-		delete(c.said, whose)
+		delete(c.logged, source)
 
 		return true
 	}
 
-	why, rightly := c.follow(at)
-	if why == "" {
-		c.Emit(events.ClockSet, fmt.Sprintf("stepped the clock forward: it was %s behind %s and is not synchronized by NTP", behind.Round(time.Second), whose))
+	reason, trusted := c.step(at)
+	if reason == "" {
+		c.Emit(events.ClockSet, fmt.Sprintf("stepped the clock forward: it was %s behind %s and is not synchronized by NTP", behind.Round(time.Second), source))
 
 		return true
 	}
 
-	if c.said[whose] != why {
-		c.Logger.Warn("the clock is behind and was not stepped", zap.String("source", whose), zap.Duration("offset", behind), zap.String("reason", why))
+	if c.logged[source] != reason {
+		c.Logger.Warn("the clock is behind and was not stepped", zap.String("source", source), zap.Duration("offset", behind), zap.String("reason", reason))
 	}
 
-	if c.said == nil {
-		c.said = map[string]string{}
+	if c.logged == nil {
+		c.logged = map[string]string{}
 	}
 
-	c.said[whose] = why
+	c.logged[source] = reason
 
-	return rightly
+	return trusted
 }
 
 // step sets the clock, or returns the reason why it did not. trusted is true if the clock is correct as it is.
-func (c *Clock) follow(at time.Time) (why string, rightly bool) {
-	is, err := c.Disciplined()
+func (c *Clock) step(at time.Time) (reason string, trusted bool) {
+	synchronized, err := c.Disciplined()
 
 	switch {
 	case err != nil:
 		return err.Error(), false
-	case is:
+	case synchronized:
 		return "the clock is synchronized by NTP or similar, so the other time is wrong", true
 	case at.After(c.Limit):
 		return "the certificates expire at most a month after " + c.Limit.UTC().Format(time.DateOnly), false

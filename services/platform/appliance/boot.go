@@ -31,15 +31,15 @@ func k3sNote(cfg *config.Config) string {
 //
 // The result is printed after the partition is unmounted, so it is already on the boot device if an operator reads the
 // console and cuts the power.
-func takeOver(console io.Writer, device, kept string) error {
-	if kept == "" {
-		kept = config.DefaultPath
+func importBootConfig(console io.Writer, device, storedPath string) error {
+	if storedPath == "" {
+		storedPath = config.DefaultPath
 	}
 
 	var result bootconfig.Result
 
 	err := bootconfig.Mount(device, bootMount, func(boot bootconfig.Partition) error {
-		result = bootconfig.Take(boot, kept, time.Now(), k3sNote)
+		result = bootconfig.Import(boot, storedPath, time.Now(), k3sNote)
 
 		return nil
 	})
@@ -48,7 +48,7 @@ func takeOver(console io.Writer, device, kept string) error {
 		fmt.Fprintln(console, "antlerd:", result.Message)
 	}
 
-	for _, problem := range []error{result.Refused, result.Incomplete} {
+	for _, problem := range []error{result.Rejected, result.Incomplete} {
 		if problem != nil {
 			fmt.Fprintln(console, "antlerd:", problem)
 		}
@@ -58,24 +58,24 @@ func takeOver(console io.Writer, device, kept string) error {
 		fmt.Fprintln(console, "antlerd: continuing with the stored configuration:", err)
 	}
 
-	return result.Refused
+	return result.Rejected
 }
 
 // Boot applies the configuration to the host at boot. If bootPartition is not empty, it first imports the
 // configuration file from that partition to configPath.
 func Boot(console io.Writer, bootPartition, configPath string, load func() (*config.Config, error)) error {
-	var refused error
+	var rejected error
 	if bootPartition != "" {
-		refused = takeOver(console, bootPartition, configPath)
+		rejected = importBootConfig(console, bootPartition, configPath)
 	}
 
-	if refused != nil {
+	if rejected != nil {
 		// The flag file drives the LED. If it cannot be written, the console still shows the error.
-		_ = os.WriteFile(refusedFlag, nil, 0o644)
+		_ = os.WriteFile(rejectedFlag, nil, 0o644)
 	}
 
 	cfg, err := load()
-	if refused != nil && errors.Is(err, fs.ErrNotExist) {
+	if rejected != nil && errors.Is(err, fs.ErrNotExist) {
 		return errors.New("this node has no configuration yet")
 	}
 

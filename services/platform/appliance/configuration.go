@@ -24,7 +24,7 @@ func (o Configuration) Check(raw []byte) (*config.Config, error) {
 // Replace implements server.Configuration.
 func (o Configuration) Replace(raw []byte) error {
 	return bootconfig.Mount(filepath.Join(constants.RunDir, "boot-partition"), bootMount, func(boot bootconfig.Partition) error {
-		return bootconfig.Put(boot, raw, o.Path, time.Now(), k3sNote)
+		return bootconfig.Replace(boot, raw, o.Path, time.Now(), k3sNote)
 	})
 }
 

@@ -58,7 +58,7 @@ func prepareK3s(cfg *config.Config, root string) error {
 	const head = "# Written anew at each start, from antler.yaml. What is to be otherwise goes into\n" +
 		"# ../config.yaml, or into a file here whose name comes later.\n"
 
-	err = keepPrivate(dropIn, append([]byte(head), text...))
+	err = writePrivate(dropIn, append([]byte(head), text...))
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func prepareK3s(cfg *config.Config, root string) error {
 
 // writePrivate atomically replaces a root-only file on the state partition, so that a power cut cannot leave it partly
 // written. An unchanged file is not rewritten, to limit flash wear.
-func keepPrivate(path string, content []byte) error {
+func writePrivate(path string, content []byte) error {
 	last, err := os.ReadFile(path)
 	if err == nil && bytes.Equal(last, content) {
 		return nil

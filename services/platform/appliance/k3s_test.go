@@ -27,9 +27,9 @@ func TestPrepareWritesK3sDropIn(t *testing.T) {
 	cfg := withK3s(config.K3s{Role: config.K3sAgent, Server: "https://10.5.0.2:6443", Token: "0123: '456'"})
 	cfg.Cluster.Kubernetes.KubeletDir = "/var/lib/pods"
 
-	mine := filepath.Join(root, "etc/rancher/k3s/config.yaml")
-	require.NoError(t, os.MkdirAll(filepath.Dir(mine), 0o700))
-	require.NoError(t, os.WriteFile(mine, []byte("disable: traefik\n"), 0o600))
+	userFile := filepath.Join(root, "etc/rancher/k3s/config.yaml")
+	require.NoError(t, os.MkdirAll(filepath.Dir(userFile), 0o700))
+	require.NoError(t, os.WriteFile(userFile, []byte("disable: traefik\n"), 0o600))
 
 	require.NoError(t, appliance.Prepare(cfg, root))
 	require.Equal(t, "disable: traefik\n", read(t, root, "etc/rancher/k3s/config.yaml"), "the user's file must not change")

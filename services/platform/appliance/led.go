@@ -18,16 +18,16 @@ import (
 
 const (
 	// rejectedFlag exists if antler.yaml was rejected during this boot.
-	refusedFlag = constants.RunDir + "/refused"
-	lights      = "/sys/class/leds"
+	rejectedFlag = constants.RunDir + "/refused"
+	ledDir       = "/sys/class/leds"
 	// ledStatusTimeout limits each status request to antlerd.
-	ledAnswer = 2 * time.Second
+	ledStatusTimeout = 2 * time.Second
 )
 
 // condition returns the condition to show. It queries antlerd unless the configuration was rejected or does not load.
-func condition(ctx context.Context, refused string, load func() (*config.Config, error), client antlerv1.ClusterServiceClient) led.Condition {
-	if _, err := os.Stat(refused); err == nil {
-		return led.Refused
+func condition(ctx context.Context, rejected string, load func() (*config.Config, error), client antlerv1.ClusterServiceClient) led.Condition {
+	if _, err := os.Stat(rejected); err == nil {
+		return led.Rejected
 	}
 
 	cfg, err := load()
@@ -35,7 +35,7 @@ func condition(ctx context.Context, refused string, load func() (*config.Config,
 		return led.Unhealthy
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, ledAnswer)
+	ctx, cancel := context.WithTimeout(ctx, ledStatusTimeout)
 	defer cancel()
 
 	reply, err := client.GetStatus(ctx, &antlerv1.GetStatusRequest{})
@@ -48,8 +48,8 @@ func condition(ctx context.Context, refused string, load func() (*config.Config,
 
 // ShowLED signals the node's condition on the activity LED until ctx is done. It does nothing on a board without one.
 func ShowLED(ctx context.Context, load func() (*config.Config, error)) error {
-	light, err := led.Find(lights)
-	if err != nil || light == nil {
+	activityLED, err := led.Find(ledDir)
+	if err != nil || activityLED == nil {
 		return err
 	}
 
@@ -61,7 +61,7 @@ func ShowLED(ctx context.Context, load func() (*config.Config, error)) error {
 
 	client := antlerv1.NewClusterServiceClient(conn)
 
-	return light.Show(ctx, func(ctx context.Context) led.Condition {
-		return condition(ctx, refusedFlag, load, client)
+	return activityLED.Show(ctx, func(ctx context.Context) led.Condition {
+		return condition(ctx, rejectedFlag, load, client)
 	}, wait.Sleep)
 }

@@ -23,21 +23,21 @@ import (
 )
 
 // NewUpgrader returns the upgrader for this node's boot device.
-func HostUpgrade() *upgrade.Host {
-	return &upgrade.Host{Card: upgrade.NewHostCard(constants.RunDir), Paths: upgrade.HostPaths(constants.RunDir, constants.StateDir)}
+func NewUpgrader() *upgrade.Upgrader {
+	return &upgrade.Upgrader{Device: upgrade.NewHostBootDevice(constants.RunDir), Paths: upgrade.HostPaths(constants.RunDir, constants.StateDir)}
 }
 
 // System is an upgrader that announces a reboot to the quorum as soon as the reboot is certain. antlerd stops only
 // after k3s, and in the meantime another node that is being upgraded must not reboot too.
 type System struct {
-	*upgrade.Host
+	*upgrade.Upgrader
 
 	Leave func()
 }
 
 // Restart implements server.Systems.
 func (s System) Restart() error {
-	err := s.Host.Restart()
+	err := s.Upgrader.Restart()
 	if err == nil {
 		s.Leave()
 	}
@@ -45,15 +45,15 @@ func (s System) Restart() error {
 	return err
 }
 
-func verdictText(verdict error) string {
-	if verdict == nil {
+func trialResultText(trialErr error) string {
+	if trialErr == nil {
 		return "healthy, committing"
 	}
 
-	return verdict.Error()
+	return trialErr.Error()
 }
 
-func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load func() (*config.Config, error)) error {
+func evaluateTrial(ctx context.Context, paths upgrade.Paths, timeout time.Duration, load func() (*config.Config, error)) error {
 	cfg, err := load()
 	if err != nil {
 		return fmt.Errorf("the new image rejects this node's configuration: %w", err)
@@ -66,7 +66,7 @@ func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load f
 	defer conn.Close()
 
 	trial := upgrade.Trial{
-		Node: cfg.Node.Name, Time: limit,
+		Node: cfg.Node.Name, Timeout: timeout,
 		Status: func(ctx context.Context) (*antlerv1.ClusterStatus, error) {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
@@ -75,16 +75,16 @@ func judge(ctx context.Context, paths upgrade.Paths, limit time.Duration, load f
 
 			return reply.GetCluster(), err
 		},
-		Tell:  func(missing string) { _ = os.WriteFile(paths.Missing, []byte(missing), 0o644) },
-		Now:   time.Now,
-		Sleep: wait.Sleep,
+		Report: func(missing string) { _ = os.WriteFile(paths.Unmet, []byte(missing), 0o644) },
+		Now:    time.Now,
+		Sleep:  wait.Sleep,
 	}
 
 	return trial.Run(ctx)
 }
 
 // stopTrialGuard kills the guard process of image/init, which would otherwise reset the machine.
-func endGuard() error {
+func stopTrialGuard() error {
 	text, err := os.ReadFile(slots.GuardFile)
 	if err != nil {
 		return fmt.Errorf("stop the trial boot guard: %w", err)
@@ -101,24 +101,24 @@ func endGuard() error {
 // RunTrial evaluates a trial boot. It commits the running slot once the node is healthy, and reboots into the
 // previous slot if the trial times out.
 func RunTrial(ctx context.Context, console io.Writer, load func() (*config.Config, error)) error {
-	host := HostUpgrade()
+	upgrader := NewUpgrader()
 
-	started, err := host.Paths.Started()
+	boot, err := upgrader.Paths.BootInfo()
 	if err != nil {
 		return err
 	}
 
-	if !started.Trial {
+	if !boot.Trial {
 		return errors.New("this is not a trial boot")
 	}
 
-	verdict := judge(ctx, host.Paths, started.TrialTime, load)
+	trialErr := evaluateTrial(ctx, upgrader.Paths, boot.TrialTime, load)
 
 	if stopped := ctx.Err(); stopped != nil {
-		return fmt.Errorf("the trial boot of slot %s was interrupted, so the node will roll back: %w", started.Slot, stopped)
+		return fmt.Errorf("the trial boot of slot %s was interrupted, so the node will roll back: %w", boot.Slot, stopped)
 	}
 
-	fmt.Fprintf(console, "antlerd: trial boot of slot %s: %s\n", started.Slot, verdictText(verdict))
+	fmt.Fprintf(console, "antlerd: trial boot of slot %s: %s\n", boot.Slot, trialResultText(trialErr))
 
-	return host.Settle(verdict, endGuard)
+	return upgrader.FinishTrial(trialErr, stopTrialGuard)
 }

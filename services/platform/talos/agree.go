@@ -13,49 +13,49 @@ import (
 )
 
 // Preflight compares the configuration with Talos's view of the node, before anything on the node is changed.
-type Check struct {
+type Preflight struct {
 	Machine Machine
 	// Path is the file to which the devices reserved by Talos are written for antlerd.
 	Path   string
 	Logger *zap.Logger
 	// Timeout is how long a booting node may take to get its host name and addresses. Interval is the time between
 	// queries, and QueryTimeout limits each query.
-	Patience, Interval, LookTime time.Duration
+	Timeout, Interval, QueryTimeout time.Duration
 }
 
 // Timing of the preflight check. An active node already has its host name and addresses, so it never waits.
 const (
-	Patience     = 10 * time.Second
-	LookInterval = time.Second
-	LookTime     = 3 * time.Second
+	PreflightTimeout = 10 * time.Second
+	QueryInterval    = time.Second
+	QueryTimeout     = 3 * time.Second
 )
 
 // Run returns the mismatches that remain after Timeout, as config.Problems. Information that Talos does not provide
 // never prevents a node from starting.
-func (c Check) Run(ctx context.Context, cfg *config.Config) error {
-	patience, cancel := context.WithTimeout(ctx, c.Patience)
+func (c Preflight) Run(ctx context.Context, cfg *config.Config) error {
+	deadline, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
 	ticker := time.NewTicker(c.Interval)
 	defer ticker.Stop()
 
 	for {
-		facts, err := c.look(ctx)
+		facts, err := c.query(ctx)
 		if err != nil {
 			c.Logger.Warn("cannot compare the node's host name, addresses and disks with the configuration", zap.Error(err))
 
 			return nil
 		}
 
-		err = facts.Differ(cfg)
+		err = facts.Compare(cfg)
 		if err == nil && facts.Hostname != "" && len(facts.Addresses) > 0 {
-			return c.leave(facts)
+			return c.recordDevices(facts)
 		}
 
 		select {
 		case <-ticker.C:
 			continue
-		case <-patience.Done():
+		case <-deadline.Done():
 		}
 
 		if err != nil {
@@ -64,19 +64,19 @@ func (c Check) Run(ctx context.Context, cfg *config.Config) error {
 
 		c.Logger.Warn("the node has no host name or no address yet; starting with the configuration as it is")
 
-		return c.leave(facts)
+		return c.recordDevices(facts)
 	}
 }
 
-func (c Check) look(ctx context.Context) (Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.LookTime)
+func (c Preflight) query(ctx context.Context) (Facts, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
 	defer cancel()
 
 	return c.Machine.Facts(ctx)
 }
 
-func (c Check) leave(facts Facts) error {
-	err := facts.Taken.write(c.Path)
+func (c Preflight) recordDevices(facts Facts) error {
+	err := facts.Reserved.write(c.Path)
 	if err != nil {
 		c.Logger.Warn("cannot record the devices reserved by Talos; they will be rejected only by their content", zap.Error(err))
 	}
@@ -84,16 +84,16 @@ func (c Check) leave(facts Facts) error {
 	return nil
 }
 
-const otherNode = "apply the NODE.talos-service.yaml that was generated for this node"
+const otherNodeHint = "apply the NODE.talos-service.yaml that was generated for this node"
 
 // Compare returns config.Problems if the configuration belongs to another node.
-func (f Facts) Differ(cfg *config.Config) error {
+func (f Facts) Compare(cfg *config.Config) error {
 	var problems config.Problems
 
-	if f.Hostname != "" && !f.named(cfg.Node.Name) {
+	if f.Hostname != "" && !f.hasName(cfg.Node.Name) {
 		problems = append(problems, config.Problem{
 			Path: "node.name", Reason: fmt.Sprintf("%s does not match the Talos host name %s", cfg.Node.Name, f.Hostname),
-			Hint: otherNode + ", or correct hostname in its machine configuration",
+			Hint: otherNodeHint + ", or correct hostname in its machine configuration",
 		})
 	}
 
@@ -102,7 +102,7 @@ func (f Facts) Differ(cfg *config.Config) error {
 		problems = append(problems, config.Problem{
 			Path:   fmt.Sprintf("cluster.nodes[%d].address", own),
 			Reason: fmt.Sprintf("%s is not among the node's addresses in Talos, %v", cfg.Cluster.Nodes[own].Address, f.Addresses),
-			Hint:   otherNode + ", or correct the network in its machine configuration",
+			Hint:   otherNodeHint + ", or correct the network in its machine configuration",
 		})
 	}
 
@@ -114,6 +114,6 @@ func (f Facts) Differ(cfg *config.Config) error {
 }
 
 // hasName reports whether name is the node's host name, with or without the domain.
-func (f Facts) named(name string) bool {
+func (f Facts) hasName(name string) bool {
 	return strings.EqualFold(name, f.Hostname) || strings.EqualFold(name, f.Hostname+"."+f.Domainname)
 }

@@ -30,21 +30,21 @@ func nodeConfig(name string) *config.Config {
 }
 
 // newPreflight returns a check whose timeout allows two queries.
-func check(t *testing.T, machine talos.Machine) (talos.Check, *observer.ObservedLogs) {
+func newPreflight(t *testing.T, machine talos.Machine) (talos.Preflight, *observer.ObservedLogs) {
 	t.Helper()
 
 	core, logs := observer.New(zap.WarnLevel)
 
-	return talos.Check{
+	return talos.Preflight{
 		Machine: machine, Path: filepath.Join(t.TempDir(), "devices.yaml"), Logger: zap.New(core),
-		Patience: 10 * time.Millisecond, Interval: time.Millisecond, LookTime: time.Minute,
+		Timeout: 10 * time.Millisecond, Interval: time.Millisecond, QueryTimeout: time.Minute,
 	}, logs
 }
 
 func TestPreflightRejectsAnotherNodesConfiguration(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, domain, address, node string
-		says                        []string
+		want                        []string
 	}{
 		"match":               {"n2", "", "192.168.1.12/24", "n2", nil},
 		"match with a domain": {"n2", "example.org", "192.168.1.12/24", "n2", nil},
@@ -60,12 +60,12 @@ func TestPreflightRejectsAnotherNodesConfiguration(t *testing.T) {
 			machine, resources := machined(t)
 			create(t, resources, hostname(c.host, c.domain), addresses("10.0.0.1/8", c.address))
 
-			against, _ := check(t, machine)
-			err := against.Run(t.Context(), nodeConfig(c.node))
+			preflight, _ := newPreflight(t, machine)
+			err := preflight.Run(t.Context(), nodeConfig(c.node))
 
-			if c.says == nil {
+			if c.want == nil {
 				require.NoError(t, err)
-				require.FileExists(t, against.Path)
+				require.FileExists(t, preflight.Path)
 
 				return
 			}
@@ -73,10 +73,10 @@ func TestPreflightRejectsAnotherNodesConfiguration(t *testing.T) {
 			var problems config.Problems
 
 			require.ErrorAs(t, err, &problems)
-			require.Len(t, problems, len(c.says))
-			require.NoFileExists(t, against.Path)
+			require.Len(t, problems, len(c.want))
+			require.NoFileExists(t, preflight.Path)
 
-			for _, want := range c.says {
+			for _, want := range c.want {
 				require.ErrorContains(t, err, want)
 			}
 		})
@@ -103,32 +103,32 @@ func TestPreflightWaitsForHostname(t *testing.T) {
 	})
 	create(t, resources, name, addresses("192.168.1.11/24"), systemDisk("/dev/vda"))
 
-	against, _ := check(t, machine)
-	against.Patience = time.Minute
-	require.NoError(t, against.Run(t.Context(), nodeConfig("n1")))
+	preflight, _ := newPreflight(t, machine)
+	preflight.Timeout = time.Minute
+	require.NoError(t, preflight.Run(t.Context(), nodeConfig("n1")))
 
-	taken, err := talos.ReadTaken(against.Path)
+	reserved, err := talos.ReadReservedDevices(preflight.Path)
 	require.NoError(t, err)
-	require.Equal(t, talos.Taken{"/dev/vda": "is Talos's system disk"}, taken)
+	require.Equal(t, talos.ReservedDevices{"/dev/vda": "is Talos's system disk"}, reserved)
 }
 
 func TestPreflightToleratesMissingFacts(t *testing.T) {
 	machine, resources := machined(t)
 	create(t, resources, systemDisk("/dev/vda"))
 
-	unnamed, logs := check(t, machine)
+	unnamed, logs := newPreflight(t, machine)
 	require.NoError(t, unnamed.Run(t.Context(), nodeConfig("n1")))
 	require.Equal(t, 1, logs.FilterMessageSnippet("no host name or no address yet").Len())
 	require.FileExists(t, unnamed.Path, "the known devices must still be recorded")
 
-	gone, logs := check(t, talos.Machine{Socket: filepath.Join(t.TempDir(), "gone.sock")})
-	gone.Patience = time.Minute
+	gone, logs := newPreflight(t, talos.Machine{Socket: filepath.Join(t.TempDir(), "gone.sock")})
+	gone.Timeout = time.Minute
 	require.NoError(t, gone.Run(t.Context(), nodeConfig("n1")))
 	require.Equal(t, 1, logs.FilterMessageSnippet("cannot compare the node's host name").Len())
 
-	taken, err := talos.ReadTaken(gone.Path)
+	reserved, err := talos.ReadReservedDevices(gone.Path)
 	require.NoError(t, err)
-	require.Empty(t, taken)
+	require.Empty(t, reserved)
 }
 
 // The socket accepts connections and never answers.
@@ -139,8 +139,8 @@ func TestPreflightToleratesUnresponsiveMachined(t *testing.T) {
 
 	defer listener.Close()
 
-	hanging, logs := check(t, talos.Machine{Socket: socket})
-	hanging.Patience, hanging.LookTime = time.Minute, time.Millisecond
+	hanging, logs := newPreflight(t, talos.Machine{Socket: socket})
+	hanging.Timeout, hanging.QueryTimeout = time.Minute, time.Millisecond
 	require.NoError(t, hanging.Run(t.Context(), nodeConfig("n1")))
 	require.Equal(t, 1, logs.Len())
 }
@@ -148,13 +148,13 @@ func TestPreflightToleratesUnresponsiveMachined(t *testing.T) {
 // An active node is reset if antlerd does not restart in time, so a hanging machined must not delay the restart too
 // long.
 func TestQueryTimeoutFitsWatchdogTimeout(t *testing.T) {
-	require.Less(t, 3*talos.LookTime, timing.Default().WatchdogTimeout)
+	require.Less(t, 3*talos.QueryTimeout, timing.Default().WatchdogTimeout)
 }
 
 func TestReadReservedDevicesReportsCorruptFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "devices.yaml")
 	require.NoError(t, os.WriteFile(path, []byte("- half"), 0o600))
 
-	_, err := talos.ReadTaken(path)
+	_, err := talos.ReadReservedDevices(path)
 	require.ErrorContains(t, err, "remove "+path)
 }

@@ -28,11 +28,11 @@ const (
 
 // containerIDs are the two IDs that antlerd's container alternates between. The next container is created while the
 // previous one still runs, because creation takes seconds during which the node would otherwise have no antlerd.
-var ids = []string{name, name + ".b"}
+var containerIDs = []string{name, name + ".b"}
 
 // startTimeout limits how long containerd may take to start antlerd. That takes seconds under emulation, and longer
 // while the node boots.
-const startTime = time.Minute
+const startTimeout = time.Minute
 
 // Containerd implements Launcher with the node's containerd.
 type Containerd struct {
@@ -52,12 +52,12 @@ type daemon struct {
 	container containerd.Container
 	task      containerd.Task
 	exited    chan int
-	endLog    func()
+	stopLog   func()
 }
 
 // Start implements Launcher.
 func (c *Containerd) Start(ctx context.Context) (Daemon, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
 	err := c.prepare()
@@ -80,19 +80,19 @@ func (c *Containerd) Start(ctx context.Context) (Daemon, error) {
 
 func (c *Containerd) start(ctx context.Context, client *containerd.Client) (*daemon, error) {
 	// Follow the log first, to include the last lines of the previous antlerd.
-	d, life, err := c.follow(ctx, client)
+	d, followCtx, err := c.follow(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 
 	err = d.run(ctx, c)
 	if err != nil {
-		d.endLog()
+		d.stopLog()
 
 		return nil, err
 	}
 
-	go func() { d.exited <- containers.ExitCode(life, d.task) }()
+	go func() { d.exited <- containers.ExitCode(followCtx, d.task) }()
 
 	return d, nil
 }
@@ -113,7 +113,7 @@ func (c *Containerd) Running(ctx context.Context) (Daemon, error) {
 }
 
 func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daemon, error) {
-	running, err := clearEnded(ctx, client)
+	running, err := removeExited(ctx, client)
 	if err != nil || running == nil {
 		return nil, err
 	}
@@ -123,14 +123,14 @@ func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daem
 		return nil, fmt.Errorf("find the running antlerd: %w", err)
 	}
 
-	d, life, err := c.follow(ctx, client)
+	d, followCtx, err := c.follow(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 
 	d.container, d.task = running, task
 
-	go func() { d.exited <- containers.ExitCode(life, task) }()
+	go func() { d.exited <- containers.ExitCode(followCtx, task) }()
 
 	return d, nil
 }
@@ -138,7 +138,7 @@ func (c *Containerd) find(ctx context.Context, client *containerd.Client) (*daem
 // follow returns a daemon that forwards antlerd's log from now on, and a context that is canceled when the forwarding
 // stops.
 func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*daemon, context.Context, error) {
-	follow, err := containers.FollowLog(Places().LogDir(), name, func(line string) error {
+	follow, err := containers.FollowLog(Paths().LogDir(), name, func(line string) error {
 		_, err := fmt.Fprintln(c.Out, line)
 
 		return err
@@ -148,28 +148,28 @@ func (c *Containerd) follow(ctx context.Context, client *containerd.Client) (*da
 	}
 
 	// The forwarding outlives this call.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	followCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	followed := make(chan struct{})
 
 	go func() {
 		defer close(followed)
 
-		_ = follow(life)
+		_ = follow(followCtx)
 	}()
 
-	return &daemon{client: client, exited: make(chan int, 1), endLog: func() { end(); <-followed }}, life, nil
+	return &daemon{client: client, exited: make(chan int, 1), stopLog: func() { stop(); <-followed }}, followCtx, nil
 }
 
 // run starts antlerd, replacing the previous one.
 func (d *daemon) run(ctx context.Context, c *Containerd) error {
-	earlier, err := clearEnded(ctx, d.client)
+	previous, err := removeExited(ctx, d.client)
 	if err != nil {
 		return err
 	}
 
-	id := ids[0]
-	if earlier != nil && earlier.ID() == id {
-		id = ids[1]
+	id := containerIDs[0]
+	if previous != nil && previous.ID() == id {
+		id = containerIDs[1]
 	}
 
 	d.container, err = d.client.NewContainer(ctx, id, containerd.WithRuntime(runtime, nil), containerd.WithSpec(Spec(id, c.Args, c.Kubelet)))
@@ -177,19 +177,19 @@ func (d *daemon) run(ctx context.Context, c *Containerd) error {
 		return fmt.Errorf("create antlerd's container: %w", err)
 	}
 
-	d.task, err = d.container.NewTask(ctx, cio.LogFile(filepath.Join(Places().LogDir(), name+".log")))
+	d.task, err = d.container.NewTask(ctx, cio.LogFile(filepath.Join(Paths().LogDir(), name+".log")))
 	if err != nil {
 		return fmt.Errorf("create antlerd's process: %w", err)
 	}
 
-	err = replace(ctx, func(ctx context.Context) error { return end(ctx, earlier) }, d.task.Start)
+	err = replace(ctx, func(ctx context.Context) error { return stop(ctx, previous) }, d.task.Start)
 	if err != nil {
 		return err
 	}
 
-	if earlier != nil {
+	if previous != nil {
 		// If this fails, the next start removes the container.
-		_ = remove(ctx, d.client, earlier)
+		_ = remove(ctx, d.client, previous)
 	}
 
 	return nil
@@ -203,7 +203,7 @@ func (c *Containerd) prepare() error {
 		return fmt.Errorf("read the configuration: %w", err)
 	}
 
-	for _, dir := range []string{configDir, constants.RunDir + "/drbd-lock", constants.RunDir + "/drbd-run", Places().LogDir()} {
+	for _, dir := range []string{configDir, constants.RunDir + "/drbd-lock", constants.RunDir + "/drbd-run", Paths().LogDir()} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
 	}
 
@@ -237,8 +237,8 @@ func (d *daemon) Signal(ctx context.Context, signal syscall.Signal) error {
 }
 
 // Detach implements Daemon. It forwards the remaining log lines first.
-func (d *daemon) Leave() error {
-	d.endLog()
+func (d *daemon) Detach() error {
+	d.stopLog()
 
 	return d.client.Close()
 }
@@ -250,5 +250,5 @@ func (d *daemon) Remove(ctx context.Context) error {
 		err = d.container.Delete(ctx)
 	}
 
-	return errors.Join(err, d.Leave())
+	return errors.Join(err, d.Detach())
 }

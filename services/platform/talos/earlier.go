@@ -13,19 +13,19 @@ import (
 )
 
 // signalTimeout is how long the previous antlerd has to exit after each signal.
-const endTime = 5 * time.Second
+const signalTimeout = 5 * time.Second
 
 // replace stops the previous antlerd and starts the next one. Once it has begun, it ignores the cancellation of ctx,
 // which would leave the node with neither.
-func replace(ctx context.Context, end, start func(context.Context) error) error {
+func replace(ctx context.Context, stop, start func(context.Context) error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
 	defer cancel()
 
-	err := end(ctx)
+	err := stop(ctx)
 	if err != nil {
 		return fmt.Errorf("stop the running antlerd: %w", err)
 	}
@@ -40,8 +40,8 @@ func replace(ctx context.Context, end, start func(context.Context) error) error 
 
 // removeExited removes the containers left by earlier runs of the service that are not running. It returns the running
 // antlerd's container, or nil.
-func clearEnded(ctx context.Context, client *containerd.Client) (running containerd.Container, err error) {
-	for _, id := range ids {
+func removeExited(ctx context.Context, client *containerd.Client) (running containerd.Container, err error) {
+	for _, id := range containerIDs {
 		container, err := client.LoadContainer(ctx, id)
 		if errdefs.IsNotFound(err) {
 			continue
@@ -51,7 +51,7 @@ func clearEnded(ctx context.Context, client *containerd.Client) (running contain
 			return nil, fmt.Errorf("load the previous antlerd's container: %w", err)
 		}
 
-		alive, err := runs(ctx, container)
+		alive, err := isRunning(ctx, container)
 		if err != nil {
 			return nil, fmt.Errorf("check whether the previous antlerd is running: %w", err)
 		}
@@ -73,7 +73,7 @@ func clearEnded(ctx context.Context, client *containerd.Client) (running contain
 
 // isRunning reports whether the container's process has started and has not exited. If containerd cannot report the
 // status, it returns an error rather than assume an exit.
-func runs(ctx context.Context, container containerd.Container) (bool, error) {
+func isRunning(ctx context.Context, container containerd.Container) (bool, error) {
 	task, err := container.Task(ctx, nil)
 	if errdefs.IsNotFound(err) {
 		return false, nil
@@ -97,7 +97,7 @@ func runs(ctx context.Context, container containerd.Container) (bool, error) {
 
 // terminate stops the antlerd in container, which may be nil. On SIGTERM, antlerd asks the quorum to wait for its
 // restart.
-func end(ctx context.Context, container containerd.Container) error {
+func stop(ctx context.Context, container containerd.Container) error {
 	if container == nil {
 		return nil
 	}
@@ -125,11 +125,11 @@ func end(ctx context.Context, container containerd.Container) error {
 		select {
 		case <-exited:
 			return nil
-		case <-time.After(endTime):
+		case <-time.After(signalTimeout):
 		}
 	}
 
-	return fmt.Errorf("still running %s after SIGKILL: the process is stuck in the kernel; reset the node", endTime)
+	return fmt.Errorf("still running %s after SIGKILL: the process is stuck in the kernel; reset the node", signalTimeout)
 }
 
 func remove(ctx context.Context, client *containerd.Client, container containerd.Container) error {

@@ -15,7 +15,7 @@ type Facts struct {
 	// Addresses are all addresses that the node has had since boot, including those of links that are now down.
 	Addresses []netip.Addr
 	// Reserved are the devices that Talos uses itself.
-	Taken Taken
+	Reserved ReservedDevices
 }
 
 // Facts queries machined. A resource that does not exist yet is not an error.
@@ -72,7 +72,7 @@ func (f *Facts) readAddresses(ctx context.Context, machined reader) error {
 // readDevices finds the devices reserved by Talos: its system disk, partitions with its labels on any disk, and its
 // volumes.
 func (f *Facts) readDevices(ctx context.Context, machined reader) error {
-	f.Taken = Taken{}
+	f.Reserved = ReservedDevices{}
 
 	err := f.readPartitions(ctx, machined)
 	if err != nil {
@@ -90,14 +90,14 @@ func (f *Facts) readDevices(ctx context.Context, machined reader) error {
 
 	err = machined.get(ctx, runtimeNamespace, "SystemDisks.block.talos.dev", "system-disk", &disk)
 	if disk.DevPath != "" {
-		f.Taken[disk.DevPath] = "is Talos's system disk"
+		f.Reserved[disk.DevPath] = "is Talos's system disk"
 	}
 
 	return err
 }
 
 // partitionLabels are the labels of the partitions that Talos creates for itself.
-var labels = map[string]bool{
+var partitionLabels = map[string]bool{
 	"EFI": true, "BIOS": true, "BOOT": true, "META": true, "STATE": true, "EPHEMERAL": true, "IMAGECACHE": true,
 }
 
@@ -109,15 +109,15 @@ func (f *Facts) readPartitions(ctx context.Context, machined reader) error {
 	}
 
 	return each(ctx, machined, "DiscoveredVolumes.block.talos.dev", func(_ string, p partition) {
-		if labels[p.Label] {
-			f.Taken.add(p.DevPath, p.Disk, "Talos's partition "+p.Label)
+		if partitionLabels[p.Label] {
+			f.Reserved.add(p.DevPath, p.Disk, "Talos's partition "+p.Label)
 		}
 	})
 }
 
 // rawVolumePrefix starts the ID of a volume that Talos creates but does not use. Such a volume is how Antler gets a
 // part of the system disk.
-const rawVolume = "r-"
+const rawVolumePrefix = "r-"
 
 func (f *Facts) readVolumes(ctx context.Context, machined reader) error {
 	type volume struct {
@@ -127,8 +127,8 @@ func (f *Facts) readVolumes(ctx context.Context, machined reader) error {
 
 	return each(ctx, machined, "VolumeStatuses.block.talos.dev", func(id string, v volume) {
 		// Other locations are directories or in-memory file systems.
-		if strings.HasPrefix(v.Location, "/dev/") && !strings.HasPrefix(id, rawVolume) {
-			f.Taken.add(v.Location, v.Disk, "Talos's volume "+id)
+		if strings.HasPrefix(v.Location, "/dev/") && !strings.HasPrefix(id, rawVolumePrefix) {
+			f.Reserved.add(v.Location, v.Disk, "Talos's volume "+id)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func TestFactsReadsHostnameAndAddresses(t *testing.T) {
 
 	facts, err := machine.Facts(t.Context())
 	require.NoError(t, err, "a booting node has none of these resources yet")
-	require.Equal(t, talos.Facts{Taken: talos.Taken{}}, facts)
+	require.Equal(t, talos.Facts{Reserved: talos.ReservedDevices{}}, facts)
 
 	create(t, resources, hostname("n1", "example.org"), addresses("192.168.1.11/24", "fd00::11/64"))
 
@@ -99,7 +99,7 @@ func TestFactsReadsReservedDevices(t *testing.T) {
 
 	facts, err := machine.Facts(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, talos.Taken{
+	require.Equal(t, talos.ReservedDevices{
 		"/dev/vda":  "is Talos's system disk",
 		"/dev/vda1": "is Talos's partition EFI",
 		"/dev/vda2": "is Talos's volume META",
@@ -108,7 +108,7 @@ func TestFactsReadsReservedDevices(t *testing.T) {
 		"/dev/vdc":  "holds Talos's volume u-photos (/dev/vdc1)",
 		"/dev/vdc1": "is Talos's volume u-photos",
 		"/dev/vde":  "is Talos's volume u-films",
-	}, facts.Taken)
+	}, facts.Reserved)
 }
 
 // Checks partitionLabels against Talos's own constants.
@@ -124,7 +124,7 @@ func TestFactsRecognizesAllTalosPartitions(t *testing.T) {
 
 	facts, err := machine.Facts(t.Context())
 	require.NoError(t, err)
-	require.Len(t, facts.Taken, 7)
+	require.Len(t, facts.Reserved, 7)
 }
 
 func TestLookupResolvesSymlinks(t *testing.T) {
@@ -134,9 +134,9 @@ func TestLookupResolvesSymlinks(t *testing.T) {
 	require.NoError(t, os.WriteFile(disk, nil, 0o600))
 	require.NoError(t, os.Symlink("vda", link))
 
-	taken := talos.Taken{disk: "is Talos's system disk"}
-	require.Equal(t, "is Talos's system disk", taken.By(disk))
-	require.Equal(t, "is Talos's system disk", taken.By(link))
-	require.Empty(t, taken.By(filepath.Join(dir, "gone")))
-	require.Empty(t, talos.Taken(nil).By(disk))
+	reserved := talos.ReservedDevices{disk: "is Talos's system disk"}
+	require.Equal(t, "is Talos's system disk", reserved.Lookup(disk))
+	require.Equal(t, "is Talos's system disk", reserved.Lookup(link))
+	require.Empty(t, reserved.Lookup(filepath.Join(dir, "gone")))
+	require.Empty(t, talos.ReservedDevices(nil).Lookup(disk))
 }

@@ -88,8 +88,8 @@ func each[T any](ctx context.Context, r reader, kind string, use func(id string,
 
 // decode decodes the YAML form of a resource's spec, which is the form that Talos shows to users.
 func decode(from resource.Resource, into any) error {
-	sent, ours := from.(*protobuf.Resource)
-	if !ours {
+	sent, ok := from.(*protobuf.Resource)
+	if !ok {
 		return fmt.Errorf("read %s: unexpected type %T", from.Metadata(), from)
 	}
 
@@ -117,11 +117,11 @@ type machineStage struct {
 }
 
 // shutdownStages are the values of MachineStatus.stage in which the host is shutting down.
-var leaving = map[string]bool{"rebooting": true, "shutting down": true, "resetting": true, "upgrading": true}
+var shutdownStarted = map[string]bool{"rebooting": true, "shutting down": true, "resetting": true, "upgrading": true}
 
 // HostShuttingDown reports whether the host is shutting down, rebooting, resetting or upgrading, as opposed to only
 // this service being stopped.
-func (m Machine) GoesDown(ctx context.Context) (bool, error) {
+func (m Machine) HostShuttingDown(ctx context.Context) (bool, error) {
 	machined, err := m.connect()
 	if err != nil {
 		return false, err
@@ -139,5 +139,5 @@ func (m Machine) GoesDown(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("query machined for the node's stage: %w", err)
 	}
 
-	return leaving[status.Stage], nil
+	return shutdownStarted[status.Stage], nil
 }

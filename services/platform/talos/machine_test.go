@@ -79,7 +79,7 @@ func mayRead(ctx context.Context) error {
 func TestHostShuttingDownByStage(t *testing.T) {
 	machine, resources := machined(t)
 
-	_, err := machine.GoesDown(t.Context())
+	_, err := machine.HostShuttingDown(t.Context())
 	require.ErrorContains(t, err, "query machined for the node's stage")
 
 	status := runtime.NewMachineStatus()
@@ -93,9 +93,9 @@ func TestHostShuttingDownByStage(t *testing.T) {
 		status.TypedSpec().Stage = stage
 		require.NoError(t, resources.Update(t.Context(), status))
 
-		goesDown, err := machine.GoesDown(t.Context())
+		shuttingDown, err := machine.HostShuttingDown(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, want, goesDown, stage)
+		require.Equal(t, want, shuttingDown, stage)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestStageWatcherSeesShutdown(t *testing.T) {
 		return nil
 	})
 
-	stage := talos.NewStage(machine)
+	stage := talos.NewStageWatcher(machine)
 	status := runtime.NewMachineStatus()
 	status.TypedSpec().Stage = runtime.MachineStageRunning
 	require.NoError(t, resources.Create(t.Context(), status))
@@ -122,10 +122,10 @@ func TestStageWatcherSeesShutdown(t *testing.T) {
 	go func() {
 		defer close(told)
 
-		stage.Follow(t.Context(), zap.NewNop())
+		stage.Run(t.Context(), zap.NewNop())
 	}()
 
-	_, err := stage.GoesDown(t.Context())
+	_, err := stage.HostShuttingDown(t.Context())
 	require.ErrorContains(t, err, "too busy", "before the shutdown, the watcher must query machined")
 	require.True(t, asked.Load())
 
@@ -133,7 +133,7 @@ func TestStageWatcherSeesShutdown(t *testing.T) {
 	require.NoError(t, resources.Update(t.Context(), status))
 	<-told
 
-	goesDown, err := stage.GoesDown(t.Context())
+	shuttingDown, err := stage.HostShuttingDown(t.Context())
 	require.NoError(t, err)
-	require.True(t, goesDown)
+	require.True(t, shuttingDown)
 }

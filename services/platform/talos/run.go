@@ -18,20 +18,20 @@ import (
 )
 
 // newPreflight returns the preflight check. The service runs it because machined does not answer antlerd.
-func talosCheck(logger *zap.Logger) Check {
-	return Check{
-		Machine: Machine{Socket: MachineSocket}, Path: TakenPath, Logger: logger,
-		Patience: Patience, Interval: LookInterval, LookTime: LookTime,
+func newPreflight(logger *zap.Logger) Preflight {
+	return Preflight{
+		Machine: Machine{Socket: MachineSocket}, Path: ReservedDevicesPath, Logger: logger,
+		Timeout: PreflightTimeout, Interval: QueryInterval, QueryTimeout: QueryTimeout,
 	}
 }
 
-func talosService(load func() (*config.Config, error), stage *Stage, logger *zap.Logger) *Service {
+func newService(load func() (*config.Config, error), stage *StageWatcher, logger *zap.Logger) *Service {
 	node := &Containerd{
 		Socket: constants.ContainerdSocket, Config: config.DefaultPath, Out: os.Stdout,
 		Args: []string{"/usr/bin/antlerd", "run", "--config", config.DefaultPath, "--platform", Name},
 	}
 
-	judge := func(ctx context.Context) error {
+	validate := func(ctx context.Context) error {
 		cfg, err := load()
 		// If the previous run of the service had a configuration document, an empty file remains.
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, config.ErrEmpty) {
@@ -46,14 +46,14 @@ func talosService(load func() (*config.Config, error), stage *Stage, logger *zap
 			node.Kubelet = cfg.Cluster.Kubernetes.Kubelet()
 		}
 
-		return talosCheck(logger).Run(ctx, cfg)
+		return newPreflight(logger).Run(ctx, cfg)
 	}
 
 	return &Service{
-		Node: node, Judge: judge, Logger: logger,
-		GoesDown: func(ctx context.Context) bool { return tellOfTheEnd(ctx, stage, logger) },
-		AskTime:  AskTime, StopTime: StopTime, RemoveTime: RemoveTime, RetryInterval: RetryInterval,
-		JudgeInterval: JudgeInterval, SecondThoughts: config.ErrorExitDelay,
+		Launcher: node, Validate: validate, Logger: logger,
+		HostShuttingDown: func(ctx context.Context) bool { return announceShutdown(ctx, stage, logger) },
+		StageTimeout:     StageTimeout, StopTimeout: StopTimeout, RemoveTimeout: RemoveTimeout, RetryInterval: RetryInterval,
+		ValidateInterval: ValidateInterval, ConfigErrorExitDelay: config.ErrorExitDelay,
 	}
 }
 
@@ -71,11 +71,11 @@ func runningConfig() (*config.Config, error) {
 // switchoverOnDrain switches over to the peer when Talos starts to drain the node, while pods are still using their
 // volumes. Talos's 10 s stop timeout is then needed only for exiting. This is an ordinary switchover, so a node that
 // is drained but stays up can become active again. When the service is stopped, antlerd hands over in any case.
-func yieldEarly(ctx context.Context, leaving <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, target string) error) error {
+func switchoverOnDrain(ctx context.Context, shutdownStarted <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, target string) error) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-leaving:
+	case <-shutdownStarted:
 	}
 
 	cfg, err := running()
@@ -87,8 +87,8 @@ func yieldEarly(ctx context.Context, leaving <-chan struct{}, running func() (*c
 		return err
 	}
 
-	peer, there := cfg.Peer()
-	if !there || !cfg.Self().Has(config.RoleMetadata) {
+	peer, ok := cfg.Peer()
+	if !ok || !cfg.Self().Has(config.RoleMetadata) {
 		return nil // no peer to switch over to
 	}
 
@@ -117,9 +117,9 @@ func switchover(ctx context.Context, target string) error {
 
 // announceShutdown notifies antlerd if the host is shutting down, so that antlerd hands over the active role. It
 // reports whether it did so. If the stage is unknown, the node keeps serving.
-func tellOfTheEnd(ctx context.Context, stage *Stage, logger *zap.Logger) bool {
-	goesDown, err := stage.GoesDown(ctx)
-	if err == nil && goesDown {
+func announceShutdown(ctx context.Context, stage *StageWatcher, logger *zap.Logger) bool {
+	shuttingDown, err := stage.HostShuttingDown(ctx)
+	if err == nil && shuttingDown {
 		err = shutdown.Announce(constants.RunDir)
 	}
 
@@ -127,7 +127,7 @@ func tellOfTheEnd(ctx context.Context, stage *Stage, logger *zap.Logger) bool {
 		logger.Warn("cannot determine whether the host is shutting down, or cannot notify antlerd", zap.Error(err))
 	}
 
-	return err == nil && goesDown
+	return err == nil && shuttingDown
 }
 
 // Name is the value of antlerd's --platform flag on Talos.
@@ -135,16 +135,16 @@ const Name = "talos"
 
 // RunService runs the extension service until ctx is done. It starts antlerd in its own container and follows it.
 func RunService(ctx context.Context, load func() (*config.Config, error), logger *zap.Logger) error {
-	stage := NewStage(Machine{Socket: MachineSocket})
+	stage := NewStageWatcher(Machine{Socket: MachineSocket})
 	// The stage is needed after ctx is done, to distinguish a host shutdown from a service restart.
-	go stage.Follow(context.WithoutCancel(ctx), logger)
+	go stage.Run(context.WithoutCancel(ctx), logger)
 
 	go func() {
-		err := yieldEarly(ctx, stage.Leaving(), runningConfig, switchover)
+		err := switchoverOnDrain(ctx, stage.ShutdownStarted(), runningConfig, switchover)
 		if err != nil && ctx.Err() == nil {
 			logger.Info("switchover before shutdown failed", zap.Error(err))
 		}
 	}()
 
-	return talosService(load, stage, logger).Run(ctx)
+	return newService(load, stage, logger).Run(ctx)
 }

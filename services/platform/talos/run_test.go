@@ -42,11 +42,11 @@ func TestSwitchoverOnDrain(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 
-			leaving := make(chan struct{})
+			shutdownStarted := make(chan struct{})
 			if c.stays {
 				cancel()
 			} else {
-				close(leaving)
+				close(shutdownStarted)
 			}
 
 			running := func() (*config.Config, error) {
@@ -55,7 +55,7 @@ func TestSwitchoverOnDrain(t *testing.T) {
 
 			var asked []string
 
-			err := yieldEarly(ctx, leaving, running, func(_ context.Context, target string) error {
+			err := switchoverOnDrain(ctx, shutdownStarted, running, func(_ context.Context, target string) error {
 				asked = append(asked, target)
 
 				return nil
@@ -69,9 +69,9 @@ func TestSwitchoverOnDrain(t *testing.T) {
 func TestValidateReportsMissingConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	load := func() (*config.Config, error) { return config.LoadFile(path, time.Now()) }
-	service := talosService(load, NewStage(Machine{}), zap.NewNop())
-	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured)
+	service := newService(load, NewStageWatcher(Machine{}), zap.NewNop())
+	require.ErrorIs(t, service.Validate(t.Context()), ErrUnconfigured)
 
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
-	require.ErrorIs(t, service.Judge(t.Context()), ErrUnconfigured, "a removed document leaves an empty file")
+	require.ErrorIs(t, service.Validate(t.Context()), ErrUnconfigured, "a removed document leaves an empty file")
 }

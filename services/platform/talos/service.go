@@ -11,7 +11,7 @@ import (
 )
 
 // Launcher starts antlerd on the node.
-type Node interface {
+type Launcher interface {
 	// Start starts antlerd, after stopping the previous one.
 	Start(ctx context.Context) (Daemon, error)
 	// Running returns the running antlerd, or nil.
@@ -27,7 +27,7 @@ type Daemon interface {
 	// Remove deletes the container and stops following it.
 	Remove(ctx context.Context) error
 	// Detach stops following antlerd and leaves it running.
-	Leave() error
+	Detach() error
 }
 
 // ErrUnconfigured means that the node has no configuration.
@@ -36,60 +36,60 @@ var ErrUnconfigured = errors.New("this node has no ExtensionServiceConfig called
 
 // Service is the extension service that Talos runs.
 type Service struct {
-	Node   Node
-	Logger *zap.Logger
+	Launcher Launcher
+	Logger   *zap.Logger
 	// Validate checks the node's configuration.
-	Judge func(ctx context.Context) error
+	Validate func(ctx context.Context) error
 	// HostShuttingDown is called when the service is stopped. It reports whether the host is shutting down and antlerd
 	// has been notified. If not, antlerd keeps running.
-	GoesDown func(ctx context.Context) bool
+	HostShuttingDown func(ctx context.Context) bool
 	// StageTimeout limits HostShuttingDown. StopTimeout, which includes StageTimeout, is how long antlerd has to hand
 	// over and exit during a host shutdown. RemoveTimeout limits the removal of its container afterwards.
-	AskTime, StopTime, RemoveTime time.Duration
+	StageTimeout, StopTimeout, RemoveTimeout time.Duration
 	// RetryInterval is the time between attempts to start antlerd while containerd is unavailable.
 	RetryInterval time.Duration
 	// ValidateInterval is how often a rejected configuration is validated again while the previous antlerd keeps
 	// running. If there is no previous antlerd, the service exits after ConfigErrorExitDelay: Talos restarts it, and
 	// the result is the same until the operator fixes the configuration.
-	JudgeInterval, SecondThoughts time.Duration
+	ValidateInterval, ConfigErrorExitDelay time.Duration
 }
 
 // Intervals of the service in production. The shutdown timeouts are in timeouts.go.
 const (
-	RetryInterval = time.Second
-	JudgeInterval = time.Minute
+	RetryInterval    = time.Second
+	ValidateInterval = time.Minute
 )
 
 // Run starts antlerd, replacing any previous one, and returns when antlerd exits or ctx is done. It returns an error
 // if antlerd exits unexpectedly.
 func (s *Service) Run(ctx context.Context) error {
 	// Talos's stop timeout starts when it signals the service, whatever the service is doing then.
-	stopping, cancel := outliving(ctx, s.StopTime)
+	stopping, cancel := withGracePeriod(ctx, s.StopTimeout)
 	defer cancel()
 
-	refused := s.Judge(ctx)
-	if refused != nil {
-		mended, err := s.refuse(ctx, stopping, refused)
-		if !mended {
+	configErr := s.Validate(ctx)
+	if configErr != nil {
+		valid, err := s.handleInvalidConfig(ctx, stopping, configErr)
+		if !valid {
 			return err
 		}
 	}
 
 	daemon, err := s.start(ctx)
 	if err != nil {
-		return errors.Join(err, s.stopEarlier(stopping))
+		return errors.Join(err, s.stopPrevious(stopping))
 	}
 
 	select {
 	case code := <-daemon.Exited():
-		return s.ended(daemon, code)
+		return s.handleExit(daemon, code)
 	case <-ctx.Done():
 		return s.stop(stopping, daemon)
 	}
 }
 
 // withGracePeriod returns a context that is canceled d after ctx is done.
-func outliving(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func withGracePeriod(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		wait(out, d)
@@ -112,67 +112,67 @@ func wait(ctx context.Context, d time.Duration) {
 // handleInvalidConfig reports a rejected configuration without changing the node. A running antlerd keeps its current
 // configuration, and the service stays up because nothing else would notify that antlerd of a host shutdown. It
 // returns true once the configuration is valid.
-func (s *Service) refuse(ctx, stopping context.Context, refused error) (mended bool, err error) {
-	s.tell(refused)
+func (s *Service) handleInvalidConfig(ctx, stopping context.Context, configErr error) (valid bool, err error) {
+	s.logRejection(configErr)
 
-	daemon, err := s.Node.Running(ctx)
+	daemon, err := s.Launcher.Running(ctx)
 	if err != nil {
 		s.Logger.Warn("cannot determine whether antlerd is running", zap.Error(err))
 	}
 
 	if daemon != nil {
-		return s.standBy(ctx, stopping, daemon, refused)
+		return s.awaitValidConfig(ctx, stopping, daemon, configErr)
 	}
 
 	// When the first configuration document arrives, Talos starts a service that has exited cleanly. It does not touch
 	// a service in a restart loop, which would therefore never see the document.
-	if errors.Is(refused, ErrUnconfigured) {
+	if errors.Is(configErr, ErrUnconfigured) {
 		return false, nil
 	}
 
-	wait(ctx, s.SecondThoughts)
+	wait(ctx, s.ConfigErrorExitDelay)
 
 	if ctx.Err() != nil {
-		return false, s.stopEarlier(stopping)
+		return false, s.stopPrevious(stopping)
 	}
 
-	return false, refused
+	return false, configErr
 }
 
 // awaitValidConfig follows the previous antlerd while the configuration is rejected.
-func (s *Service) standBy(ctx, stopping context.Context, daemon Daemon, refused error) (mended bool, err error) {
-	ticker := time.NewTicker(s.JudgeInterval)
+func (s *Service) awaitValidConfig(ctx, stopping context.Context, daemon Daemon, configErr error) (valid bool, err error) {
+	ticker := time.NewTicker(s.ValidateInterval)
 	defer ticker.Stop()
 
 	for {
 		select {
 		case code := <-daemon.Exited():
-			return false, s.ended(daemon, code)
+			return false, s.handleExit(daemon, code)
 		case <-ctx.Done():
 			return false, s.stop(stopping, daemon)
 		case <-ticker.C:
 		}
 
-		again := s.Judge(ctx)
-		if again == nil {
-			err = daemon.Leave()
+		latestErr := s.Validate(ctx)
+		if latestErr == nil {
+			err = daemon.Detach()
 
 			return err == nil, err
 		}
 
-		if again.Error() != refused.Error() {
-			s.tell(again)
-			refused = again
+		if latestErr.Error() != configErr.Error() {
+			s.logRejection(latestErr)
+			configErr = latestErr
 		}
 	}
 }
 
 // logRejection logs the configuration errors, one per line.
-func (s *Service) tell(refused error) {
-	s.Logger.Warn(fmt.Sprintf("the configuration is rejected; this node is left unchanged until it is fixed: %v", refused))
+func (s *Service) logRejection(configErr error) {
+	s.Logger.Warn(fmt.Sprintf("the configuration is rejected; this node is left unchanged until it is fixed: %v", configErr))
 }
 
-func (s *Service) ended(daemon Daemon, code int) error {
+func (s *Service) handleExit(daemon Daemon, code int) error {
 	s.remove(daemon)
 
 	return fmt.Errorf("antlerd exited with code %d and will be restarted", code)
@@ -184,7 +184,7 @@ func (s *Service) start(ctx context.Context) (Daemon, error) {
 	defer ticker.Stop()
 
 	for {
-		daemon, err := s.Node.Start(ctx)
+		daemon, err := s.Launcher.Start(ctx)
 		if err == nil {
 			return daemon, nil
 		}
@@ -204,8 +204,8 @@ func (s *Service) start(ctx context.Context) (Daemon, error) {
 }
 
 // stopPrevious applies stop to an antlerd left by an earlier run of the service, if this run has started none.
-func (s *Service) stopEarlier(ctx context.Context) error {
-	daemon, err := s.Node.Running(ctx)
+func (s *Service) stopPrevious(ctx context.Context) error {
+	daemon, err := s.Launcher.Running(ctx)
 	if err != nil || daemon == nil {
 		return err
 	}
@@ -217,13 +217,13 @@ func (s *Service) stopEarlier(ctx context.Context) error {
 // about to restart the service, for a new configuration or at the operator's request. antlerd then keeps running until
 // it is replaced, so the node is not without it during the restart.
 func (s *Service) stop(ctx context.Context, daemon Daemon) error {
-	asking, answered := context.WithTimeout(ctx, s.AskTime)
+	stageCtx, answered := context.WithTimeout(ctx, s.StageTimeout)
 	defer answered()
 
-	if !s.GoesDown(asking) {
+	if !s.HostShuttingDown(stageCtx) {
 		s.Logger.Info("leaving antlerd running until this service restarts and replaces it")
 
-		return daemon.Leave()
+		return daemon.Detach()
 	}
 
 	err := daemon.Signal(ctx, syscall.SIGTERM)
@@ -239,12 +239,12 @@ func (s *Service) stop(ctx context.Context, daemon Daemon) error {
 	case <-ctx.Done():
 		// Killing antlerd would leave mfsmaster and its mounts unsupervised.
 		return errors.Join(fmt.Errorf("antlerd has not exited after %s and is still shutting down: "+
-			"the node cannot unmount all file systems until it exits", s.StopTime), daemon.Leave())
+			"the node cannot unmount all file systems until it exits", s.StopTimeout), daemon.Detach())
 	}
 }
 
 func (s *Service) remove(daemon Daemon) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.RemoveTime)
+	ctx, cancel := context.WithTimeout(context.Background(), s.RemoveTimeout)
 	defer cancel()
 
 	err := daemon.Remove(ctx)

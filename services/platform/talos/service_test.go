@@ -17,22 +17,22 @@ import (
 
 // fake is a Launcher whose antlerd exits on the signals in exitsOn.
 type fake struct {
-	fails int
-	obeys []syscall.Signal
+	startFailures int
+	exitsOn       []syscall.Signal
 	// hasPrevious is true if an antlerd from an earlier run is running.
-	before bool
+	hasPrevious bool
 
-	mu      sync.Mutex
-	starts  int
-	got     []syscall.Signal
-	removed int
-	left    int
-	exited  chan int
-	running chan struct{}
+	mu       sync.Mutex
+	starts   int
+	signals  []syscall.Signal
+	removed  int
+	detached int
+	exited   chan int
+	running  chan struct{}
 }
 
 func newFake(obeys ...syscall.Signal) *fake {
-	return &fake{obeys: obeys, exited: make(chan int, 1), running: make(chan struct{})}
+	return &fake{exitsOn: obeys, exited: make(chan int, 1), running: make(chan struct{})}
 }
 
 func (f *fake) Start(context.Context) (talos.Daemon, error) {
@@ -40,7 +40,7 @@ func (f *fake) Start(context.Context) (talos.Daemon, error) {
 	defer f.mu.Unlock()
 
 	f.starts++
-	if f.starts <= f.fails {
+	if f.starts <= f.startFailures {
 		return nil, errors.New("connect to containerd: refused")
 	}
 
@@ -50,7 +50,7 @@ func (f *fake) Start(context.Context) (talos.Daemon, error) {
 }
 
 func (f *fake) Running(context.Context) (talos.Daemon, error) {
-	if !f.before {
+	if !f.hasPrevious {
 		return nil, nil
 	}
 
@@ -63,9 +63,9 @@ func (f *fake) Signal(_ context.Context, signal syscall.Signal) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	f.got = append(f.got, signal)
+	f.signals = append(f.signals, signal)
 
-	for _, obeyed := range f.obeys {
+	for _, obeyed := range f.exitsOn {
 		if signal == obeyed {
 			f.exited <- 0
 		}
@@ -83,21 +83,21 @@ func (f *fake) Remove(context.Context) error {
 	return nil
 }
 
-func (f *fake) Leave() error {
+func (f *fake) Detach() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	f.left++
+	f.detached++
 
 	return nil
 }
 
-func service(node talos.Node) *talos.Service {
+func service(node talos.Launcher) *talos.Service {
 	return &talos.Service{
-		Node: node, Logger: zap.NewNop(), GoesDown: func(context.Context) bool { return true },
-		Judge:   func(context.Context) error { return nil },
-		AskTime: time.Millisecond, StopTime: time.Millisecond, RemoveTime: time.Millisecond, RetryInterval: time.Millisecond,
-		JudgeInterval: time.Millisecond, SecondThoughts: time.Millisecond,
+		Launcher: node, Logger: zap.NewNop(), HostShuttingDown: func(context.Context) bool { return true },
+		Validate:     func(context.Context) error { return nil },
+		StageTimeout: time.Millisecond, StopTimeout: time.Millisecond, RemoveTimeout: time.Millisecond, RetryInterval: time.Millisecond,
+		ValidateInterval: time.Millisecond, ConfigErrorExitDelay: time.Millisecond,
 	}
 }
 
@@ -107,12 +107,12 @@ func TestServiceExitsWhenAntlerdExits(t *testing.T) {
 
 	require.ErrorContains(t, service(node).Run(t.Context()), "antlerd exited with code 78")
 	require.Equal(t, 1, node.removed)
-	require.Empty(t, node.got)
+	require.Empty(t, node.signals)
 }
 
 func TestServiceRetriesUntilContainerdIsUp(t *testing.T) {
 	node := newFake()
-	node.fails = 3
+	node.startFailures = 3
 	node.exited <- 0
 
 	require.Error(t, service(node).Run(t.Context()))
@@ -120,7 +120,7 @@ func TestServiceRetriesUntilContainerdIsUp(t *testing.T) {
 }
 
 // runAndStop runs the service, stops it once antlerd has started, and returns the result.
-func stopped(t *testing.T, s *talos.Service, node *fake) error {
+func runAndStop(t *testing.T, s *talos.Service, node *fake) error {
 	t.Helper()
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -136,10 +136,10 @@ func stopped(t *testing.T, s *talos.Service, node *fake) error {
 func TestHostShutdownTerminatesAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	s := service(node)
-	s.StopTime = time.Hour
+	s.StopTimeout = time.Hour
 
-	require.NoError(t, stopped(t, s, node))
-	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
+	require.NoError(t, runAndStop(t, s, node))
+	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.signals)
 	require.Equal(t, 1, node.removed)
 }
 
@@ -147,27 +147,27 @@ func TestHostShutdownTerminatesAntlerd(t *testing.T) {
 func TestStopTimeoutDoesNotKillAntlerd(t *testing.T) {
 	node := newFake()
 
-	require.ErrorContains(t, stopped(t, service(node), node), "antlerd has not exited after 1ms and is still shutting down")
-	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
+	require.ErrorContains(t, runAndStop(t, service(node), node), "antlerd has not exited after 1ms and is still shutting down")
+	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.signals)
 	require.Zero(t, node.removed)
-	require.Equal(t, 1, node.left)
+	require.Equal(t, 1, node.detached)
 }
 
 func TestServiceRestartLeavesAntlerdRunning(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
 	s := service(node)
-	s.AskTime, s.StopTime = time.Hour, time.Hour
-	s.GoesDown = func(ctx context.Context) bool { return ctx.Err() != nil }
+	s.StageTimeout, s.StopTimeout = time.Hour, time.Hour
+	s.HostShuttingDown = func(ctx context.Context) bool { return ctx.Err() != nil }
 
-	require.NoError(t, stopped(t, s, node))
-	require.Empty(t, node.got)
+	require.NoError(t, runAndStop(t, s, node))
+	require.Empty(t, node.signals)
 	require.Zero(t, node.removed)
-	require.Equal(t, 1, node.left)
+	require.Equal(t, 1, node.detached)
 }
 
 func TestStopWhileContainerdIsDown(t *testing.T) {
 	node := newFake()
-	node.fails = 1 << 30
+	node.startFailures = 1 << 30
 
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
@@ -177,15 +177,15 @@ func TestStopWhileContainerdIsDown(t *testing.T) {
 
 // runWithInvalidConfig runs a service with an invalid configuration, stops it at the second validation, and returns
 // the result.
-func refused(t *testing.T, s *talos.Service) error {
+func runWithInvalidConfig(t *testing.T, s *talos.Service) error {
 	t.Helper()
 
 	ctx, stop := context.WithCancel(t.Context())
-	judged := 0
+	validations := 0
 
-	s.Judge = func(context.Context) error {
-		judged++
-		if judged == 2 {
+	s.Validate = func(context.Context) error {
+		validations++
+		if validations == 2 {
 			stop()
 		}
 
@@ -197,35 +197,35 @@ func refused(t *testing.T, s *talos.Service) error {
 
 func TestInvalidConfigHostShutdownTerminatesPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
-	node.before = true
+	node.hasPrevious = true
 	s := service(node)
-	s.StopTime = time.Hour
+	s.StopTimeout = time.Hour
 
-	require.NoError(t, refused(t, s))
-	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
+	require.NoError(t, runWithInvalidConfig(t, s))
+	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.signals)
 	require.Zero(t, node.starts)
 }
 
 func TestInvalidConfigServiceRestartKeepsPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
-	node.before = true
+	node.hasPrevious = true
 	s := service(node)
-	s.GoesDown = func(context.Context) bool { return false }
+	s.HostShuttingDown = func(context.Context) bool { return false }
 
-	require.NoError(t, refused(t, s))
-	require.Empty(t, node.got)
-	require.Equal(t, 1, node.left)
+	require.NoError(t, runWithInvalidConfig(t, s))
+	require.Empty(t, node.signals)
+	require.Equal(t, 1, node.detached)
 }
 
 func TestCorrectedConfigStartsAntlerd(t *testing.T) {
 	node := newFake()
-	node.before = true
+	node.hasPrevious = true
 	s := service(node)
-	judged := 0
+	validations := 0
 
-	s.Judge = func(context.Context) error {
-		judged++
-		if judged < 3 {
+	s.Validate = func(context.Context) error {
+		validations++
+		if validations < 3 {
 			return errors.New("node.name: n1 is not the host name")
 		}
 
@@ -236,14 +236,14 @@ func TestCorrectedConfigStartsAntlerd(t *testing.T) {
 
 	require.ErrorContains(t, s.Run(t.Context()), "antlerd exited with code 1")
 	require.Equal(t, 1, node.starts)
-	require.Equal(t, 1, node.left, "the service must detach from the previous antlerd")
+	require.Equal(t, 1, node.detached, "the service must detach from the previous antlerd")
 }
 
 func TestInvalidConfigWithoutAntlerdFailsService(t *testing.T) {
 	node := newFake()
 	s := service(node)
 	wrong := errors.New("node.name: n1 is not the host name")
-	s.Judge = func(context.Context) error { return wrong }
+	s.Validate = func(context.Context) error { return wrong }
 
 	require.ErrorIs(t, s.Run(t.Context()), wrong)
 	require.Zero(t, node.starts)
@@ -252,8 +252,8 @@ func TestInvalidConfigWithoutAntlerdFailsService(t *testing.T) {
 func TestUnconfiguredServiceExitsCleanly(t *testing.T) {
 	node := newFake()
 	s := service(node)
-	s.SecondThoughts = time.Hour
-	s.Judge = func(context.Context) error { return talos.ErrUnconfigured }
+	s.ConfigErrorExitDelay = time.Hour
+	s.Validate = func(context.Context) error { return talos.ErrUnconfigured }
 
 	require.NoError(t, s.Run(t.Context()))
 	require.Zero(t, node.starts)
@@ -262,25 +262,25 @@ func TestUnconfiguredServiceExitsCleanly(t *testing.T) {
 // The service is stopped too early to start the new antlerd, or containerd is unavailable.
 func TestStopBeforeStartTerminatesPreviousAntlerd(t *testing.T) {
 	node := newFake(syscall.SIGTERM)
-	node.fails, node.before = 1<<30, true
+	node.startFailures, node.hasPrevious = 1<<30, true
 	s := service(node)
-	s.StopTime = time.Hour
+	s.StopTimeout = time.Hour
 
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 
 	require.ErrorContains(t, s.Run(ctx), "the service was stopped before antlerd started")
-	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.got)
+	require.Equal(t, []syscall.Signal{syscall.SIGTERM}, node.signals)
 }
 
 // Talos sends the service SIGKILL 10 s after SIGTERM.
 func TestShutdownTimeoutsFitTalosStopTimeout(t *testing.T) {
-	require.Equal(t, 9*time.Second, talos.StopTime+talos.RemoveTime)
-	require.Less(t, talos.AskTime, talos.StopTime)
+	require.Equal(t, 9*time.Second, talos.StopTimeout+talos.RemoveTimeout)
+	require.Less(t, talos.StageTimeout, talos.StopTimeout)
 
 	timing := timing.Default()
-	require.Less(t, talos.SaveTime+timing.DrainTime+timing.ApplyTimeout, talos.HandOverTime, "the handover must have time for the quorum's reply")
-	require.Less(t, talos.ContainerTime, talos.ContainersTime)
+	require.Less(t, talos.SaveTimeout+timing.DrainTime+timing.ApplyTimeout, talos.HandoverTimeout, "the handover must have time for the quorum's reply")
+	require.Less(t, talos.ContainerTimeout, talos.ContainersTimeout)
 }
 
 func TestSpecSharesHostNamespacesAndMounts(t *testing.T) {
@@ -299,5 +299,5 @@ func TestSpecSharesHostNamespacesAndMounts(t *testing.T) {
 
 	require.True(t, shared["/var/lib/antler"], "mounts must propagate to the host and to pods")
 	require.True(t, shared["/var/lib/kubelet"])
-	require.Equal(t, "/usr/local/lib/containers/antler/usr/lib/antler/rootfs", talos.Places().RootFS)
+	require.Equal(t, "/usr/local/lib/containers/antler/usr/lib/antler/rootfs", talos.Paths().RootFS)
 }

@@ -21,16 +21,16 @@ const (
 )
 
 // Paths returns the container paths on a Talos node.
-func Places() containers.Places {
-	places := containers.DefaultPlaces(constants.RunDir)
-	places.RootFS, places.Usr = Root+places.RootFS, Root+places.Usr
+func Paths() containers.Places {
+	paths := containers.DefaultPlaces(constants.RunDir)
+	paths.RootFS, paths.Usr = Root+paths.RootFS, Root+paths.Usr
 
-	return places
+	return paths
 }
 
 // droppedCapabilities are the capabilities that Talos grants to no process. runc refuses to start a container that
 // requests them.
-var dropped = map[string]bool{"CAP_SYS_BOOT": true, "CAP_SYS_MODULE": true}
+var droppedCapabilities = map[string]bool{"CAP_SYS_BOOT": true, "CAP_SYS_MODULE": true}
 
 // oomScore makes the OOM killer choose the supervised processes before antlerd, as on the appliance.
 const oomScore = -900
@@ -51,7 +51,7 @@ func Spec(id string, args []string, kubelet string) *specs.Spec {
 	var capabilities []string
 
 	for _, name := range cap.Known() {
-		if !dropped[name] {
+		if !droppedCapabilities[name] {
 			capabilities = append(capabilities, name)
 		}
 	}

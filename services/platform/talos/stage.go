@@ -13,21 +13,21 @@ import (
 
 // StageWatcher watches machined for the start of a host shutdown. A query made only when the service is stopped is
 // answered late, because everything on the node is stopping at that moment, and Talos waits only 10 s.
-type Stage struct {
-	machine Machine
-	leaving chan struct{}
+type StageWatcher struct {
+	machine         Machine
+	shutdownStarted chan struct{}
 }
 
 // NewStageWatcher returns a watcher that has not seen a shutdown. Call Run to start it.
-func NewStage(machine Machine) *Stage {
-	return &Stage{machine: machine, leaving: make(chan struct{})}
+func NewStageWatcher(machine Machine) *StageWatcher {
+	return &StageWatcher{machine: machine, shutdownStarted: make(chan struct{})}
 }
 
 // stageRetryInterval is the delay before retrying a watch that machined has closed or rejected.
-const stageRetry = 5 * time.Second
+const stageRetryInterval = 5 * time.Second
 
 // Run watches the stage until ctx is done or the host starts to shut down. It must be called only once.
-func (s *Stage) Follow(ctx context.Context, logger *zap.Logger) {
+func (s *StageWatcher) Run(ctx context.Context, logger *zap.Logger) {
 	for told := ""; ctx.Err() == nil; {
 		err := s.watch(ctx)
 		if err == nil {
@@ -41,13 +41,13 @@ func (s *Stage) Follow(ctx context.Context, logger *zap.Logger) {
 
 		select {
 		case <-ctx.Done():
-		case <-time.After(stageRetry):
+		case <-time.After(stageRetryInterval):
 		}
 	}
 }
 
 // watch returns nil once the host starts to shut down.
-func (s *Stage) watch(ctx context.Context) error {
+func (s *StageWatcher) watch(ctx context.Context) error {
 	machined, err := s.machine.connect()
 	if err != nil {
 		return err
@@ -70,13 +70,13 @@ func (s *Stage) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case event := <-events:
-			goesDown, err := stageOf(event)
+			shuttingDown, err := isShutdownEvent(event)
 			if err != nil {
 				return err
 			}
 
-			if goesDown {
-				close(s.leaving)
+			if shuttingDown {
+				close(s.shutdownStarted)
 
 				return nil
 			}
@@ -84,7 +84,7 @@ func (s *Stage) watch(ctx context.Context) error {
 	}
 }
 
-func stageOf(event state.Event) (goesDown bool, err error) {
+func isShutdownEvent(event state.Event) (shuttingDown bool, err error) {
 	switch event.Type {
 	case state.Errored:
 		return false, fmt.Errorf("watch the node's stage: %w", event.Error)
@@ -97,24 +97,24 @@ func stageOf(event state.Event) (goesDown bool, err error) {
 
 	err = decode(event.Resource, &status)
 
-	return leaving[status.Stage], err
+	return shutdownStarted[status.Stage], err
 }
 
 // ShutdownStarted returns a channel that is closed when machined reports a host shutdown. That happens when Talos
 // starts to drain the node, before it stops the service.
-func (s *Stage) Leaving() <-chan struct{} { return s.leaving }
+func (s *StageWatcher) ShutdownStarted() <-chan struct{} { return s.shutdownStarted }
 
 // HostShuttingDown is like Machine.HostShuttingDown, but returns immediately if the watch has seen the shutdown.
-func (s *Stage) GoesDown(ctx context.Context) (bool, error) {
+func (s *StageWatcher) HostShuttingDown(ctx context.Context) (bool, error) {
 	select {
-	case <-s.leaving:
+	case <-s.shutdownStarted:
 		return true, nil
 	default:
 	}
 
 	type answer struct {
-		goesDown bool
-		err      error
+		shuttingDown bool
+		err          error
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -123,14 +123,14 @@ func (s *Stage) GoesDown(ctx context.Context) (bool, error) {
 	answered := make(chan answer, 1)
 
 	go func() {
-		goesDown, err := s.machine.GoesDown(ctx)
-		answered <- answer{goesDown, err}
+		shuttingDown, err := s.machine.HostShuttingDown(ctx)
+		answered <- answer{shuttingDown, err}
 	}()
 
 	select {
-	case <-s.leaving:
+	case <-s.shutdownStarted:
 		return true, nil
 	case a := <-answered:
-		return a.goesDown, a.err
+		return a.shuttingDown, a.err
 	}
 }

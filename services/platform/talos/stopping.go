@@ -15,18 +15,18 @@ import "time"
 // Work that does not finish in time is abandoned. As after a power cut, that delays the next holder but loses no
 // acknowledged write.
 const (
-	TellTime       = 500 * time.Millisecond
-	HandOverTime   = 5 * time.Second
-	SaveTime       = time.Second
-	EndTime        = 750 * time.Millisecond
-	ContainersTime = 2250 * time.Millisecond
-	ContainerTime  = 1500 * time.Millisecond
-	RemoveTime     = 500 * time.Millisecond
+	NotifyTimeout     = 500 * time.Millisecond
+	HandoverTimeout   = 5 * time.Second
+	SaveTimeout       = time.Second
+	ExitTimeout       = 750 * time.Millisecond
+	ContainersTimeout = 2250 * time.Millisecond
+	ContainerTimeout  = 1500 * time.Millisecond
+	RemoveTimeout     = 500 * time.Millisecond
 
 	// StopTimeout is how long the service waits for antlerd to exit.
-	StopTime = TellTime + HandOverTime + EndTime + ContainersTime
+	StopTimeout = NotifyTimeout + HandoverTimeout + ExitTimeout + ContainersTimeout
 	// StageTimeout limits the query to machined if the watch has not reported the shutdown. machined answers late
 	// then, because everything on the node is stopping. antlerd may have to continue after the service has exited,
 	// which is better than not handing over.
-	AskTime = 8 * time.Second
+	StageTimeout = 8 * time.Second
 )

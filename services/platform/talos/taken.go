@@ -14,13 +14,13 @@ import (
 
 // ReservedDevicesPath is the file in which the service passes Talos's devices to antlerd, because machined answers
 // only the service.
-const TakenPath = constants.RunDir + "/talos-devices.yaml"
+const ReservedDevicesPath = constants.RunDir + "/talos-devices.yaml"
 
 // ReservedDevices maps the /dev path of each device that Talos uses to a description of that use.
-type Taken map[string]string
+type ReservedDevices map[string]string
 
 // add records a device and the disk that contains it.
-func (t Taken) add(device, disk, what string) {
+func (t ReservedDevices) add(device, disk, what string) {
 	t[device] = "is " + what
 
 	if _, known := t[disk]; disk != "" && !known {
@@ -30,7 +30,7 @@ func (t Taken) add(device, disk, what string) {
 
 // Lookup returns how Talos uses the device at path, or "" if it does not. path may be a symbolic link, such as those
 // in /dev/disk.
-func (t Taken) By(path string) string {
+func (t ReservedDevices) Lookup(path string) string {
 	device, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		// The caller gets the error when it opens the device.
@@ -41,7 +41,7 @@ func (t Taken) By(path string) string {
 }
 
 // write atomically replaces the file at path.
-func (t Taken) write(path string) error {
+func (t ReservedDevices) write(path string) error {
 	content, err := yaml.Marshal(t)
 	if err == nil {
 		err = os.WriteFile(path+".new", content, 0o644)
@@ -60,20 +60,20 @@ func (t Taken) write(path string) error {
 
 // ReadReservedDevices reads the list that the service wrote to path. The list is empty if the service could not query
 // machined.
-func ReadTaken(path string) (Taken, error) {
+func ReadReservedDevices(path string) (ReservedDevices, error) {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 
-	var taken Taken
+	var reserved ReservedDevices
 	if err == nil {
-		err = yaml.Unmarshal(content, &taken)
+		err = yaml.Unmarshal(content, &reserved)
 	}
 
 	if err != nil {
 		return nil, fmt.Errorf("read the list of devices reserved by Talos: %w: remove %s; the service recreates it at its next start", err, path)
 	}
 
-	return taken, nil
+	return reserved, nil
 }

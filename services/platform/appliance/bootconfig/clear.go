@@ -14,31 +14,31 @@ import (
 // applied. It renames the file, writes a copy without secrets, then overwrites and removes the original. Flash memory
 // may still hold a copy that only its controller can reach, so a card that has held secrets should not be given away.
 func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) error {
-	stripped, had, err := strip(raw)
+	stripped, found, err := stripSecrets(raw)
 	if err != nil {
 		return err
 	}
 
 	at := func(name string) string { return filepath.Join(boot.Dir(), name) }
 
-	if had {
+	if found {
 		err = boot.MakeWritable()
 		if err != nil {
 			return fmt.Errorf("remove secrets from the boot partition: %w", err)
 		}
 
-		err = os.Rename(at(File), at(taken))
+		err = os.Rename(at(File), at(originalFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove secrets from the boot partition: %w", err)
 		}
 
-		err = replace(at(File), stripped)
+		err = replaceFile(at(File), stripped)
 		if err != nil {
 			return fmt.Errorf("write %s without its secrets: %w", File, err)
 		}
 	}
 
-	err = wipe(boot, at(taken))
+	err = wipe(boot, at(originalFile))
 	if err != nil {
 		return fmt.Errorf("remove secrets from the boot partition: %w", err)
 	}
@@ -47,12 +47,12 @@ func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) e
 		note = "\nNote: " + note + "\n"
 	}
 
-	left := remaining(stripped, cfg)
-	if left != nil {
-		note += "\nNote: " + left.Error() + "\n"
+	commentErr := checkComments(stripped, cfg)
+	if commentErr != nil {
+		note += "\nNote: " + commentErr.Error() + "\n"
 	}
 
-	return errors.Join(left, tell(boot, fmt.Sprintf("%s was applied: this is node %s of cluster %s.\n\n"+
+	return errors.Join(commentErr, writeStatus(boot, fmt.Sprintf("%s was applied: this is node %s of cluster %s.\n\n"+
 		"Its secrets were moved to the node and replaced in the file by %q.\n"+
 		"To change the configuration, leave those lines as they are, edit the others, and reboot the node.\n",
 		File, cfg.Node.Name, cfg.Cluster.Name, Kept)+note))
@@ -101,7 +101,7 @@ func wipe(boot Partition, path string) error {
 }
 
 // writeStatus writes StatusFile unless its content is unchanged.
-func tell(boot Partition, text string) error {
+func writeStatus(boot Partition, text string) error {
 	path := filepath.Join(boot.Dir(), StatusFile)
 
 	last, err := os.ReadFile(path)
@@ -111,7 +111,7 @@ func tell(boot Partition, text string) error {
 
 	err = boot.MakeWritable()
 	if err == nil {
-		err = replace(path, []byte(text))
+		err = replaceFile(path, []byte(text))
 	}
 
 	if err != nil {
@@ -122,7 +122,7 @@ func tell(boot Partition, text string) error {
 }
 
 // replaceFile replaces a file atomically: after a power cut, it has either the old or the new content.
-func replace(path string, content []byte) error {
+func replaceFile(path string, content []byte) error {
 	file, err := os.CreateTemp(filepath.Dir(path), "antler-new-")
 	if err != nil {
 		return err

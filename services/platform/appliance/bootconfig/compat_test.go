@@ -24,14 +24,14 @@ func TestReleasedCardBootsUnchanged(t *testing.T) {
 
 	boot := t.TempDir()
 	card := compat.Copy(t, "antler.yaml", boot)
-	kept := compat.Copy(t, "config.yaml", t.TempDir())
+	storedPath := compat.Copy(t, "config.yaml", t.TempDir())
 
-	result := bootconfig.Take(plainDirectory(boot), kept, issued, func(*config.Config) string { return "" })
+	result := bootconfig.Import(plainDirectory(boot), storedPath, issued, func(*config.Config) string { return "" })
 	require.Zero(t, result)
 	compat.EqualFile(t, "antler.yaml", card)
-	compat.EqualFile(t, "config.yaml", kept)
+	compat.EqualFile(t, "config.yaml", storedPath)
 
-	cfg, err := config.LoadFile(kept, issued)
+	cfg, err := config.LoadFile(storedPath, issued)
 	require.NoError(t, err)
 	require.Equal(t, "test-client-password", cfg.Cluster.Password)
 }

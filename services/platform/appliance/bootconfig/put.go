@@ -11,28 +11,28 @@ import (
 
 // Check validates raw as the node's antler.yaml and returns the resulting configuration, including the stored secrets.
 // It changes nothing.
-func Check(raw []byte, kept string, now time.Time) (*config.Config, error) {
-	return complete(raw, lastTaken(kept), now)
+func Check(raw []byte, storedPath string, now time.Time) (*config.Config, error) {
+	return loadWithSecrets(raw, loadStored(storedPath), now)
 }
 
 // Replace writes raw to the boot partition as antler.yaml, as an operator would on another computer, and imports it.
 // An invalid file changes nothing.
-func Put(boot Partition, raw []byte, kept string, now time.Time, note Note) error {
-	_, err := Check(raw, kept, now)
+func Replace(boot Partition, raw []byte, storedPath string, now time.Time, note Note) error {
+	_, err := Check(raw, storedPath, now)
 	if err != nil {
 		return err
 	}
 
 	err = boot.MakeWritable()
 	if err == nil {
-		err = replace(filepath.Join(boot.Dir(), File), raw)
+		err = replaceFile(filepath.Join(boot.Dir(), File), raw)
 	}
 
 	if err != nil {
 		return fmt.Errorf("write %s: %w", File, err)
 	}
 
-	result := Take(boot, kept, now, note)
+	result := Import(boot, storedPath, now, note)
 
-	return errors.Join(result.Refused, result.Incomplete)
+	return errors.Join(result.Rejected, result.Incomplete)
 }

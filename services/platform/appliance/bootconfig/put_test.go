@@ -11,7 +11,7 @@ import (
 )
 
 func (c *card) replace(text string) error {
-	return bootconfig.Put(c, []byte(text), c.kept, now(), func(*config.Config) string { return "" })
+	return bootconfig.Replace(c, []byte(text), c.storedPath, now(), func(*config.Config) string { return "" })
 }
 
 func TestReplaceAppliesImmediatelyAndPersists(t *testing.T) {
@@ -24,7 +24,7 @@ func TestReplaceAppliesImmediatelyAndPersists(t *testing.T) {
 	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime)
 	c.requireClean(cfg)
 
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime, "the next boot restored the old configuration")
 }
 

@@ -11,11 +11,11 @@ import (
 )
 
 // minSecretLength is the length, in bytes, from which a line of a secret is distinguishable from ordinary text.
-const tellable = 8
+const minSecretLength = 8
 
 // checkComments returns an error if a YAML comment contains a secret. Comments belong to the operator and are never
 // edited.
-func remaining(text []byte, cfg *config.Config) error {
+func checkComments(text []byte, cfg *config.Config) error {
 	var doc yaml.Node
 
 	err := yaml.Unmarshal(text, &doc)
@@ -23,7 +23,7 @@ func remaining(text []byte, cfg *config.Config) error {
 		return err
 	}
 
-	said, paths := comments(&doc), []string(nil)
+	allComments, paths := comments(&doc), []string(nil)
 
 	for _, secret := range cfg.Secrets() {
 		var longest string
@@ -34,7 +34,7 @@ func remaining(text []byte, cfg *config.Config) error {
 			}
 		}
 
-		if len(longest) >= tellable && strings.Contains(said, longest) {
+		if len(longest) >= minSecretLength && strings.Contains(allComments, longest) {
 			paths = append(paths, secret.Path)
 		}
 	}
@@ -57,7 +57,7 @@ func comments(node *yaml.Node) string {
 }
 
 // stripSecrets replaces each secret with SecretPlaceholder and reports whether it found any. Comments are preserved.
-func strip(raw []byte) ([]byte, bool, error) {
+func stripSecrets(raw []byte) ([]byte, bool, error) {
 	var doc yaml.Node
 
 	err := yaml.Unmarshal(raw, &doc)
@@ -65,7 +65,7 @@ func strip(raw []byte) ([]byte, bool, error) {
 		return nil, false, err
 	}
 
-	had := false
+	found := false
 
 	for _, secret := range (&config.Config{}).Secrets() {
 		node := find(&doc, strings.Split(secret.Path, "."))
@@ -75,7 +75,7 @@ func strip(raw []byte) ([]byte, bool, error) {
 
 		node.SetString(Kept)
 
-		node.Style, had = yaml.DoubleQuotedStyle, true
+		node.Style, found = yaml.DoubleQuotedStyle, true
 	}
 
 	var out bytes.Buffer
@@ -85,7 +85,7 @@ func strip(raw []byte) ([]byte, bool, error) {
 
 	err = encoder.Encode(&doc)
 
-	return out.Bytes(), had, err
+	return out.Bytes(), found, err
 }
 
 // mergeKey is YAML's merge key: a mapping inherits the entries of its value, which is a mapping or a list of mappings.
@@ -98,7 +98,7 @@ func find(node *yaml.Node, path []string) *yaml.Node {
 	}
 
 	for _, key := range path {
-		node = value(node, key, map[*yaml.Node]bool{})
+		node = lookupKey(node, key, map[*yaml.Node]bool{})
 		if node == nil {
 			return nil
 		}
@@ -113,7 +113,7 @@ func find(node *yaml.Node, path []string) *yaml.Node {
 
 // lookupKey returns the value of key in a mapping, or nil. It resolves aliases and merge keys: the mapping's own entry
 // wins, then the first merged one. seen holds the visited nodes, because aliases can form a cycle.
-func value(node *yaml.Node, key string, seen map[*yaml.Node]bool) *yaml.Node {
+func lookupKey(node *yaml.Node, key string, seen map[*yaml.Node]bool) *yaml.Node {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
@@ -140,7 +140,7 @@ func value(node *yaml.Node, key string, seen map[*yaml.Node]bool) *yaml.Node {
 	}
 
 	for _, from := range merged {
-		if found := value(from, key, seen); found != nil {
+		if found := lookupKey(from, key, seen); found != nil {
 			return found
 		}
 	}

@@ -21,7 +21,7 @@ const (
 	// StatusFile reports the result of the import.
 	StatusFile = layout.StatusFile
 	// originalFile is the name of File, still with its secrets, between the rename and the wipe.
-	taken = "antler-taken.yaml"
+	originalFile = "antler-taken.yaml"
 	// maxSize is far larger than any configuration. The content of the boot partition is untrusted.
 	maxSize = 1 << 20
 )
@@ -42,7 +42,7 @@ type Result struct {
 	// Message is for the console. It is empty if there is nothing to report.
 	Message string
 	// Rejected is the reason why antler.yaml was not applied.
-	Refused error
+	Rejected error
 	// Incomplete reports a failure to update the boot partition. It does not prevent the configuration from being
 	// applied.
 	Incomplete error
@@ -52,32 +52,32 @@ type Result struct {
 type Note func(*config.Config) string
 
 // Import validates antler.yaml and stores it at storedPath. Its certificates must be valid at now.
-func Take(boot Partition, kept string, now time.Time, note Note) Result {
+func Import(boot Partition, storedPath string, now time.Time, note Note) Result {
 	raw, err := read(boot.Dir())
 	if errors.Is(err, fs.ErrNotExist) {
-		return absent(boot, kept, note)
+		return handleMissingFile(boot, storedPath, note)
 	}
 
 	if err != nil {
-		return refuse(boot, kept, err)
+		return reject(boot, storedPath, err)
 	}
 
-	last := lastTaken(kept)
+	last := loadStored(storedPath)
 
-	next, err := complete(raw, last, now)
+	next, err := loadWithSecrets(raw, last, now)
 	if err != nil {
-		return refuse(boot, kept, err)
+		return reject(boot, storedPath, err)
 	}
 
 	// Do not rewrite an equivalent configuration. An image in a trial boot may write settings unknown to the previous
 	// image, which has to read the file again after a rollback.
 	changed := last == nil || !last.Equal(next)
 	if changed {
-		err = keep(kept, next)
+		err = store(storedPath, next)
 	}
 
 	if err != nil {
-		return Result{Refused: fmt.Errorf("store the configuration: %w", err)}
+		return Result{Rejected: fmt.Errorf("store the configuration: %w", err)}
 	}
 
 	result := Result{Incomplete: clearSecrets(boot, raw, next, note(next))}
@@ -90,19 +90,19 @@ func Take(boot Partition, kept string, now time.Time, note Note) Result {
 
 // handleMissingFile handles a boot partition without antler.yaml. That is valid on a configured node, and also occurs
 // after a power cut that directly follows the rename in clearSecrets.
-func absent(boot Partition, kept string, note Note) Result {
-	last := lastTaken(kept)
+func handleMissingFile(boot Partition, storedPath string, note Note) Result {
+	last := loadStored(storedPath)
 	if last == nil {
-		return refuse(boot, kept, fmt.Errorf("the boot partition has no %s and this node was never configured: "+
+		return reject(boot, storedPath, fmt.Errorf("the boot partition has no %s and this node was never configured: "+
 			"copy the file that `antlerctl gen config` generated for this node to the partition", File))
 	}
 
-	half, err := os.ReadFile(filepath.Join(boot.Dir(), taken))
+	original, err := os.ReadFile(filepath.Join(boot.Dir(), originalFile))
 	if err != nil {
 		return Result{}
 	}
 
-	return Result{Incomplete: clearSecrets(boot, half, last, note(last))}
+	return Result{Incomplete: clearSecrets(boot, original, last, note(last))}
 }
 
 func read(dir string) ([]byte, error) {
@@ -121,8 +121,8 @@ func read(dir string) ([]byte, error) {
 }
 
 // loadStored returns the stored configuration, or nil if it is missing or unreadable.
-func lastTaken(kept string) *config.Config {
-	raw, err := os.ReadFile(kept)
+func loadStored(storedPath string) *config.Config {
+	raw, err := os.ReadFile(storedPath)
 	if err != nil {
 		return nil
 	}
@@ -136,15 +136,15 @@ func lastTaken(kept string) *config.Config {
 }
 
 // loadWithSecrets decodes raw, replaces placeholders with the stored secrets, and validates the result.
-func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, error) {
+func loadWithSecrets(raw []byte, last *config.Config, now time.Time) (*config.Config, error) {
 	next, err := config.Load(raw)
 	if err != nil {
 		return nil, err
 	}
 
-	var have []config.Secret
+	var storedSecrets []config.Secret
 	if last != nil && last.Cluster.ID == next.Cluster.ID && last.Node.Name == next.Node.Name {
-		have = last.Secrets()
+		storedSecrets = last.Secrets()
 	}
 
 	var missing config.Problems
@@ -154,7 +154,7 @@ func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, e
 			continue
 		}
 
-		if have == nil || *have[i].Value == "" {
+		if storedSecrets == nil || *storedSecrets[i].Value == "" {
 			missing = append(missing, config.Problem{
 				Path: secret.Path, Reason: "is " + Kept + ", but this node has no stored value",
 				Hint: "replace this file with the complete one that `antlerctl gen config` generated for this node",
@@ -163,7 +163,7 @@ func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, e
 			continue
 		}
 
-		*secret.Value = *have[i].Value
+		*secret.Value = *storedSecrets[i].Value
 	}
 
 	if len(missing) > 0 {
@@ -174,25 +174,25 @@ func complete(raw []byte, last *config.Config, now time.Time) (*config.Config, e
 }
 
 // store atomically replaces the stored configuration.
-func keep(path string, next *config.Config) error {
+func store(path string, next *config.Config) error {
 	raw, err := yaml.Marshal(next)
 	if err != nil {
 		return err
 	}
 
-	return replace(path, raw)
+	return replaceFile(path, raw)
 }
 
-func refuse(boot Partition, kept string, err error) Result {
+func reject(boot Partition, storedPath string, err error) Result {
 	outcome := "This node stays idle until the error is fixed."
-	if lastTaken(kept) != nil {
+	if loadStored(storedPath) != nil {
 		outcome = "This node continues with its previous configuration."
 	}
 
 	text := fmt.Sprintf("%s: %v\n\n%s\nCorrect %s on this boot partition and reboot the node.\n", File, err, outcome, File)
 
 	return Result{
-		Refused:    fmt.Errorf("%s on the boot partition: %w\n%s", File, err, outcome),
-		Incomplete: tell(boot, text),
+		Rejected:   fmt.Errorf("%s on the boot partition: %w\n%s", File, err, outcome),
+		Incomplete: writeStatus(boot, text),
 	}
 }

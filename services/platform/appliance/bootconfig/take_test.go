@@ -22,11 +22,11 @@ func now() time.Time { return time.Date(2026, time.March, 1, 12, 0, 0, 0, time.U
 
 // card is a fake boot device: a boot partition and the stored configuration.
 type card struct {
-	t          *testing.T
-	boot, kept string
+	t                *testing.T
+	boot, storedPath string
 	// writable counts the calls of MakeWritable, which returns remountErr.
-	writable int
-	refused  error
+	writable   int
+	remountErr error
 	// note is returned by the Note function.
 	note string
 }
@@ -34,7 +34,7 @@ type card struct {
 func newCard(t *testing.T) *card {
 	t.Helper()
 
-	return &card{t: t, boot: t.TempDir(), kept: filepath.Join(t.TempDir(), "config.yaml")}
+	return &card{t: t, boot: t.TempDir(), storedPath: filepath.Join(t.TempDir(), "config.yaml")}
 }
 
 func (c *card) Dir() string { return c.boot }
@@ -42,11 +42,11 @@ func (c *card) Dir() string { return c.boot }
 func (c *card) MakeWritable() error {
 	c.writable++
 
-	return c.refused
+	return c.remountErr
 }
 
 func (c *card) start() bootconfig.Result {
-	return bootconfig.Take(c, c.kept, now(), func(*config.Config) string { return c.note })
+	return bootconfig.Import(c, c.storedPath, now(), func(*config.Config) string { return c.note })
 }
 
 func (c *card) put(name, text string) {
@@ -73,7 +73,7 @@ func (c *card) edit(from, to string) {
 func (c *card) config() *config.Config {
 	c.t.Helper()
 
-	cfg, err := config.LoadFile(c.kept, now())
+	cfg, err := config.LoadFile(c.storedPath, now())
 	require.NoError(c.t, err)
 
 	return cfg
@@ -127,7 +127,7 @@ func TestFirstBootImportsAndClearsSecrets(t *testing.T) {
 	c.put(bootconfig.File, text)
 
 	result := c.start()
-	require.NoError(t, result.Refused)
+	require.NoError(t, result.Rejected)
 	require.NoError(t, result.Incomplete)
 	require.Contains(t, result.Message, "n1 of cluster home")
 
@@ -136,7 +136,7 @@ func TestFirstBootImportsAndClearsSecrets(t *testing.T) {
 	require.Contains(t, c.get(bootconfig.File), "# the one in the cellar")
 	require.Contains(t, c.get(bootconfig.StatusFile), "antler.yaml was applied: this is node n1 of cluster home")
 
-	info, err := os.Stat(c.kept)
+	info, err := os.Stat(c.storedPath)
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), "the file contains keys")
 }
@@ -155,16 +155,16 @@ func TestSecondBootWritesNothing(t *testing.T) {
 
 	// An equivalent file written by the previous image is left unchanged, because that image may have to read it
 	// again.
-	kept, err := os.ReadFile(c.kept)
+	storedPath, err := os.ReadFile(c.storedPath)
 	require.NoError(t, err)
 
-	kept = append([]byte("# written by the previous image\n"), kept...)
-	require.NoError(t, os.WriteFile(c.kept, kept, 0o600))
+	storedPath = append([]byte("# written by the previous image\n"), storedPath...)
+	require.NoError(t, os.WriteFile(c.storedPath, storedPath, 0o600))
 	require.Equal(t, bootconfig.Result{}, c.start())
 
-	now, err := os.ReadFile(c.kept)
+	now, err := os.ReadFile(c.storedPath)
 	require.NoError(t, err)
-	require.Equal(t, string(kept), string(now))
+	require.Equal(t, string(storedPath), string(now))
 }
 
 func TestEditedFileKeepsSecrets(t *testing.T) {
@@ -176,7 +176,7 @@ func TestEditedFileKeepsSecrets(t *testing.T) {
 	c.edit("trashTime: 86400", "trashTime: 60")
 
 	result := c.start()
-	require.NoError(t, result.Refused)
+	require.NoError(t, result.Rejected)
 	require.NotEmpty(t, result.Message)
 
 	cfg.Cluster.Storage.TrashTime = 60
@@ -193,14 +193,14 @@ func TestMergedSecretIsCleared(t *testing.T) {
 			c.edit("    password: "+cfg.Cluster.Password+"\n", "    "+fmt.Sprintf(merged, cfg.Cluster.Password)+"\n")
 
 			result := c.start()
-			require.NoError(t, result.Refused)
+			require.NoError(t, result.Rejected)
 			require.NoError(t, result.Incomplete)
 			require.Equal(t, cfg, c.config())
 			c.requireClean(cfg)
 
 			// The rewritten file can be imported again.
 			c.edit("trashTime: 86400", "trashTime: 60")
-			require.NoError(t, c.start().Refused)
+			require.NoError(t, c.start().Rejected)
 			require.Equal(t, cfg.Cluster.Password, c.config().Cluster.Password)
 		})
 	}
@@ -214,7 +214,7 @@ func TestImportToleratesAliasCycle(t *testing.T) {
 	c.put(bootconfig.File, text)
 	c.edit("    k3s:\n        role: server\n        token: a-token-of-k3s\n", "    <<: [{k3s: {role: server}}, {k3s: &a {<<: *a}}]\n")
 
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 	require.Equal(t, cfg, c.config())
 }
 
@@ -228,7 +228,7 @@ func TestImportToleratesAliasCycleInLeftoverFile(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(c.boot, bootconfig.File)))
 	c.put("antler-taken.yaml", "cluster: &a {<<: *a}\n")
 
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 	require.Equal(t, cfg, c.config())
 }
 
@@ -239,7 +239,7 @@ func TestNullSecretStaysEmpty(t *testing.T) {
 	c.edit("token: a-token-of-k3s", "token: ~")
 
 	for range 2 {
-		require.NoError(t, c.start().Refused)
+		require.NoError(t, c.start().Rejected)
 		require.Empty(t, c.config().Node.K3s.Token)
 	}
 }
@@ -251,7 +251,7 @@ func TestSecretInCommentIsReported(t *testing.T) {
 
 	for range 2 { // reported at every boot until it is removed
 		result := c.start()
-		require.NoError(t, result.Refused)
+		require.NoError(t, result.Rejected)
 		require.ErrorContains(t, result.Incomplete, "a comment in antler.yaml still contains the value of cluster.adminPassword")
 		require.Contains(t, c.get(bootconfig.StatusFile), "still contains the value of cluster.adminPassword")
 		require.Equal(t, cfg, c.config(), "the configuration must still be applied")
@@ -290,14 +290,14 @@ func TestImportRejectsInvalidFile(t *testing.T) {
 			tc.edit(c)
 
 			result := c.start()
-			require.ErrorContains(t, result.Refused, tc.want)
+			require.ErrorContains(t, result.Rejected, tc.want)
 			require.NoError(t, result.Incomplete)
 			require.Contains(t, c.get(bootconfig.StatusFile), tc.want, "the status file must contain the error")
 			require.Contains(t, c.get(bootconfig.StatusFile), "stays idle until the error is fixed")
-			require.NoFileExists(t, c.kept)
+			require.NoFileExists(t, c.storedPath)
 
 			c.put(bootconfig.File, text)
-			require.NoError(t, c.start().Refused, "the corrected file must be accepted")
+			require.NoError(t, c.start().Rejected, "the corrected file must be accepted")
 			require.Contains(t, c.get(bootconfig.StatusFile), "was applied")
 		})
 	}
@@ -310,7 +310,7 @@ func TestInvalidEditKeepsPreviousConfiguration(t *testing.T) {
 	c.start()
 	c.edit("copies: 1", "copies: 12")
 
-	require.ErrorContains(t, c.start().Refused, "continues with its previous configuration")
+	require.ErrorContains(t, c.start().Rejected, "continues with its previous configuration")
 	require.Equal(t, cfg, c.config())
 	require.Contains(t, c.get(bootconfig.StatusFile), "continues with its previous configuration")
 
@@ -326,7 +326,7 @@ func TestSecretsAreNotReusedForAnotherCluster(t *testing.T) {
 	c.start()
 	c.edit("id: "+cfg.Cluster.ID, "id: 5a3c6d3c-7f0e-4f5a-9b1e-0c8d5d6b7a11")
 
-	require.ErrorContains(t, c.start().Refused, "this node has no stored value")
+	require.ErrorContains(t, c.start().Rejected, "this node has no stored value")
 	require.Equal(t, cfg, c.config())
 }
 
@@ -335,7 +335,7 @@ func TestStatusFileShowsNoteWhileItApplies(t *testing.T) {
 	text, _ := generated(t)
 	c.put(bootconfig.File, text)
 	c.note = "node.k3s: not installed"
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 	require.Contains(t, c.get(bootconfig.StatusFile), "was applied")
 	require.Contains(t, c.get(bootconfig.StatusFile), "Note: node.k3s: not installed\n")
 
@@ -353,13 +353,13 @@ func TestPlaceholderWithoutStoredSecretIsRejected(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, strings.Replace(text, "a-token-of-k3s", `""`, 1))
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 
 	c.edit(`token: ""`, `token: "`+bootconfig.Kept+`"`)
-	require.ErrorContains(t, c.start().Refused, "node.k3s.token: is (kept on the node), but this node has no stored value")
+	require.ErrorContains(t, c.start().Rejected, "node.k3s.token: is (kept on the node), but this node has no stored value")
 
 	c.edit(`token: "`+bootconfig.Kept+`"`, "token: a-token-of-k3s")
-	require.NoError(t, c.start().Refused)
+	require.NoError(t, c.start().Rejected)
 	require.Equal(t, cfg, c.config())
 	c.requireClean(cfg)
 }
@@ -393,7 +393,7 @@ func TestImportRecoversFromPowerCut(t *testing.T) {
 			tc.cut(c)
 
 			result := c.start()
-			require.NoError(t, result.Refused)
+			require.NoError(t, result.Rejected)
 			require.NoError(t, result.Incomplete)
 			require.Equal(t, cfg, c.config())
 			c.requireClean(cfg)
@@ -408,10 +408,10 @@ func TestReadOnlyBootPartitionIsReported(t *testing.T) {
 	c := newCard(t)
 	text, cfg := generated(t)
 	c.put(bootconfig.File, text)
-	c.refused = errors.New("the lock switch is on")
+	c.remountErr = errors.New("the lock switch is on")
 
 	result := c.start()
-	require.NoError(t, result.Refused, "the configuration must still be applied")
+	require.NoError(t, result.Rejected, "the configuration must still be applied")
 	require.ErrorContains(t, result.Incomplete, "remove secrets from the boot partition: the lock switch is on")
 	require.Equal(t, cfg, c.config())
 	require.Equal(t, text, c.get(bootconfig.File))

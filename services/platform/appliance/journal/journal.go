@@ -22,12 +22,12 @@ const (
 	// Interval is the time between flushes. A power cut loses the entries since the last flush.
 	Interval = 10 * time.Minute
 	// MaxFileSize is the size limit, in bytes, of each of the two log files.
-	MaxFile = 4 << 20
+	MaxFileSize = 4 << 20
 	// MaxFlushSize is the most that one flush writes, in bytes. Together with Interval, it limits writes to 36 MiB a
 	// day regardless of the log volume.
-	MaxAtOnce = 256 << 10
+	MaxFlushSize = 256 << 10
 	// FinalFlushTimeout limits the flush during a host shutdown.
-	LastTime = 3 * time.Second
+	FinalFlushTimeout = 3 * time.Second
 )
 
 // Runner runs a command and returns its output.
@@ -66,7 +66,7 @@ func (j *Journal) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
-			j.copy(ctx)
+			j.flush(ctx)
 			timer.Reset(Interval)
 		}
 	}
@@ -74,26 +74,26 @@ func (j *Journal) Run(ctx context.Context) error {
 
 // FinalFlush flushes the remaining entries during a host shutdown. It returns after FinalFlushTimeout even if the disk
 // hangs.
-func (j *Journal) Last(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, LastTime)
+func (j *Journal) FinalFlush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, FinalFlushTimeout)
 
 	go func() {
 		defer cancel()
 
-		j.copy(ctx)
+		j.flush(ctx)
 	}()
 
 	<-ctx.Done()
 }
 
 // flush persists the new entries. A failure is only logged.
-func (j *Journal) copy(ctx context.Context) {
+func (j *Journal) flush(ctx context.Context) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	text, cursor, err := j.news(ctx)
+	text, cursor, err := j.recent(ctx)
 	if err == nil && text != "" {
-		err = j.keep(text)
+		err = j.appendToFile(text)
 	}
 
 	if err == nil {
@@ -106,44 +106,44 @@ func (j *Journal) copy(ctx context.Context) {
 }
 
 // unflushed returns the entries that have not been flushed, and the cursor of the last one.
-func (j *Journal) news(ctx context.Context) (text, cursor string, err error) {
-	known, err := os.ReadFile(j.Cursor)
+func (j *Journal) recent(ctx context.Context) (text, cursor string, err error) {
+	lastCursor, err := os.ReadFile(j.Cursor)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", "", err
 	}
 
-	said, err := j.Runner.Run(ctx, command(string(known), "--show-cursor")...)
+	output, err := j.Runner.Run(ctx, command(string(lastCursor), "--show-cursor")...)
 	if err != nil {
 		return "", "", err
 	}
 
-	text, cursor, told := strings.Cut("\n"+said, "\n"+cursorMark)
-	if !told {
-		cursor = string(known)
+	text, cursor, found := strings.Cut("\n"+output, "\n"+cursorPrefix)
+	if !found {
+		cursor = string(lastCursor)
 	}
 
 	return strings.TrimPrefix(text, "\n"), strings.TrimSpace(cursor), nil
 }
 
 // cursorPrefix precedes the cursor on the last line of journalctl's output.
-const cursorMark = "-- cursor: "
+const cursorPrefix = "-- cursor: "
 
 // command returns the journalctl command that prints the entries after cursor, or all entries if cursor is empty.
 func command(cursor string, options ...string) []string {
-	asks := append([]string{"journalctl", "--quiet", "--no-pager", "--no-hostname", "--output=short-iso"}, options...)
+	args := append([]string{"journalctl", "--quiet", "--no-pager", "--no-hostname", "--output=short-iso"}, options...)
 	if cursor != "" {
-		asks = append(asks, "--after-cursor="+cursor)
+		args = append(args, "--after-cursor="+cursor)
 	}
 
-	return asks
+	return args
 }
 
 // appendToFile appends text to the copy, and rotates the file if it is full. Only the last MaxFlushSize bytes of text
 // are kept.
-func (j *Journal) keep(text string) error {
-	if left := len(text) - MaxAtOnce; left > 0 {
-		_, whole, _ := strings.Cut(text[left:], "\n")
-		text = fmt.Sprintf("-- %d bytes are left out here --\n%s", len(text)-len(whole), whole)
+func (j *Journal) appendToFile(text string) error {
+	if excess := len(text) - MaxFlushSize; excess > 0 {
+		_, tail, _ := strings.Cut(text[excess:], "\n")
+		text = fmt.Sprintf("-- %d bytes are left out here --\n%s", len(text)-len(tail), tail)
 	}
 
 	if !strings.HasSuffix(text, "\n") {
@@ -155,8 +155,8 @@ func (j *Journal) keep(text string) error {
 		return err
 	}
 
-	if info, err := os.Stat(j.file()); err == nil && info.Size()+int64(len(text)) > MaxFile {
-		err = os.Rename(j.file(), j.older())
+	if info, err := os.Stat(j.file()); err == nil && info.Size()+int64(len(text)) > MaxFileSize {
+		err = os.Rename(j.file(), j.rotatedFile())
 		if err != nil {
 			return err
 		}
@@ -172,8 +172,8 @@ func (j *Journal) keep(text string) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-func (j *Journal) file() string  { return filepath.Join(j.Dir, "system.log") }
-func (j *Journal) older() string { return j.file() + ".1" }
+func (j *Journal) file() string        { return filepath.Join(j.Dir, "system.log") }
+func (j *Journal) rotatedFile() string { return j.file() + ".1" }
 
 // Tail calls each for the last lines of the journal (0 means all), including those from earlier boots. If follow is
 // set, it continues with new lines until ctx is done.
@@ -225,7 +225,7 @@ func (j *Journal) read(ctx context.Context) (lines []string, cursor string, err 
 
 	var all bytes.Buffer
 
-	for _, path := range []string{j.older(), j.file()} {
+	for _, path := range []string{j.rotatedFile(), j.file()} {
 		text, err := os.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, "", err
@@ -234,12 +234,12 @@ func (j *Journal) read(ctx context.Context) (lines []string, cursor string, err 
 		all.Write(text)
 	}
 
-	news, cursor, err := j.news(ctx)
+	recent, cursor, err := j.recent(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 
-	all.WriteString(news)
+	all.WriteString(recent)
 
 	for line := range strings.Lines(all.String()) {
 		lines = append(lines, strings.TrimSuffix(line, "\n"))

@@ -18,25 +18,25 @@ import (
 )
 
 // fakeJournalctl is an in-memory journal whose cursor is a line number.
-type machine struct {
+type fakeJournalctl struct {
 	mu    sync.Mutex
 	lines []string
-	fails error
+	err   error
 }
 
-func (m *machine) say(lines ...string) {
+func (m *fakeJournalctl) log(lines ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	m.lines = append(m.lines, lines...)
 }
 
-func (m *machine) Run(_ context.Context, command ...string) (string, error) {
+func (m *fakeJournalctl) Run(_ context.Context, command ...string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	if m.fails != nil {
-		return "", m.fails
+	if m.err != nil {
+		return "", m.err
 	}
 
 	from := m.after(command)
@@ -47,7 +47,7 @@ func (m *machine) Run(_ context.Context, command ...string) (string, error) {
 	return strings.Join(m.lines[from:], "\n") + fmt.Sprintf("\n-- cursor: %d\n", len(m.lines)), nil
 }
 
-func (m *machine) after(command []string) (from int) {
+func (m *fakeJournalctl) after(command []string) (from int) {
 	for _, word := range command {
 		_, _ = fmt.Sscanf(word, "--after-cursor=%d", &from)
 	}
@@ -55,7 +55,7 @@ func (m *machine) after(command []string) (from int) {
 	return from
 }
 
-func (m *machine) Follow(ctx context.Context, line func(string), command ...string) error {
+func (m *fakeJournalctl) Follow(ctx context.Context, line func(string), command ...string) error {
 	for _, l := range m.lines[m.after(command):] {
 		line(l)
 	}
@@ -65,7 +65,7 @@ func (m *machine) Follow(ctx context.Context, line func(string), command ...stri
 	return errors.New("killed")
 }
 
-func newJournal(t *testing.T, m *machine) *Journal {
+func newJournal(t *testing.T, m *fakeJournalctl) *Journal {
 	t.Helper()
 
 	return &Journal{Dir: filepath.Join(t.TempDir(), "journal"), Cursor: filepath.Join(t.TempDir(), "cursor"), Runner: m, Logger: zaptest.NewLogger(t)}
@@ -87,7 +87,7 @@ func (j *Journal) all(t *testing.T, lines int) []string {
 
 func TestFlushedEntriesSurvivePowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &machine{lines: []string{"one", "two"}}
+		m := &fakeJournalctl{lines: []string{"one", "two"}}
 		j := newJournal(t, m)
 
 		ctx, cancel := context.WithCancel(t.Context())
@@ -98,12 +98,12 @@ func TestFlushedEntriesSurvivePowerCut(t *testing.T) {
 		<-time.After(Interval)
 		synctest.Wait()
 
-		m.say("three")
+		m.log("three")
 
 		<-time.After(Interval)
 		synctest.Wait()
 
-		m.say("lost")
+		m.log("lost")
 		require.Equal(t, []string{"one", "two", "three", "lost"}, j.all(t, 0))
 
 		// Simulate a power cut: the journal and the cursor are volatile. No flush runs in the meantime.
@@ -116,10 +116,10 @@ func TestFlushedEntriesSurvivePowerCut(t *testing.T) {
 }
 
 func TestFinalFlushPersistsAllEntries(t *testing.T) {
-	m := &machine{lines: []string{"one"}}
+	m := &fakeJournalctl{lines: []string{"one"}}
 	j := newJournal(t, m)
 
-	j.Last(t.Context())
+	j.FinalFlush(t.Context())
 
 	kept, err := os.ReadFile(j.file())
 	require.NoError(t, err)
@@ -128,36 +128,36 @@ func TestFinalFlushPersistsAllEntries(t *testing.T) {
 
 // A daemon that floods the log must not wear out the boot device.
 func TestWritesAreBounded(t *testing.T) {
-	m := &machine{}
+	m := &fakeJournalctl{}
 	j := newJournal(t, m)
 
-	for range 3 * MaxFile / MaxAtOnce {
-		m.say(slices.Repeat([]string{strings.Repeat("x", 1<<10)}, 2*MaxAtOnce>>10)...)
-		j.copy(t.Context())
+	for range 3 * MaxFileSize / MaxFlushSize {
+		m.log(slices.Repeat([]string{strings.Repeat("x", 1<<10)}, 2*MaxFlushSize>>10)...)
+		j.flush(t.Context())
 	}
 
-	for _, path := range []string{j.file(), j.older()} {
+	for _, path := range []string{j.file(), j.rotatedFile()} {
 		info, err := os.Stat(path)
 		require.NoError(t, err)
-		require.LessOrEqual(t, info.Size(), int64(MaxFile))
-		require.Greater(t, info.Size(), int64(MaxAtOnce)/2)
+		require.LessOrEqual(t, info.Size(), int64(MaxFileSize))
+		require.Greater(t, info.Size(), int64(MaxFlushSize)/2)
 	}
 
 	require.Regexp(t, `^-- \d+ bytes are left out here --$`, j.all(t, 0)[0])
 }
 
 func TestTailReturnsJournalctlError(t *testing.T) {
-	m := &machine{fails: errors.New("no such file")}
+	m := &fakeJournalctl{err: errors.New("no such file")}
 	j := newJournal(t, m)
-	j.copy(t.Context())
+	j.flush(t.Context())
 
 	require.ErrorContains(t, j.Tail(t.Context(), 0, false, nil), "no such file")
 }
 
 func TestFollowContinuesAfterHistory(t *testing.T) {
-	m := &machine{lines: []string{"one", "two"}}
+	m := &fakeJournalctl{lines: []string{"one", "two"}}
 	j := newJournal(t, m)
-	j.copy(t.Context())
+	j.flush(t.Context())
 
 	ctx, cancel := context.WithCancel(t.Context())
 
@@ -167,7 +167,7 @@ func TestFollowContinuesAfterHistory(t *testing.T) {
 		got = append(got, line)
 
 		if line == "two" {
-			m.say("three")
+			m.log("three")
 		} else {
 			cancel()
 		}

@@ -22,7 +22,7 @@ const (
 	// Unhealthy means that the node has a problem or is still starting: 1 s on, 1 s off.
 	Unhealthy
 	// Rejected means that antler.yaml is invalid: two short flashes every 2 s.
-	Refused
+	Rejected
 )
 
 // phase is one step of a blink pattern.
@@ -32,14 +32,14 @@ type phase struct {
 }
 
 // healthyInterval is the time between checks while the node is healthy.
-const calm = 5 * time.Second
+const healthyInterval = 5 * time.Second
 
 // pattern returns the 2 s blink pattern of a condition. The Raspberry Pi firmware uses three or more flashes for its
 // own boot failures.
 func pattern(c Condition) []phase {
 	const short = 200 * time.Millisecond
 
-	if c == Refused {
+	if c == Rejected {
 		return []phase{{true, short}, {false, short}, {true, short}, {false, 2*time.Second - 3*short}}
 	}
 
@@ -48,22 +48,22 @@ func pattern(c Condition) []phase {
 
 // LED is a device below /sys/class/leds:
 // https://docs.kernel.org/leds/leds-class.html
-type Light struct {
+type LED struct {
 	dir string
 	// trigger is the LED's original trigger, for example heartbeat.
-	trigger string
-	taken   bool
+	trigger  string
+	acquired bool
 }
 
 // activeTrigger matches the active trigger, which is bracketed in the list of triggers.
-var active = regexp.MustCompile(`\[([^\]]+)\]`)
+var activeTrigger = regexp.MustCompile(`\[([^\]]+)\]`)
 
 // names returns the names of a Raspberry Pi's activity LED in mainline and in older device trees.
 func names() []string { return []string{"ACT", "led0"} }
 
 // Find returns the board's activity LED below root, which is /sys/class/leds except in tests. It returns nil if there
 // is none.
-func Find(root string) (*Light, error) {
+func Find(root string) (*LED, error) {
 	for _, name := range names() {
 		dir := filepath.Join(root, name)
 
@@ -76,29 +76,29 @@ func Find(root string) (*Light, error) {
 			return nil, fmt.Errorf("read the trigger of LED %s: %w", name, err)
 		}
 
-		light := &Light{dir: dir, trigger: "none"}
-		if found := active.FindSubmatch(triggers); found != nil {
-			light.trigger = string(found[1])
+		device := &LED{dir: dir, trigger: "none"}
+		if found := activeTrigger.FindSubmatch(triggers); found != nil {
+			device.trigger = string(found[1])
 		}
 
-		return light, nil
+		return device, nil
 	}
 
 	return nil, nil
 }
 
-func (l *Light) write(name, value string) error {
+func (l *LED) write(name, value string) error {
 	return os.WriteFile(filepath.Join(l.dir, name), []byte(value), 0o644)
 }
 
-func (l *Light) set(on bool) error {
-	if !l.taken {
+func (l *LED) set(on bool) error {
+	if !l.acquired {
 		err := l.write("trigger", "none")
 		if err != nil {
 			return err
 		}
 
-		l.taken = true
+		l.acquired = true
 	}
 
 	if on {
@@ -109,20 +109,20 @@ func (l *Light) set(on bool) error {
 }
 
 // release restores the LED's original trigger.
-func (l *Light) release() error {
-	if !l.taken {
+func (l *LED) release() error {
+	if !l.acquired {
 		return nil
 	}
 
-	l.taken = false
+	l.acquired = false
 
 	return errors.Join(l.write("brightness", "0"), l.write("trigger", l.trigger))
 }
 
 // Show displays the condition returned by check until ctx is done, and then restores the original trigger.
-func (l *Light) Show(ctx context.Context, judge func(context.Context) Condition, sleep func(context.Context, time.Duration) error) error {
+func (l *LED) Show(ctx context.Context, check func(context.Context) Condition, sleep func(context.Context, time.Duration) error) error {
 	for ctx.Err() == nil {
-		err := l.round(ctx, judge(ctx), sleep)
+		err := l.showOnce(ctx, check(ctx), sleep)
 		if err != nil && ctx.Err() == nil {
 			return errors.Join(fmt.Errorf("set LED %s: %w", l.dir, err), l.release())
 		}
@@ -131,9 +131,9 @@ func (l *Light) Show(ctx context.Context, judge func(context.Context) Condition,
 	return l.release()
 }
 
-func (l *Light) round(ctx context.Context, c Condition, sleep func(context.Context, time.Duration) error) error {
+func (l *LED) showOnce(ctx context.Context, c Condition, sleep func(context.Context, time.Duration) error) error {
 	if c == Healthy {
-		return errors.Join(l.release(), sleep(ctx, calm))
+		return errors.Join(l.release(), sleep(ctx, healthyInterval))
 	}
 
 	for _, phase := range pattern(c) {

@@ -49,15 +49,15 @@ func (b *board) get(file string) string {
 func (b *board) show(pauses int, conditions ...led.Condition) []string {
 	b.t.Helper()
 
-	light, err := led.Find(b.root)
+	device, err := led.Find(b.root)
 	require.NoError(b.t, err)
-	require.NotNil(b.t, light)
+	require.NotNil(b.t, device)
 
 	ctx, stop := context.WithCancel(b.t.Context())
 
 	var seen []string
 
-	judge := func(context.Context) led.Condition {
+	check := func(context.Context) led.Condition {
 		next := conditions[0]
 		if len(conditions) > 1 {
 			conditions = conditions[1:]
@@ -66,7 +66,7 @@ func (b *board) show(pauses int, conditions ...led.Condition) []string {
 		return next
 	}
 
-	require.NoError(b.t, light.Show(ctx, judge, func(_ context.Context, d time.Duration) error {
+	require.NoError(b.t, device.Show(ctx, check, func(_ context.Context, d time.Duration) error {
 		seen = append(seen, strings.Join([]string{b.get("trigger"), b.get("brightness"), d.String()}, " "))
 		if len(seen) == pauses {
 			stop()
@@ -84,7 +84,7 @@ func TestRejectedFlashesTwice(t *testing.T) {
 	b := newBoard(t, "ACT")
 	require.Equal(t, []string{
 		"none 1 200ms", "none 0 200ms", "none 1 200ms", "none 0 1.4s", "none 1 200ms",
-	}, b.show(5, led.Refused))
+	}, b.show(5, led.Rejected))
 	require.Equal(t, "heartbeat", b.get("trigger"), "the trigger must be restored")
 }
 
@@ -104,18 +104,18 @@ func TestHealthyKeepsTrigger(t *testing.T) {
 
 func TestFindWithoutActivityLED(t *testing.T) {
 	for _, root := range []string{t.TempDir(), filepath.Join(t.TempDir(), "gone"), newBoard(t, "input3::capslock").root} {
-		light, err := led.Find(root)
+		device, err := led.Find(root)
 		require.NoError(t, err)
-		require.Nil(t, light)
+		require.Nil(t, device)
 	}
 }
 
 func TestShowReturnsWriteError(t *testing.T) {
 	b := newBoard(t, "ACT")
-	light, err := led.Find(b.root)
+	device, err := led.Find(b.root)
 	require.NoError(t, err)
 	require.NoError(t, os.RemoveAll(filepath.Join(b.root, "ACT")))
 
-	err = light.Show(t.Context(), func(context.Context) led.Condition { return led.Refused }, func(context.Context, time.Duration) error { return nil })
+	err = device.Show(t.Context(), func(context.Context) led.Condition { return led.Rejected }, func(context.Context, time.Duration) error { return nil })
 	require.ErrorContains(t, err, "set LED")
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // BootDevice is the disk that an upgrade writes to. Every change is durable when the call returns.
-type Card interface {
+type BootDevice interface {
 	// Read reads a file on the boot partition. It returns fs.ErrNotExist if the file is missing.
 	Read(name string, into func(io.Reader) error) error
 	// Write creates or truncates a file on the boot partition and fills it.
@@ -39,18 +39,18 @@ type Root interface {
 }
 
 // HostBootDevice is the device from which the node booted.
-type HostCard struct {
+type HostBootDevice struct {
 	// WithBootPartition mounts the boot partition, writable if requested, calls do with the mount point, and unmounts
 	// it.
-	Boot func(writable bool, do func(dir string) error) error
+	WithBootPartition func(writable bool, do func(dir string) error) error
 	// Device returns the path of a slot's root partition.
 	Device func(slot string) string
 }
 
 // NewHostBootDevice returns the boot device whose partitions image/init has symlinked in the directory run.
-func NewHostCard(run string) HostCard {
-	return HostCard{
-		Boot: func(writable bool, do func(dir string) error) error {
+func NewHostBootDevice(run string) HostBootDevice {
+	return HostBootDevice{
+		WithBootPartition: func(writable bool, do func(dir string) error) error {
 			return bootconfig.Mount(filepath.Join(run, "boot-partition"), filepath.Join(run, "boot-upgrade"), func(p bootconfig.Partition) error {
 				if writable {
 					err := p.MakeWritable()
@@ -68,8 +68,8 @@ func NewHostCard(run string) HostCard {
 
 // Read implements BootDevice. It never reads cached data from an earlier write, because the partition is unmounted
 // between calls.
-func (c HostCard) Read(name string, into func(io.Reader) error) error {
-	return c.Boot(false, func(dir string) error {
+func (c HostBootDevice) Read(name string, into func(io.Reader) error) error {
+	return c.WithBootPartition(false, func(dir string) error {
 		f, err := os.Open(filepath.Join(dir, name))
 		if err != nil {
 			return err
@@ -81,8 +81,8 @@ func (c HostCard) Read(name string, into func(io.Reader) error) error {
 }
 
 // Write implements BootDevice.
-func (c HostCard) Write(name string, from io.Reader) error {
-	return c.Boot(true, func(dir string) error {
+func (c HostBootDevice) Write(name string, from io.Reader) error {
+	return c.WithBootPartition(true, func(dir string) error {
 		path := filepath.Join(dir, name)
 
 		err := os.MkdirAll(filepath.Dir(path), 0o700)
@@ -96,21 +96,21 @@ func (c HostCard) Write(name string, from io.Reader) error {
 		}
 		defer f.Close()
 
-		_, err = io.CopyBuffer(struct{ io.Writer }{f}, from, make([]byte, piece))
+		_, err = io.CopyBuffer(struct{ io.Writer }{f}, from, make([]byte, bufferSize))
 		if err != nil {
 			return err
 		}
 
-		return errors.Join(f.Sync(), syncDir(dir))
+		return errors.Join(f.Sync(), syncFS(dir))
 	})
 }
 
 // Overwrite implements BootDevice. The size must not change, so the file keeps its blocks, and a one-sector file takes
 // a single write.
-func (c HostCard) Overwrite(name string, content []byte) error {
+func (c HostBootDevice) Overwrite(name string, content []byte) error {
 	missing := false
 
-	err := c.Boot(true, func(dir string) error {
+	err := c.WithBootPartition(true, func(dir string) error {
 		f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 		if err != nil {
 			missing = errors.Is(err, fs.ErrNotExist)
@@ -140,19 +140,19 @@ func (c HostCard) Overwrite(name string, content []byte) error {
 }
 
 // Remove implements BootDevice.
-func (c HostCard) Remove(name string) error {
-	return c.Boot(true, func(dir string) error {
+func (c HostBootDevice) Remove(name string) error {
+	return c.WithBootPartition(true, func(dir string) error {
 		err := os.Remove(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 
-		return syncDir(dir)
+		return syncFS(dir)
 	})
 }
 
 // syncFS syncs the whole file system that contains dir.
-func syncDir(dir string) error {
+func syncFS(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func syncDir(dir string) error {
 }
 
 // OpenRoot implements BootDevice.
-func (c HostCard) OpenRoot(slot string) (Root, error) {
+func (c HostBootDevice) OpenRoot(slot string) (Root, error) {
 	// The kernel rejects O_EXCL on a partition that is in use, so even a bug cannot overwrite the running image.
 	f, err := os.OpenFile(c.Device(slot), os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {

@@ -24,6 +24,6 @@ func TestReleasedUpgradeRecordLoads(t *testing.T) {
 func TestReleasedUpgradePathsAreUnchanged(t *testing.T) {
 	paths := HostPaths("/run/antler", "/var/lib/antler")
 	require.Equal(t, "/var/lib/antler/upgrade.json", paths.Record)
-	require.Equal(t, "/run/antler/trial-missing", paths.Missing)
-	require.Equal(t, "/run/antler/slot-b", NewHostCard("/run/antler").Device("b"))
+	require.Equal(t, "/run/antler/trial-missing", paths.Unmet)
+	require.Equal(t, "/run/antler/slot-b", NewHostBootDevice("/run/antler").Device("b"))
 }

@@ -10,50 +10,50 @@ import (
 )
 
 // Upgrader upgrades this node.
-type Host struct {
-	Card  Card
-	Paths Paths
+type Upgrader struct {
+	Device BootDevice
+	Paths  Paths
 
 	mu sync.Mutex
 }
 
 // Inspect returns the node's boot and upgrade state.
-func (h *Host) Look() (Info, error) {
+func (h *Upgrader) Look() (Info, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	return Look(h.Card, h.Paths)
+	return inspect(h.Device, h.Paths)
 }
 
 // Upgrade writes the image to the inactive slot, schedules a trial boot, and returns the slot's name. It calls
 // checkRestart between the two steps. If that fails, Upgrade returns its error and the node keeps booting the running
 // slot.
-func (h *Host) Upgrade(ctx context.Context, system System, data io.Reader, progress Progress, mayTry func(context.Context) error) (string, error) {
+func (h *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, progress Progress, checkRestart func(context.Context) error) (string, error) {
 	if !h.mu.TryLock() {
 		return "", refused("another upgrade of this node is in progress")
 	}
 	defer h.mu.Unlock()
 
-	started, err := h.Paths.Started()
+	boot, err := h.Paths.BootInfo()
 	if err != nil {
 		return "", err
 	}
 
-	if why := notUpgradable(started); why != "" {
-		return "", refused("%s", why)
+	if reason := notUpgradable(boot); reason != "" {
+		return "", refused("%s", reason)
 	}
 
-	slot, err := Write(ctx, h.Card, started, system, data, progress)
+	slot, err := Write(ctx, h.Device, boot, image, data, progress)
 	if err != nil {
 		return "", err
 	}
 
-	err = mayTry(ctx)
+	err = checkRestart(ctx)
 	if err != nil {
 		return "", err
 	}
 
-	err = Try(h.Card, started.Slot)
+	err = ScheduleTrial(h.Device, boot.Slot)
 	if err != nil {
 		return "", err
 	}
@@ -66,7 +66,7 @@ func (h *Host) Upgrade(ctx context.Context, system System, data io.Reader, progr
 const rebootSignal = syscall.Signal(34 + 5)
 
 // Restart starts a clean reboot of the machine.
-func (h *Host) Restart() error {
+func (h *Upgrader) Restart() error {
 	err := syscall.Kill(1, rebootSignal)
 	if err != nil {
 		return fmt.Errorf("reboot this machine: %w", err)
@@ -77,25 +77,25 @@ func (h *Host) Restart() error {
 
 // FinishTrial commits the running slot if trialErr is nil. Otherwise it records the failure and reboots, which rolls
 // back to the previous slot.
-func (h *Host) Settle(verdict error, endGuard func() error) error {
-	started, err := h.Paths.Started()
+func (h *Upgrader) FinishTrial(trialErr error, stopGuard func() error) error {
+	boot, err := h.Paths.BootInfo()
 	if err != nil {
 		return err
 	}
 
-	if verdict != nil {
-		err = Record{Slot: started.Slot, Outcome: fmt.Sprintf("slot %s was tried and given up: %v", started.Slot, verdict)}.Write(h.Paths.Record)
+	if trialErr != nil {
+		err = Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was tried and given up: %v", boot.Slot, trialErr)}.Write(h.Paths.Record)
 
 		return errors.Join(err, h.Restart())
 	}
 
-	err = Commit(h.Card, started.Slot)
+	err = Commit(h.Device, boot.Slot)
 	if err != nil {
 		return err // the guard keeps running and rolls the node back
 	}
 
 	return errors.Join(
-		Record{Slot: started.Slot, Outcome: fmt.Sprintf("slot %s was committed", started.Slot)}.Write(h.Paths.Record),
-		endGuard(),
+		Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was committed", boot.Slot)}.Write(h.Paths.Record),
+		stopGuard(),
 	)
 }

@@ -14,11 +14,11 @@ import (
 )
 
 func TestUpgradeSchedulesTrialOnlyIfRestartIsSafe(t *testing.T) {
-	card, old, next := newFiles(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
-	card.holds(t, layout.SlotA, old)
+	device, old, next := newFakeDevice(t), newRelease(t, 'o', 20), newRelease(t, 'n', 30)
+	device.install(t, layout.SlotA, old)
 
 	dir := t.TempDir()
-	host := Host{Card: card, Paths: Paths{Cmdline: filepath.Join(dir, "cmdline"), Record: filepath.Join(dir, "record")}}
+	host := Upgrader{Device: device, Paths: Paths{Cmdline: filepath.Join(dir, "cmdline"), Record: filepath.Join(dir, "record")}}
 	require.NoError(t, os.WriteFile(host.Paths.Cmdline, []byte("antler.slot=a antler.loader"), 0o600))
 
 	errNeeded := errors.New("n2 is unreachable")
@@ -30,14 +30,14 @@ func TestUpgradeSchedulesTrialOnlyIfRestartIsSafe(t *testing.T) {
 			want.Try = layout.SlotB
 		}
 
-		_, err := host.Upgrade(context.Background(), next.system(), next.data(), quiet, func(context.Context) error {
-			require.Equal(t, "next", card.whole(layout.SlotB, releases), "the check must run after the slot is written")
-			require.Equal(t, slots.State{Slot: layout.SlotA}, card.state(t))
+		_, err := host.Upgrade(context.Background(), next.image(), next.data(), noProgress, func(context.Context) error {
+			require.Equal(t, "next", device.installed(layout.SlotB, releases), "the check must run after the slot is written")
+			require.Equal(t, slots.State{Slot: layout.SlotA}, device.state(t))
 
 			return needed
 		})
 		require.ErrorIs(t, err, needed)
-		require.Equal(t, want, card.state(t))
+		require.Equal(t, want, device.state(t))
 
 		record, err := ReadRecord(host.Paths.Record)
 		require.NoError(t, err)

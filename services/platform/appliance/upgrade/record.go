@@ -61,13 +61,13 @@ func (r Record) Write(path string) error {
 }
 
 // describe returns the outcome of the upgrade, given the current boot and the boot loader's state.
-func (r *Record) describe(started slots.BootInfo, state slots.State) string {
+func (r *Record) describe(boot slots.BootInfo, state slots.State) string {
 	switch {
 	case r == nil:
 		return ""
 	case r.Outcome != "":
 		return r.Outcome
-	case started.Trial:
+	case boot.Trial:
 		return ""
 	case state.Try == r.Slot:
 		return fmt.Sprintf("slot %s is written; the next boot is its trial boot", r.Slot)
@@ -99,19 +99,19 @@ type Paths struct {
 	// Cmdline and BootID are provided by the kernel.
 	Cmdline, BootID string
 	// Record is persistent. Unmet, which holds a trial boot's unmet health condition, is volatile.
-	Record, Missing string
+	Record, Unmet string
 }
 
 // HostPaths returns the paths on the appliance.
 func HostPaths(run, state string) Paths {
 	return Paths{
 		Cmdline: "/proc/cmdline", BootID: "/proc/sys/kernel/random/boot_id",
-		Record: filepath.Join(state, "upgrade.json"), Missing: filepath.Join(run, "trial-missing"),
+		Record: filepath.Join(state, "upgrade.json"), Unmet: filepath.Join(run, "trial-missing"),
 	}
 }
 
 // BootInfo parses the kernel command line of the current boot.
-func (p Paths) Started() (slots.BootInfo, error) {
+func (p Paths) BootInfo() (slots.BootInfo, error) {
 	cmdline, err := os.ReadFile(p.Cmdline)
 
 	return slots.ParseBootInfo(string(cmdline)), err
@@ -133,10 +133,10 @@ func (p Paths) root() string {
 }
 
 // inspect returns the node's boot and upgrade state.
-func Look(card Card, paths Paths) (Info, error) {
+func inspect(device BootDevice, paths Paths) (Info, error) {
 	var info Info
 
-	started, err := paths.Started()
+	boot, err := paths.BootInfo()
 	if err != nil {
 		return info, err
 	}
@@ -146,14 +146,14 @@ func Look(card Card, paths Paths) (Info, error) {
 		return info, err
 	}
 
-	missing, _ := os.ReadFile(paths.Missing)
+	missing, _ := os.ReadFile(paths.Unmet)
 
-	info = Info{Started: started, Root: paths.root(), BootID: strings.TrimSpace(string(id)), Missing: string(missing), NotUpgradable: notUpgradable(started)}
+	info = Info{Started: boot, Root: paths.root(), BootID: strings.TrimSpace(string(id)), Missing: string(missing), NotUpgradable: notUpgradable(boot)}
 	if info.NotUpgradable != "" {
 		return info, nil
 	}
 
-	info.State, err = ReadState(card)
+	info.State, err = ReadState(device)
 	if err != nil {
 		return info, err
 	}
@@ -163,16 +163,16 @@ func Look(card Card, paths Paths) (Info, error) {
 		return info, fmt.Errorf("read the record of the last upgrade: %w", err)
 	}
 
-	info.Last = record.describe(started, info.State)
+	info.Last = record.describe(boot, info.State)
 
 	return info, nil
 }
 
-func notUpgradable(started slots.BootInfo) string {
+func notUpgradable(boot slots.BootInfo) string {
 	switch {
-	case started.Slot == "":
+	case boot.Slot == "":
 		return "this node did not boot from an A/B slot and cannot be upgraded in place: reflash its boot device with `antlerctl flash`"
-	case !started.Loader:
+	case !boot.Loader:
 		return "this node was not started by the boot loader on its boot device, which is required to boot the other slot"
 	default:
 		return ""

@@ -14,11 +14,11 @@ import (
 const (
 	// TrialTimeout is how long the node has to become healthy, which includes the resync of its replica. The guard in
 	// image/init waits longer.
-	TrialTime = 15 * time.Minute
+	TrialTimeout = 15 * time.Minute
 	// stablePeriod is how long the node must be continuously healthy.
-	steady = 10 * time.Second
+	stablePeriod = 10 * time.Second
 	// pollInterval is the time between health checks.
-	trialPoll = 2 * time.Second
+	pollInterval = 2 * time.Second
 )
 
 // Trial decides whether a trial boot has succeeded.
@@ -26,11 +26,11 @@ type Trial struct {
 	// Node is this node's name.
 	Node string
 	// Timeout shortens TrialTimeout if it is positive. It cannot extend it.
-	Time time.Duration
+	Timeout time.Duration
 	// Status returns this node's view of the cluster.
 	Status func(context.Context) (*antlerv1.ClusterStatus, error)
 	// Report is called whenever the unmet health condition changes.
-	Tell func(missing string)
+	Report func(unmetCondition string)
 	// Now and Sleep are the clock.
 	Now   func() time.Time
 	Sleep func(context.Context, time.Duration) error
@@ -40,18 +40,18 @@ type Trial struct {
 func (t Trial) Run(ctx context.Context) error {
 	var since time.Time
 
-	limit := TrialTime
-	if t.Time > 0 {
-		limit = min(limit, t.Time)
+	limit := TrialTimeout
+	if t.Timeout > 0 {
+		limit = min(limit, t.Timeout)
 	}
 
-	told, end := "", t.Now().Add(limit)
+	reported, end := "", t.Now().Add(limit)
 
 	for {
-		missing := t.missing(ctx)
-		if missing != told {
-			t.Tell(missing)
-			told = missing
+		missing := t.unmetCondition(ctx)
+		if missing != reported {
+			t.Report(missing)
+			reported = missing
 		}
 
 		now := t.Now()
@@ -61,30 +61,30 @@ func (t Trial) Run(ctx context.Context) error {
 			since = time.Time{}
 		case since.IsZero():
 			since = now
-		case now.Sub(since) >= steady:
+		case now.Sub(since) >= stablePeriod:
 			return nil
 		}
 
 		if now.After(end) {
-			return fmt.Errorf("the node was not healthy within %s: %s", limit, orUnsteady(missing))
+			return fmt.Errorf("the node was not healthy within %s: %s", limit, timeoutReason(missing))
 		}
 
-		err := t.Sleep(ctx, trialPoll)
+		err := t.Sleep(ctx, pollInterval)
 		if err != nil {
 			return err
 		}
 	}
 }
 
-func orUnsteady(missing string) string {
+func timeoutReason(missing string) string {
 	if missing == "" {
-		return fmt.Sprintf("it was healthy, but for less than %s", steady)
+		return fmt.Sprintf("it was healthy, but for less than %s", stablePeriod)
 	}
 
 	return missing
 }
 
-func (t Trial) missing(ctx context.Context) string {
+func (t Trial) unmetCondition(ctx context.Context) string {
 	status, err := t.Status(ctx)
 	if err != nil {
 		return fmt.Sprintf("antlerd is unreachable: %v", err)
@@ -94,8 +94,8 @@ func (t Trial) missing(ctx context.Context) string {
 }
 
 // Commit makes the running slot the default.
-func Commit(card Card, running string) error {
-	err := card.Overwrite(slots.StateFile, slots.State{Slot: running}.Bytes())
+func Commit(device BootDevice, running string) error {
+	err := device.Overwrite(slots.StateFile, slots.State{Slot: running}.Bytes())
 	if err != nil {
 		return fmt.Errorf("make slot %s the default: %w", running, err)
 	}

@@ -31,24 +31,24 @@ func healthy() *antlerv1.ClusterStatus {
 }
 
 // run runs a trial on a fake clock. answer returns the status for the given number of elapsed seconds.
-func run(t *testing.T, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, told []string, err error) {
+func run(t *testing.T, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, reported []string, err error) {
 	t.Helper()
 
 	return runFor(t, 0, answer)
 }
 
-func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, told []string, err error) {
+func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv1.ClusterStatus, error)) (took time.Duration, reported []string, err error) {
 	t.Helper()
 
 	begin := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 	now := begin
 
 	err = Trial{
-		Node:   "n2",
-		Time:   limit,
-		Status: func(context.Context) (*antlerv1.ClusterStatus, error) { return answer(int(now.Sub(begin).Seconds())) },
-		Tell:   func(missing string) { told = append(told, missing) },
-		Now:    func() time.Time { return now },
+		Node:    "n2",
+		Timeout: limit,
+		Status:  func(context.Context) (*antlerv1.ClusterStatus, error) { return answer(int(now.Sub(begin).Seconds())) },
+		Report:  func(missing string) { reported = append(reported, missing) },
+		Now:     func() time.Time { return now },
 		Sleep: func(_ context.Context, d time.Duration) error {
 			now = now.Add(d)
 
@@ -56,11 +56,11 @@ func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv
 		},
 	}.Run(context.Background())
 
-	return now.Sub(begin), told, err
+	return now.Sub(begin), reported, err
 }
 
 func TestTrialWaitsForStableHealth(t *testing.T) {
-	took, told, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
+	took, reported, err := run(t, func(second int) (*antlerv1.ClusterStatus, error) {
 		status := healthy()
 
 		switch {
@@ -74,7 +74,7 @@ func TestTrialWaitsForStableHealth(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, 40*time.Second, took, "ten seconds after the node last became healthy")
-	require.Len(t, told, 4)
+	require.Len(t, reported, 4)
 }
 
 func TestTrialTimesOut(t *testing.T) {
@@ -85,11 +85,11 @@ func TestTrialTimesOut(t *testing.T) {
 		return status, nil
 	})
 	require.ErrorContains(t, err, "1 of 3 chunkservers are connected")
-	require.InDelta(t, TrialTime.Seconds(), took.Seconds(), 5)
+	require.InDelta(t, TrialTimeout.Seconds(), took.Seconds(), 5)
 }
 
 func TestTrialTimeoutIsCapped(t *testing.T) {
-	for limit, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, time.Hour: TrialTime, -time.Hour: TrialTime} {
+	for limit, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, time.Hour: TrialTimeout, -time.Hour: TrialTimeout} {
 		took, _, err := runFor(t, limit, func(int) (*antlerv1.ClusterStatus, error) { return nil, errors.New("no such socket") })
 		require.ErrorContains(t, err, "the node was not healthy within "+want.String())
 		require.InDelta(t, want.Seconds(), took.Seconds(), 5)

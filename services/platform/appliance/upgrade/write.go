@@ -38,10 +38,10 @@ func refused(format string, args ...any) error {
 }
 
 // maxKernelSize is the space, in bytes, that the boot loader has for the kernel. The initrd may use a quarter of that.
-const limit = 64 << 20
+const maxKernelSize = 64 << 20
 
 // validate checks the description and returns the root hash from the kernel arguments.
-func (s System) check() (verity.Root, error) {
+func (s System) validate() (verity.Root, error) {
 	_, err := slots.ParseEntry(slots.Entry(s.Arguments))
 	if err != nil {
 		return verity.Root{}, refused("invalid image: %w", err)
@@ -56,7 +56,7 @@ func (s System) check() (verity.Root, error) {
 		return verity.Root{}, refused("invalid image: the root file system has %d bytes, but its hash covers %d", s.RootSize, root.Size())
 	}
 
-	if s.KernelSize <= 0 || s.KernelSize > limit || s.InitrdSize <= 0 || s.InitrdSize > limit/4 {
+	if s.KernelSize <= 0 || s.KernelSize > maxKernelSize || s.InitrdSize <= 0 || s.InitrdSize > maxKernelSize/4 {
 		return verity.Root{}, refused("invalid image: the kernel (%d bytes) or the initrd (%d bytes) is empty or too large for the boot loader", s.KernelSize, s.InitrdSize)
 	}
 
@@ -64,7 +64,7 @@ func (s System) check() (verity.Root, error) {
 }
 
 // describeBoard names the hardware that an image is built for, and the image's file name.
-func boards(board string) string {
+func describeBoard(board string) string {
 	if board == "" {
 		return "generic boards (antler-VERSION-arm64.img.xz)"
 	}
@@ -75,10 +75,10 @@ func boards(board string) string {
 func (s System) total() int64 { return s.RootSize + s.KernelSize + s.InitrdSize }
 
 // ReadState returns the state that the boot loader will read at the next boot.
-func ReadState(card Card) (slots.State, error) {
+func ReadState(device BootDevice) (slots.State, error) {
 	var state slots.State
 
-	err := card.Read(slots.StateFile, func(r io.Reader) error {
+	err := device.Read(slots.StateFile, func(r io.Reader) error {
 		data, err := io.ReadAll(io.LimitReader(r, slots.StateSize))
 		state = slots.ParseState(data)
 
@@ -93,36 +93,36 @@ func ReadState(card Card) (slots.State, error) {
 
 // Write writes the image from data to the inactive slot and returns that slot. Whether or not it succeeds, the node
 // keeps booting the running slot; see ScheduleTrial.
-func Write(ctx context.Context, card Card, started slots.BootInfo, system System, data io.Reader, progress Progress) (string, error) {
-	root, err := system.check()
+func Write(ctx context.Context, device BootDevice, boot slots.BootInfo, image System, data io.Reader, progress Progress) (string, error) {
+	root, err := image.validate()
 	if err != nil {
 		return "", err
 	}
 
-	if board := slots.ParseBootInfo(system.Arguments).Board; board != started.Board {
-		return "", refused("the new image is for %s, but this node runs the image for %s: upgrade with the matching image", boards(board), boards(started.Board))
+	if board := slots.ParseBootInfo(image.Arguments).Board; board != boot.Board {
+		return "", refused("the new image is for %s, but this node runs the image for %s: upgrade with the matching image", describeBoard(board), describeBoard(boot.Board))
 	}
 
-	state, err := ReadState(card)
+	state, err := ReadState(device)
 	if err != nil {
 		return "", err
 	}
 
-	if started.Trial && state.Slot != started.Slot {
+	if boot.Trial && state.Slot != boot.Slot {
 		return "", refused("a trial boot is in progress: wait for it to finish, or reboot the node")
 	}
 
-	job := job{ctx: ctx, card: card, slot: slots.Other(started.Slot), system: system, data: data, progress: progress}
+	job := job{ctx: ctx, device: device, slot: slots.Other(boot.Slot), image: image, data: data, progress: progress}
 
-	return job.slot, job.run(state, started.Slot, root)
+	return job.slot, job.run(state, boot.Slot, root)
 }
 
 // job writes one image to a slot.
 type job struct {
 	ctx      context.Context
-	card     Card
+	device   BootDevice
 	slot     string
-	system   System
+	image    System
 	data     io.Reader
 	progress Progress
 	done     int64
@@ -134,7 +134,7 @@ func (j *job) run(state slots.State, running string, root verity.Root) error {
 	// default.
 	keep := slots.State{Slot: running}
 	if state != keep {
-		err := j.card.Overwrite(slots.StateFile, keep.Bytes())
+		err := j.device.Overwrite(slots.StateFile, keep.Bytes())
 		if err != nil {
 			return j.failed("make the running slot the default", err)
 		}
@@ -142,7 +142,7 @@ func (j *job) run(state slots.State, running string, root verity.Root) error {
 
 	// Remove the entry first, which makes the following steps safe.
 	for _, name := range []string{slots.EntryFile, slots.Kernel, slots.Initrd} {
-		err := j.card.Remove(j.file(name))
+		err := j.device.Remove(j.file(name))
 		if err != nil {
 			return j.failed("remove the old boot files", err)
 		}
@@ -153,17 +153,17 @@ func (j *job) run(state slots.State, running string, root verity.Root) error {
 		return j.failed("write the root file system", err)
 	}
 
-	err = j.writeFile(slots.Kernel, j.system.KernelSize, j.system.KernelSHA256)
+	err = j.writeFile(slots.Kernel, j.image.KernelSize, j.image.KernelSHA256)
 	if err != nil {
 		return j.failed("write the kernel", err)
 	}
 
-	err = j.writeFile(slots.Initrd, j.system.InitrdSize, j.system.InitrdSHA256)
+	err = j.writeFile(slots.Initrd, j.image.InitrdSize, j.image.InitrdSHA256)
 	if err != nil {
 		return j.failed("write the initrd", err)
 	}
 
-	err = j.card.Write(j.file(slots.EntryFile), bytes.NewReader(slots.Entry(j.system.Arguments)))
+	err = j.device.Write(j.file(slots.EntryFile), bytes.NewReader(slots.Entry(j.image.Arguments)))
 	if err != nil {
 		return j.failed("write the boot entry", err)
 	}
@@ -172,10 +172,10 @@ func (j *job) run(state slots.State, running string, root verity.Root) error {
 }
 
 // ScheduleTrial makes the next boot, and only that one, use the slot that Write has filled.
-func Try(card Card, running string) error {
+func ScheduleTrial(device BootDevice, running string) error {
 	slot := slots.Other(running)
 
-	err := card.Overwrite(slots.StateFile, slots.State{Slot: running, Try: slot}.Bytes())
+	err := device.Overwrite(slots.StateFile, slots.State{Slot: running, Try: slot}.Bytes())
 	if err != nil {
 		return failed(slot, "schedule the trial boot", err)
 	}
@@ -183,41 +183,41 @@ func Try(card Card, running string) error {
 	return nil
 }
 
-func (j *job) failed(doing string, err error) error { return failed(j.slot, doing, err) }
+func (j *job) failed(step string, err error) error { return failed(j.slot, step, err) }
 
-func failed(slot, doing string, err error) error {
-	return fmt.Errorf("slot %s: %s: %w (this node keeps its current image; retry the upgrade)", slot, doing, err)
+func failed(slot, step string, err error) error {
+	return fmt.Errorf("slot %s: %s: %w (this node keeps its current image; retry the upgrade)", slot, step, err)
 }
 
 func (j *job) file(name string) string { return j.slot + "/" + name }
 
 const (
 	// bufferSize is the size of each read and write.
-	piece = 1 << 20
+	bufferSize = 1 << 20
 	// flushEvery bounds the dirty data queued for a slow device, which would delay the node's other writes.
 	flushEvery = 16 << 20
 )
 
 func (j *job) writeRoot(want verity.Root) error {
-	root, err := j.card.OpenRoot(j.slot)
+	root, err := j.device.OpenRoot(j.slot)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
-	room, err := root.Size()
+	capacity, err := root.Size()
 	if err != nil {
 		return err
 	}
 
-	if room < j.system.RootSize {
-		return fmt.Errorf("the slot holds %d MiB, but the image needs %d MiB: reflash the boot device", room>>20, j.system.RootSize>>20)
+	if capacity < j.image.RootSize {
+		return fmt.Errorf("the slot holds %d MiB, but the image needs %d MiB: reflash the boot device", capacity>>20, j.image.RootSize>>20)
 	}
 
-	buffer := make([]byte, piece)
+	buffer := make([]byte, bufferSize)
 
-	for at := int64(0); at < j.system.RootSize; {
-		n, err := j.read(buffer[:min(piece, j.system.RootSize-at)])
+	for at := int64(0); at < j.image.RootSize; {
+		n, err := j.read(buffer[:min(bufferSize, j.image.RootSize-at)])
 		if err != nil {
 			return err
 		}
@@ -229,14 +229,14 @@ func (j *job) writeRoot(want verity.Root) error {
 
 		at += int64(n)
 
-		if at%flushEvery == 0 || at == j.system.RootSize {
+		if at%flushEvery == 0 || at == j.image.RootSize {
 			err = root.Flush()
 			if err != nil {
 				return err
 			}
 		}
 
-		j.progress(Writing, j.done, j.system.total())
+		j.progress(Writing, j.done, j.image.total())
 	}
 
 	return j.verifyRoot(root, want)
@@ -248,16 +248,16 @@ func (j *job) read(buffer []byte) (int, error) {
 	j.done += int64(n)
 
 	if err != nil {
-		return n, fmt.Errorf("the image is truncated after %d of %d bytes: %w", j.done, j.system.total(), err)
+		return n, fmt.Errorf("the image is truncated after %d of %d bytes: %w", j.done, j.image.total(), err)
 	}
 
 	return n, j.ctx.Err()
 }
 
 func (j *job) verifyRoot(root Root, want verity.Root) error {
-	from := &counter{r: io.NewSectionReader(root, 0, j.system.RootSize), job: j}
+	from := &verifyReader{r: io.NewSectionReader(root, 0, j.image.RootSize), job: j}
 
-	err := verity.Check(bufio.NewReaderSize(from, piece), want)
+	err := verity.Check(bufio.NewReaderSize(from, bufferSize), want)
 	if err != nil {
 		return fmt.Errorf("read back: %w: the image was corrupted in transit, or the boot device is faulty", err)
 	}
@@ -266,17 +266,17 @@ func (j *job) verifyRoot(root Root, want verity.Root) error {
 }
 
 // verifyReader reports progress while the root file system is read back.
-type counter struct {
+type verifyReader struct {
 	r    io.Reader
 	job  *job
 	done int64
 }
 
 // Read implements io.Reader.
-func (c *counter) Read(p []byte) (int, error) {
+func (c *verifyReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.done += int64(n)
-	c.job.progress(Verifying, c.done, c.job.system.RootSize)
+	c.job.progress(Verifying, c.done, c.job.image.RootSize)
 
 	if err == nil {
 		err = c.job.ctx.Err()
@@ -286,14 +286,14 @@ func (c *counter) Read(p []byte) (int, error) {
 }
 
 func (j *job) writeFile(name string, size int64, sum []byte) error {
-	err := j.card.Write(j.file(name), &exactly{job: j, left: size})
+	err := j.device.Write(j.file(name), &exactReader{job: j, left: size})
 	if err != nil {
 		return err
 	}
 
 	hash := sha256.New()
 
-	err = j.card.Read(j.file(name), func(r io.Reader) error {
+	err = j.device.Read(j.file(name), func(r io.Reader) error {
 		_, err := io.Copy(hash, r)
 
 		return err
@@ -310,20 +310,20 @@ func (j *job) writeFile(name string, size int64, sum []byte) error {
 }
 
 // exactReader reads a fixed number of bytes from the upgrade stream, and fails if the stream is shorter.
-type exactly struct {
+type exactReader struct {
 	job  *job
 	left int64
 }
 
 // Read implements io.Reader.
-func (e *exactly) Read(p []byte) (int, error) {
+func (e *exactReader) Read(p []byte) (int, error) {
 	if e.left == 0 {
 		return 0, io.EOF
 	}
 
 	n, err := e.job.read(p[:min(int64(len(p)), e.left)])
 	e.left -= int64(n)
-	e.job.progress(Writing, e.job.done, e.job.system.total())
+	e.job.progress(Writing, e.job.done, e.job.image.total())
 
 	return n, err
 }
