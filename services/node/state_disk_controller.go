@@ -45,8 +45,8 @@ func (c *StateDiskController) Run(ctx context.Context, r controller.Runtime, _ *
 	for {
 		err := safe.WriterModify(ctx, r, resources.NewStateDiskStatus(), func(status *resources.StateDiskStatus) error {
 			status.TypedSpec().Error = ""
-			if wrong := c.Check(); wrong != nil {
-				status.TypedSpec().Error = wrong.Error()
+			if failure := c.Check(); failure != nil {
+				status.TypedSpec().Error = failure.Error()
 			}
 
 			return nil

@@ -21,7 +21,7 @@ import (
 )
 
 func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
-	var wrong atomic.Pointer[error]
+	var failure atomic.Pointer[error]
 
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 
@@ -30,7 +30,7 @@ func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
 	require.NoError(t, rt.RegisterController(&node.StateDiskController{
 		Interval: time.Millisecond,
 		Check: func() error {
-			if err := wrong.Load(); err != nil {
+			if err := failure.Load(); err != nil {
 				return *err
 			}
 
@@ -52,7 +52,7 @@ func TestStateDiskControllerReportsUnwritableDisk(t *testing.T) {
 	assertError("")
 
 	readOnly := errors.New("the file system is read-only after an error")
-	wrong.Store(&readOnly)
+	failure.Store(&readOnly)
 	assertError("the file system is read-only after an error")
 }
 

@@ -46,8 +46,8 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 	defer ticker.Stop()
 
 	for attempts := 1; ; attempts++ {
-		wrong := c.Arm()
-		if wrong == nil {
+		failure := c.Arm()
+		if failure == nil {
 			err := reportWatchdog(ctx, r, "")
 			if err != nil {
 				return err
@@ -59,9 +59,9 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 		}
 
 		if attempts == c.ReportAfter {
-			logger.Warn("no usable watchdog: this node may not be reset in time if antlerd hangs or crashes", zap.Error(wrong))
+			logger.Warn("no usable watchdog: this node may not be reset in time if antlerd hangs or crashes", zap.Error(failure))
 
-			err := reportWatchdog(ctx, r, wrong.Error())
+			err := reportWatchdog(ctx, r, failure.Error())
 			if err != nil {
 				return err
 			}
@@ -75,9 +75,9 @@ func (c *WatchdogController) Run(ctx context.Context, r controller.Runtime, logg
 	}
 }
 
-func reportWatchdog(ctx context.Context, w controller.Writer, wrong string) error {
+func reportWatchdog(ctx context.Context, w controller.Writer, failure string) error {
 	err := safe.WriterModify(ctx, w, resources.NewWatchdogStatus(), func(status *resources.WatchdogStatus) error {
-		status.TypedSpec().Error = wrong
+		status.TypedSpec().Error = failure
 
 		return nil
 	})

@@ -75,7 +75,7 @@ func evaluateTrial(ctx context.Context, paths upgrade.Paths, timeout time.Durati
 
 			return reply.GetCluster(), err
 		},
-		Report: func(missing string) { _ = os.WriteFile(paths.Unmet, []byte(missing), 0o644) },
+		Report: func(unmet string) { _ = os.WriteFile(paths.Unmet, []byte(unmet), 0o644) },
 		Now:    time.Now,
 		Sleep:  wait.Sleep,
 	}

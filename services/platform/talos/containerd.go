@@ -16,6 +16,7 @@ import (
 
 	"antler/api/constants"
 	"antler/services/containers"
+	"antler/services/host/atomicfile"
 )
 
 const (
@@ -182,7 +183,7 @@ func (d *daemon) run(ctx context.Context, c *Containerd) error {
 		return fmt.Errorf("create antlerd's process: %w", err)
 	}
 
-	err = replace(ctx, func(ctx context.Context) error { return stop(ctx, previous) }, d.task.Start)
+	err = replace(ctx, func(ctx context.Context) error { return terminate(ctx, previous) }, d.task.Start)
 	if err != nil {
 		return err
 	}
@@ -211,11 +212,7 @@ func (c *Containerd) prepare() error {
 		return fmt.Errorf("create antlerd's directories: %w", err)
 	}
 
-	err = os.WriteFile(ConfigPath+".new", content, 0o600)
-	if err == nil {
-		err = os.Rename(ConfigPath+".new", ConfigPath)
-	}
-
+	err = atomicfile.WriteVolatile(ConfigPath, content, 0o600)
 	if err != nil {
 		return fmt.Errorf("copy the configuration for antlerd: %w", err)
 	}

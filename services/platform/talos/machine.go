@@ -117,7 +117,7 @@ type machineStage struct {
 }
 
 // shutdownStages are the values of MachineStatus.stage in which the host is shutting down.
-var shutdownStarted = map[string]bool{"rebooting": true, "shutting down": true, "resetting": true, "upgrading": true}
+var shutdownStages = map[string]bool{"rebooting": true, "shutting down": true, "resetting": true, "upgrading": true}
 
 // HostShuttingDown reports whether the host is shutting down, rebooting, resetting or upgrading, as opposed to only
 // this service being stopped.
@@ -139,5 +139,5 @@ func (m Machine) HostShuttingDown(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("query machined for the node's stage: %w", err)
 	}
 
-	return shutdownStarted[status.Stage], nil
+	return shutdownStages[status.Stage], nil
 }

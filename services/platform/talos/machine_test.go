@@ -117,10 +117,10 @@ func TestStageWatcherSeesShutdown(t *testing.T) {
 	status.TypedSpec().Stage = runtime.MachineStageRunning
 	require.NoError(t, resources.Create(t.Context(), status))
 
-	told := make(chan struct{})
+	done := make(chan struct{})
 
 	go func() {
-		defer close(told)
+		defer close(done)
 
 		stage.Run(t.Context(), zap.NewNop())
 	}()
@@ -131,7 +131,7 @@ func TestStageWatcherSeesShutdown(t *testing.T) {
 
 	status.TypedSpec().Stage = runtime.MachineStageShuttingDown
 	require.NoError(t, resources.Update(t.Context(), status))
-	<-told
+	<-done
 
 	shuttingDown, err := stage.HostShuttingDown(t.Context())
 	require.NoError(t, err)

@@ -32,24 +32,24 @@ const (
 
 // Run returns the mismatches that remain after Timeout, as config.Problems. Information that Talos does not provide
 // never prevents a node from starting.
-func (c Preflight) Run(ctx context.Context, cfg *config.Config) error {
-	deadline, cancel := context.WithTimeout(ctx, c.Timeout)
+func (p Preflight) Run(ctx context.Context, cfg *config.Config) error {
+	deadline, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 
-	ticker := time.NewTicker(c.Interval)
+	ticker := time.NewTicker(p.Interval)
 	defer ticker.Stop()
 
 	for {
-		facts, err := c.query(ctx)
+		facts, err := p.query(ctx)
 		if err != nil {
-			c.Logger.Warn("cannot compare the node's host name, addresses and disks with the configuration", zap.Error(err))
+			p.Logger.Warn("cannot compare the node's host name, addresses and disks with the configuration", zap.Error(err))
 
 			return nil
 		}
 
 		err = facts.Compare(cfg)
 		if err == nil && facts.Hostname != "" && len(facts.Addresses) > 0 {
-			return c.recordDevices(facts)
+			return p.recordDevices(facts)
 		}
 
 		select {
@@ -62,23 +62,23 @@ func (c Preflight) Run(ctx context.Context, cfg *config.Config) error {
 			return err
 		}
 
-		c.Logger.Warn("the node has no host name or no address yet; starting with the configuration as it is")
+		p.Logger.Warn("the node has no host name or no address yet; starting with the configuration as it is")
 
-		return c.recordDevices(facts)
+		return p.recordDevices(facts)
 	}
 }
 
-func (c Preflight) query(ctx context.Context) (Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
+func (p Preflight) query(ctx context.Context) (Facts, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.QueryTimeout)
 	defer cancel()
 
-	return c.Machine.Facts(ctx)
+	return p.Machine.Facts(ctx)
 }
 
-func (c Preflight) recordDevices(facts Facts) error {
-	err := facts.Reserved.write(c.Path)
+func (p Preflight) recordDevices(facts Facts) error {
+	err := facts.Reserved.write(p.Path)
 	if err != nil {
-		c.Logger.Warn("cannot record the devices reserved by Talos; they will be rejected only by their content", zap.Error(err))
+		p.Logger.Warn("cannot record the devices reserved by Talos; they will be rejected only by their content", zap.Error(err))
 	}
 
 	return nil

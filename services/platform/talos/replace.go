@@ -97,7 +97,7 @@ func isRunning(ctx context.Context, container containerd.Container) (bool, error
 
 // terminate stops the antlerd in container, which may be nil. On SIGTERM, antlerd asks the quorum to wait for its
 // restart.
-func stop(ctx context.Context, container containerd.Container) error {
+func terminate(ctx context.Context, container containerd.Container) error {
 	if container == nil {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"antler/api/constants"
+	"antler/services/host/atomicfile"
 )
 
 // ReservedDevicesPath is the file in which the service passes Talos's devices to antlerd, because machined answers
@@ -20,35 +21,31 @@ const ReservedDevicesPath = constants.RunDir + "/talos-devices.yaml"
 type ReservedDevices map[string]string
 
 // add records a device and the disk that contains it.
-func (t ReservedDevices) add(device, disk, what string) {
-	t[device] = "is " + what
+func (r ReservedDevices) add(device, disk, what string) {
+	r[device] = "is " + what
 
-	if _, known := t[disk]; disk != "" && !known {
-		t[disk] = fmt.Sprintf("holds %s (%s)", what, device)
+	if _, known := r[disk]; disk != "" && !known {
+		r[disk] = fmt.Sprintf("holds %s (%s)", what, device)
 	}
 }
 
 // Lookup returns how Talos uses the device at path, or "" if it does not. path may be a symbolic link, such as those
 // in /dev/disk.
-func (t ReservedDevices) Lookup(path string) string {
+func (r ReservedDevices) Lookup(path string) string {
 	device, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		// The caller gets the error when it opens the device.
 		return ""
 	}
 
-	return t[device]
+	return r[device]
 }
 
 // write atomically replaces the file at path.
-func (t ReservedDevices) write(path string) error {
-	content, err := yaml.Marshal(t)
+func (r ReservedDevices) write(path string) error {
+	content, err := yaml.Marshal(r)
 	if err == nil {
-		err = os.WriteFile(path+".new", content, 0o644)
-	}
-
-	if err == nil {
-		err = os.Rename(path+".new", path)
+		err = atomicfile.WriteVolatile(path, content, 0o644)
 	}
 
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"antler/services/host/wait"
 )
 
 // Launcher starts antlerd on the node.
@@ -92,20 +94,13 @@ func (s *Service) Run(ctx context.Context) error {
 func withGracePeriod(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		wait(out, d)
+		_ = wait.Sleep(out, d)
 		cancel()
 	})
 
 	return out, func() {
 		stop()
 		cancel()
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }
 
@@ -130,7 +125,7 @@ func (s *Service) handleInvalidConfig(ctx, stopping context.Context, configErr e
 		return false, nil
 	}
 
-	wait(ctx, s.ConfigErrorExitDelay)
+	_ = wait.Sleep(ctx, s.ConfigErrorExitDelay)
 
 	if ctx.Err() != nil {
 		return false, s.stopPrevious(stopping)
@@ -217,8 +212,8 @@ func (s *Service) stopPrevious(ctx context.Context) error {
 // about to restart the service, for a new configuration or at the operator's request. antlerd then keeps running until
 // it is replaced, so the node is not without it during the restart.
 func (s *Service) stop(ctx context.Context, daemon Daemon) error {
-	stageCtx, answered := context.WithTimeout(ctx, s.StageTimeout)
-	defer answered()
+	stageCtx, cancel := context.WithTimeout(ctx, s.StageTimeout)
+	defer cancel()
 
 	if !s.HostShuttingDown(stageCtx) {
 		s.Logger.Info("leaving antlerd running until this service restarts and replaces it")

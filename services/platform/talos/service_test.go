@@ -242,10 +242,10 @@ func TestCorrectedConfigStartsAntlerd(t *testing.T) {
 func TestInvalidConfigWithoutAntlerdFailsService(t *testing.T) {
 	node := newFake()
 	s := service(node)
-	wrong := errors.New("node.name: n1 is not the host name")
-	s.Validate = func(context.Context) error { return wrong }
+	invalid := errors.New("node.name: n1 is not the host name")
+	s.Validate = func(context.Context) error { return invalid }
 
-	require.ErrorIs(t, s.Run(t.Context()), wrong)
+	require.ErrorIs(t, s.Run(t.Context()), invalid)
 	require.Zero(t, node.starts)
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/metadata"
+
+	"antler/services/host/wait"
 )
 
 // StageWatcher watches machined for the start of a host shutdown. A query made only when the service is stopped is
@@ -28,21 +30,18 @@ const stageRetryInterval = 5 * time.Second
 
 // Run watches the stage until ctx is done or the host starts to shut down. It must be called only once.
 func (s *StageWatcher) Run(ctx context.Context, logger *zap.Logger) {
-	for told := ""; ctx.Err() == nil; {
+	for lastLogged := ""; ctx.Err() == nil; {
 		err := s.watch(ctx)
 		if err == nil {
 			return
 		}
 
-		if told != err.Error() {
-			told = err.Error()
+		if lastLogged != err.Error() {
+			lastLogged = err.Error()
 			logger.Info("cannot watch machined for a host shutdown; the stage will be queried when the service stops", zap.Error(err))
 		}
 
-		select {
-		case <-ctx.Done():
-		case <-time.After(stageRetryInterval):
-		}
+		_ = wait.Sleep(ctx, stageRetryInterval)
 	}
 }
 
@@ -97,7 +96,7 @@ func isShutdownEvent(event state.Event) (shuttingDown bool, err error) {
 
 	err = decode(event.Resource, &status)
 
-	return shutdownStarted[status.Stage], err
+	return shutdownStages[status.Stage], err
 }
 
 // ShutdownStarted returns a channel that is closed when machined reports a host shutdown. That happens when Talos

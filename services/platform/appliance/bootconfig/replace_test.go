@@ -10,33 +10,33 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-func (c *card) replace(text string) error {
-	return bootconfig.Replace(c, []byte(text), c.storedPath, now(), func(*config.Config) string { return "" })
+func (d *device) replace(text string) error {
+	return bootconfig.Replace(c, []byte(text), d.storedPath, now(), func(*config.Config) string { return "" })
 }
 
 func TestReplaceAppliesImmediatelyAndPersists(t *testing.T) {
-	c := newCard(t)
+	d := newDevice(t)
 	text, cfg := generated(t)
-	c.put(bootconfig.File, text)
-	c.start()
+	d.put(bootconfig.File, text)
+	d.start()
 
-	require.NoError(t, c.replace(strings.Replace(text, "trashTime: 86400", "trashTime: 3600", 1)))
-	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime)
-	c.requireClean(cfg)
+	require.NoError(t, d.replace(strings.Replace(text, "trashTime: 86400", "trashTime: 3600", 1)))
+	require.Equal(t, 3600, d.config().Cluster.Storage.TrashTime)
+	d.requireClean(cfg)
 
-	require.NoError(t, c.start().Rejected)
-	require.Equal(t, 3600, c.config().Cluster.Storage.TrashTime, "the next boot restored the old configuration")
+	require.NoError(t, d.start().Rejected)
+	require.Equal(t, 3600, d.config().Cluster.Storage.TrashTime, "the next boot restored the old configuration")
 }
 
 func TestReplaceWithInvalidFileChangesNothing(t *testing.T) {
-	c := newCard(t)
+	d := newDevice(t)
 	text, cfg := generated(t)
-	c.put(bootconfig.File, text)
-	c.start()
+	d.put(bootconfig.File, text)
+	d.start()
 
-	before := c.get(bootconfig.File)
+	before := d.get(bootconfig.File)
 
-	require.ErrorContains(t, c.replace(strings.ReplaceAll(text, "/dev/sda1", "sda1")), "replica.device")
-	require.Equal(t, before, c.get(bootconfig.File))
-	require.Equal(t, cfg, c.config())
+	require.ErrorContains(t, d.replace(strings.ReplaceAll(text, "/dev/sda1", "sda1")), "replica.device")
+	require.Equal(t, before, d.get(bootconfig.File))
+	require.Equal(t, cfg, d.config())
 }

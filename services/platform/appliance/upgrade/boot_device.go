@@ -68,8 +68,8 @@ func NewHostBootDevice(run string) HostBootDevice {
 
 // Read implements BootDevice. It never reads cached data from an earlier write, because the partition is unmounted
 // between calls.
-func (c HostBootDevice) Read(name string, into func(io.Reader) error) error {
-	return c.WithBootPartition(false, func(dir string) error {
+func (d HostBootDevice) Read(name string, into func(io.Reader) error) error {
+	return d.WithBootPartition(false, func(dir string) error {
 		f, err := os.Open(filepath.Join(dir, name))
 		if err != nil {
 			return err
@@ -81,8 +81,8 @@ func (c HostBootDevice) Read(name string, into func(io.Reader) error) error {
 }
 
 // Write implements BootDevice.
-func (c HostBootDevice) Write(name string, from io.Reader) error {
-	return c.WithBootPartition(true, func(dir string) error {
+func (d HostBootDevice) Write(name string, from io.Reader) error {
+	return d.WithBootPartition(true, func(dir string) error {
 		path := filepath.Join(dir, name)
 
 		err := os.MkdirAll(filepath.Dir(path), 0o700)
@@ -107,10 +107,10 @@ func (c HostBootDevice) Write(name string, from io.Reader) error {
 
 // Overwrite implements BootDevice. The size must not change, so the file keeps its blocks, and a one-sector file takes
 // a single write.
-func (c HostBootDevice) Overwrite(name string, content []byte) error {
+func (d HostBootDevice) Overwrite(name string, content []byte) error {
 	missing := false
 
-	err := c.WithBootPartition(true, func(dir string) error {
+	err := d.WithBootPartition(true, func(dir string) error {
 		f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 		if err != nil {
 			missing = errors.Is(err, fs.ErrNotExist)
@@ -140,8 +140,8 @@ func (c HostBootDevice) Overwrite(name string, content []byte) error {
 }
 
 // Remove implements BootDevice.
-func (c HostBootDevice) Remove(name string) error {
-	return c.WithBootPartition(true, func(dir string) error {
+func (d HostBootDevice) Remove(name string) error {
+	return d.WithBootPartition(true, func(dir string) error {
 		err := os.Remove(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -163,9 +163,9 @@ func syncFS(dir string) error {
 }
 
 // OpenRoot implements BootDevice.
-func (c HostBootDevice) OpenRoot(slot string) (Root, error) {
+func (d HostBootDevice) OpenRoot(slot string) (Root, error) {
 	// The kernel rejects O_EXCL on a partition that is in use, so even a bug cannot overwrite the running image.
-	f, err := os.OpenFile(c.Device(slot), os.O_RDWR|unix.O_EXCL, 0)
+	f, err := os.OpenFile(d.Device(slot), os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -48,16 +48,16 @@ func (t Trial) Run(ctx context.Context) error {
 	reported, end := "", t.Now().Add(limit)
 
 	for {
-		missing := t.unmetCondition(ctx)
-		if missing != reported {
-			t.Report(missing)
-			reported = missing
+		unmet := t.unmetCondition(ctx)
+		if unmet != reported {
+			t.Report(unmet)
+			reported = unmet
 		}
 
 		now := t.Now()
 
 		switch {
-		case missing != "":
+		case unmet != "":
 			since = time.Time{}
 		case since.IsZero():
 			since = now
@@ -66,7 +66,7 @@ func (t Trial) Run(ctx context.Context) error {
 		}
 
 		if now.After(end) {
-			return fmt.Errorf("the node was not healthy within %s: %s", limit, timeoutReason(missing))
+			return fmt.Errorf("the node was not healthy within %s: %s", limit, timeoutReason(unmet))
 		}
 
 		err := t.Sleep(ctx, pollInterval)
@@ -76,12 +76,12 @@ func (t Trial) Run(ctx context.Context) error {
 	}
 }
 
-func timeoutReason(missing string) string {
-	if missing == "" {
+func timeoutReason(unmet string) string {
+	if unmet == "" {
 		return fmt.Sprintf("it was healthy, but for less than %s", stablePeriod)
 	}
 
-	return missing
+	return unmet
 }
 
 func (t Trial) unmetCondition(ctx context.Context) string {

@@ -47,7 +47,7 @@ func runFor(t *testing.T, limit time.Duration, answer func(second int) (*antlerv
 		Node:    "n2",
 		Timeout: limit,
 		Status:  func(context.Context) (*antlerv1.ClusterStatus, error) { return answer(int(now.Sub(begin).Seconds())) },
-		Report:  func(missing string) { reported = append(reported, missing) },
+		Report:  func(unmet string) { reported = append(reported, unmet) },
 		Now:     func() time.Time { return now },
 		Sleep: func(_ context.Context, d time.Duration) error {
 			now = now.Add(d)

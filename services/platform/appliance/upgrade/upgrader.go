@@ -18,23 +18,23 @@ type Upgrader struct {
 }
 
 // Inspect returns the node's boot and upgrade state.
-func (h *Upgrader) Look() (Info, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (u *Upgrader) Look() (Info, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 
-	return inspect(h.Device, h.Paths)
+	return inspect(u.Device, u.Paths)
 }
 
 // Upgrade writes the image to the inactive slot, schedules a trial boot, and returns the slot's name. It calls
 // checkRestart between the two steps. If that fails, Upgrade returns its error and the node keeps booting the running
 // slot.
-func (h *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, progress Progress, checkRestart func(context.Context) error) (string, error) {
-	if !h.mu.TryLock() {
+func (u *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, progress Progress, checkRestart func(context.Context) error) (string, error) {
+	if !u.mu.TryLock() {
 		return "", refused("another upgrade of this node is in progress")
 	}
-	defer h.mu.Unlock()
+	defer u.mu.Unlock()
 
-	boot, err := h.Paths.BootInfo()
+	boot, err := u.Paths.BootInfo()
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func (h *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, pr
 		return "", refused("%s", reason)
 	}
 
-	slot, err := Write(ctx, h.Device, boot, image, data, progress)
+	slot, err := Write(ctx, u.Device, boot, image, data, progress)
 	if err != nil {
 		return "", err
 	}
@@ -53,20 +53,20 @@ func (h *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, pr
 		return "", err
 	}
 
-	err = ScheduleTrial(h.Device, boot.Slot)
+	err = ScheduleTrial(u.Device, boot.Slot)
 	if err != nil {
 		return "", err
 	}
 
 	// Write the record last, so that it never describes a trial boot that was not scheduled.
-	return slot, Record{Slot: slot}.Write(h.Paths.Record)
+	return slot, Record{Slot: slot}.Write(u.Paths.Record)
 }
 
 // rebootSignal makes systemd reboot cleanly: SIGRTMIN+5, see systemd(1).
 const rebootSignal = syscall.Signal(34 + 5)
 
 // Restart starts a clean reboot of the machine.
-func (h *Upgrader) Restart() error {
+func (u *Upgrader) Restart() error {
 	err := syscall.Kill(1, rebootSignal)
 	if err != nil {
 		return fmt.Errorf("reboot this machine: %w", err)
@@ -77,25 +77,25 @@ func (h *Upgrader) Restart() error {
 
 // FinishTrial commits the running slot if trialErr is nil. Otherwise it records the failure and reboots, which rolls
 // back to the previous slot.
-func (h *Upgrader) FinishTrial(trialErr error, stopGuard func() error) error {
-	boot, err := h.Paths.BootInfo()
+func (u *Upgrader) FinishTrial(trialErr error, stopGuard func() error) error {
+	boot, err := u.Paths.BootInfo()
 	if err != nil {
 		return err
 	}
 
 	if trialErr != nil {
-		err = Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was tried and given up: %v", boot.Slot, trialErr)}.Write(h.Paths.Record)
+		err = Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was tried and given up: %v", boot.Slot, trialErr)}.Write(u.Paths.Record)
 
-		return errors.Join(err, h.Restart())
+		return errors.Join(err, u.Restart())
 	}
 
-	err = Commit(h.Device, boot.Slot)
+	err = Commit(u.Device, boot.Slot)
 	if err != nil {
 		return err // the guard keeps running and rolls the node back
 	}
 
 	return errors.Join(
-		Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was committed", boot.Slot)}.Write(h.Paths.Record),
+		Record{Slot: boot.Slot, Outcome: fmt.Sprintf("slot %s was committed", boot.Slot)}.Write(u.Paths.Record),
 		stopGuard(),
 	)
 }

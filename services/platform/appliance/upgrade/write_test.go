@@ -208,8 +208,8 @@ func TestWriteRejectsInvalidRequestBeforeWriting(t *testing.T) {
 		want string
 	}{
 		"during a trial boot":      {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*System) {}, "a trial boot is in progress"},
-		"arguments without a hash": {bootedFrom(layout.SlotA), func(s *System) { s.Arguments = "quiet" }, "no argument antler.root="},
-		"two lines of arguments":   {bootedFrom(layout.SlotA), func(s *System) { s.Arguments += "\nslot=b" }, "not one line"},
+		"arguments without a hash": {bootedFrom(layout.SlotA), func(s *System) { s.Arguments = "quiet" }, "antler.root= is missing"},
+		"two lines of arguments":   {bootedFrom(layout.SlotA), func(s *System) { s.Arguments += "\nslot=b" }, "expected a single line"},
 		"truncated root":           {bootedFrom(layout.SlotA), func(s *System) { s.RootSize -= verity.Block }, "its hash covers"},
 		"another board":            {bootedFrom(layout.SlotA), func(s *System) { s.Arguments += " antler.board=pi5" }, "is for board pi5 (antler-VERSION-arm64-pi5.img.xz), but this node runs the image for generic boards"},
 		"no kernel":                {bootedFrom(layout.SlotA), func(s *System) { s.KernelSize = 0 }, "empty or too large"},
