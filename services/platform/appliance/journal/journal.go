@@ -91,7 +91,7 @@ func (j *Journal) flush(ctx context.Context) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	text, cursor, err := j.recent(ctx)
+	text, cursor, err := j.unflushed(ctx)
 	if err == nil && text != "" {
 		err = j.appendToFile(text)
 	}
@@ -106,7 +106,7 @@ func (j *Journal) flush(ctx context.Context) {
 }
 
 // unflushed returns the entries that have not been flushed, and the cursor of the last one.
-func (j *Journal) recent(ctx context.Context) (text, cursor string, err error) {
+func (j *Journal) unflushed(ctx context.Context) (text, cursor string, err error) {
 	lastCursor, err := os.ReadFile(j.Cursor)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", "", err
@@ -234,7 +234,7 @@ func (j *Journal) read(ctx context.Context) (lines []string, cursor string, err 
 		all.Write(text)
 	}
 
-	recent, cursor, err := j.recent(ctx)
+	recent, cursor, err := j.unflushed(ctx)
 	if err != nil {
 		return nil, "", err
 	}
