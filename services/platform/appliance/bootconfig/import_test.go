@@ -46,7 +46,7 @@ func (d *device) MakeWritable() error {
 }
 
 func (d *device) start() bootconfig.Result {
-	return bootconfig.Import(d, c.storedPath, now(), func(*config.Config) string { return d.note })
+	return bootconfig.Import(d, d.storedPath, now(), func(*config.Config) string { return d.note })
 }
 
 func (d *device) put(name, text string) {

@@ -11,7 +11,7 @@ import (
 )
 
 func (d *device) replace(text string) error {
-	return bootconfig.Replace(c, []byte(text), d.storedPath, now(), func(*config.Config) string { return "" })
+	return bootconfig.Replace(d, []byte(text), d.storedPath, now(), func(*config.Config) string { return "" })
 }
 
 func TestReplaceAppliesImmediatelyAndPersists(t *testing.T) {
