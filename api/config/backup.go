@@ -9,50 +9,47 @@ import (
 	"antler/api/constants"
 )
 
-// Metadata is what is done for the metadata beside replicating it.
+// Metadata configures metadata backups and restores.
 type Metadata struct {
-	// Backup is made by the node that serves. There is none by default.
+	// Backup schedules metadata backups, which the active node makes. They are disabled by default.
 	Backup Backup `yaml:"backup,omitempty"`
-	// AwaitRestore keeps a new cluster from making a file system of its own: it
-	// waits for a person who restores that of a cluster that is gone. It means
-	// nothing once there is a file system.
+	// AwaitRestore makes a new cluster wait for an operator to restore the metadata of a lost cluster, instead of
+	// creating an empty file system. It has no effect once a file system exists. Default: false.
 	AwaitRestore bool `yaml:"awaitRestore,omitempty"`
 }
 
-// Backup is a copy of the metadata at regular times. Directory and Keep are each
-// metadata node's own: after a failover the next node goes on in the directory
-// that it has under that name.
+// Backup is the schedule of metadata backups.
 type Backup struct {
-	// Directory that gets a directory for each backup; DefaultBackupDir if it is
-	// empty.
+	// Directory is the absolute path under which each backup gets a subdirectory. It is local to each metadata node:
+	// after a failover, the new active node uses its own. It must not be on MooseFS, on the replica or in
+	// `/run/antler`. Default: `/var/lib/antler/backups`.
 	Directory string `yaml:"directory,omitempty"`
-	// Every is the time from one backup to the next; 0 is off.
+	// Every is the interval between backups, at least 1m. It is required if any `backup` key is set.
 	Every time.Duration `yaml:"every,omitempty"`
-	// Keep is how many stay; older ones are removed.
+	// Keep is the number of backups that each node retains; older ones are deleted. Range: 1 to 10000. It is required
+	// if any `backup` key is set.
 	Keep int `yaml:"keep,omitempty"`
-	// Volume of this cluster that gets a copy of each, so that a pod can carry them elsewhere; none if it is empty.
-	// Keep counts there for those of all nodes together.
+	// Volume names an existing volume of this cluster that also receives each backup, so that a pod can copy it
+	// off-site. In the volume, `keep` counts the backups of all nodes together. Default: none.
 	Volume string `yaml:"volume,omitempty"`
 }
 
-// DefaultBackupDir is also where a person puts the copies that are to be
-// restored from.
+// DefaultBackupDir is the default of Backup.Directory. Operators also copy backups there to restore from them.
 const DefaultBackupDir = constants.StateDir + "/backups"
 
 const (
-	// minBackupInterval leaves the master time for its own work: for each backup
-	// it saves all of its metadata.
+	// minBackupInterval limits the load on mfsmaster, which dumps all of its metadata for each backup.
 	minBackupInterval = time.Minute
 	maxBackups        = 10_000
 )
 
-// volumeName is their alphabet. Whether there is such a volume only a cluster that serves can tell.
+// volumeName matches the syntax of a volume name. Only a running cluster can check that the volume exists.
 var volumeName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
-// Enabled reports whether backups are made.
+// Enabled reports whether backups are scheduled.
 func (b Backup) Enabled() bool { return b.Every > 0 }
 
-// Dir is where they go.
+// Dir returns Directory, or its default.
 func (b Backup) Dir() string {
 	if b.Directory == "" {
 		return DefaultBackupDir
@@ -70,32 +67,32 @@ func (c Cluster) validateBackup(p *Problems) {
 	}
 
 	if b.Every < minBackupInterval {
-		p.add(path+".every", fmt.Sprintf("%s is less than %s", b.Every, minBackupInterval), "write for example 1h; without backup there is none")
+		p.add(path+".every", fmt.Sprintf("%s is less than %s", b.Every, minBackupInterval), "set an interval such as 1h, or remove the backup section")
 	}
 
 	if b.Keep < 1 || b.Keep > maxBackups {
-		p.add(path+".keep", fmt.Sprintf("%d is not in 1..%d", b.Keep, maxBackups), "write how many backups are to stay, for example 24")
+		p.add(path+".keep", fmt.Sprintf("%d is outside the range 1..%d", b.Keep, maxBackups), "set the number of backups to retain, for example 24")
 	}
 
 	if b.Volume != "" && !volumeName.MatchString(b.Volume) {
-		p.add(path+".volume", fmt.Sprintf("%q is not a volume's name", b.Volume), "write one that `antlerctl volume list` shows")
+		p.add(path+".volume", fmt.Sprintf("%q is not a valid volume name", b.Volume), "use a name from `antlerctl volume list`")
 	}
 
 	dir := b.Dir()
 	if !isPath(dir) {
-		p.add(path+".directory", fmt.Sprintf("%q is not a clean absolute path", dir), "write for example "+DefaultBackupDir)
+		p.add(path+".directory", fmt.Sprintf("%q is not a clean absolute path", dir), "use, for example, "+DefaultBackupDir)
 
 		return
 	}
 
 	for _, taken := range []struct{ dir, why string }{
-		{constants.MountPath, "is on the MooseFS that it is to bring back"},
-		{constants.AdminMountPath, "is on the MooseFS that it is to bring back"},
-		{constants.MetadataParent, "is on the replica, and would be lost with it"},
-		{constants.RunDir, "is lost when the node restarts"},
+		{constants.MountPath, "is on the MooseFS file system that it backs up"},
+		{constants.AdminMountPath, "is on the MooseFS file system that it backs up"},
+		{constants.MetadataParent, "is on the replica and would be lost with it"},
+		{constants.RunDir, "is lost when the node reboots"},
 	} {
 		if dir == taken.dir || strings.HasPrefix(dir, taken.dir+"/") {
-			p.add(path+".directory", dir+" "+taken.why, "write a directory on another disk, for example "+DefaultBackupDir)
+			p.add(path+".directory", dir+" "+taken.why, "use a directory on another disk, for example "+DefaultBackupDir)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Equal reports whether both say the same.
+// Equal reports whether both configurations encode to the same YAML.
 func (c *Config) Equal(other *Config) bool {
 	mine, err := yaml.Marshal(c)
 	theirs, otherErr := yaml.Marshal(other)
@@ -14,15 +14,15 @@ func (c *Config) Equal(other *Config) bool {
 	return err == nil && otherErr == nil && bytes.Equal(mine, theirs)
 }
 
-// NeedsRestart reports whether the whole machine has to start anew for the next
-// configuration. A new antlerd alone takes over who the other nodes are and where, this
-// node's certificate, and how often the metadata is backed up; all else is read by other
-// programs as well, or is in use.
+// NeedsReboot reports whether applying next requires a reboot. Restarting antlerd is enough for changes to the other
+// members, node addresses, this node's certificates and the backup settings. All other settings are in use, or are also
+// read by other programs.
 func (c *Config) NeedsRestart(next *Config) bool {
-	return !c.withoutWhatIsLive().Equal(next.withoutWhatIsLive())
+	return !c.withoutReloadable().Equal(next.withoutReloadable())
 }
 
-func (c *Config) withoutWhatIsLive() *Config {
+// withoutReloadable returns a copy without the settings that a restart of antlerd applies.
+func (c *Config) withoutReloadable() *Config {
 	rest := *c
 	rest.PKI = PKI{}
 	rest.Cluster.Metadata.Backup = Backup{}

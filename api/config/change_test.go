@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatAntlerdTakesOverAlone(t *testing.T) {
+func TestNeedsReboot(t *testing.T) {
 	base := func() *Config {
 		return &Config{
 			Cluster: Cluster{Nodes: []Member{{Name: "n1", Roles: []Role{RoleMetadata}}, {Name: "n2", Roles: []Role{RoleWitness}}}},
@@ -16,23 +16,23 @@ func TestWhatAntlerdTakesOverAlone(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name     string
-		change   func(*Config)
-		restarts bool
+		name    string
+		change  func(*Config)
+		reboots bool
 	}{
-		{"the other node's address", func(c *Config) { c.Cluster.Nodes[1].Address = netip.MustParseAddr("10.0.0.2") }, false},
-		{"this node's, as the others know it", func(c *Config) { c.Cluster.Nodes[0].Address = netip.MustParseAddr("10.0.0.1") }, false},
-		{"another node", func(c *Config) { c.Cluster.Nodes = append(c.Cluster.Nodes, Member{Name: "n3"}) }, false},
-		{"the certificate", func(c *Config) { c.PKI.Cert = "new" }, false},
-		{"what this node does", func(c *Config) { c.Cluster.Nodes[0].Roles = []Role{RoleWitness} }, true},
-		{"its disk", func(c *Config) { c.Node.Replica.Device = "/dev/vdc" }, true},
-		{"its network", func(c *Config) { c.Node.Network.MAC = "52:54:00:00:00:01" }, true},
-		{"the floating address", func(c *Config) { c.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")} }, true},
+		{"another node's address", func(c *Config) { c.Cluster.Nodes[1].Address = netip.MustParseAddr("10.0.0.2") }, false},
+		{"this node's cluster address", func(c *Config) { c.Cluster.Nodes[0].Address = netip.MustParseAddr("10.0.0.1") }, false},
+		{"new member", func(c *Config) { c.Cluster.Nodes = append(c.Cluster.Nodes, Member{Name: "n3"}) }, false},
+		{"certificate", func(c *Config) { c.PKI.Cert = "new" }, false},
+		{"this node's roles", func(c *Config) { c.Cluster.Nodes[0].Roles = []Role{RoleWitness} }, true},
+		{"replica device", func(c *Config) { c.Node.Replica.Device = "/dev/vdc" }, true},
+		{"network", func(c *Config) { c.Node.Network.MAC = "52:54:00:00:00:01" }, true},
+		{"floating address", func(c *Config) { c.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")} }, true},
 	} {
 		next := base()
 		c.change(next)
 
-		require.Equal(t, c.restarts, base().NeedsRestart(next), c.name)
+		require.Equal(t, c.reboots, base().NeedsRestart(next), c.name)
 		require.False(t, base().Equal(next), c.name)
 	}
 

@@ -11,37 +11,38 @@ import (
 	"antler/api/constants"
 )
 
-// Client is what a person needs to reach a cluster: where its nodes answer, and
-// the keys that say who asks. `antlerctl gen config` makes admin.yaml and
-// reader.yaml in this form.
+// Client holds the endpoints and credentials of an API client. `antlerctl gen config` writes admin.yaml and reader.yaml
+// in this format.
 type Client struct {
 	// Cluster is the cluster's name.
 	Cluster string `yaml:"cluster"`
-	// Endpoints are tried in order until one answers.
+	// Endpoints lists the nodes to connect to; at least one is required. They are tried in order until one responds.
 	Endpoints []Endpoint `yaml:"endpoints"`
-	// CA, Cert and Key are PEM blocks.
-	CA   string `yaml:"ca"`
+	// CA is the cluster's CA certificate, in PEM format.
+	CA string `yaml:"ca"`
+	// Cert is the client certificate, in PEM format. Its organization, `antler:admin` or `antler:reader`, sets the
+	// client's permissions. It is valid for 1 year by default.
 	Cert string `yaml:"cert"`
-	Key  string `yaml:"key"`
+	// Key is the client's private key, in PEM format.
+	Key string `yaml:"key"`
 }
 
-// Endpoint is where the API of a node answers.
+// Endpoint is the API address of a node.
 type Endpoint struct {
-	// Node is the name that the node's certificate must carry.
+	// Node is the node's name, which its certificate must include.
 	Node string `yaml:"node"`
-	// Address is host:port, or vsock:CID or vsock:CID:PORT for a node that is a
-	// virtual machine on this host (the CID is its guest-cid).
+	// Address is `HOST:PORT`, or `vsock:CID` or `vsock:CID:PORT` for a virtual machine on this host, where CID is its
+	// `guest-cid`. Nodes listen on port 9440, which is the default for vsock.
 	Address string `yaml:"address"`
 }
 
-// vsockScheme begins the address of a virtual machine on this host.
+// vsockScheme is the address prefix of a virtual machine on this host.
 const vsockScheme = "vsock:"
 
-// Vsock returns the context id and the port of an address that begins with vsock:,
-// and reports whether it does.
-func (e Endpoint) Vsock() (cid, port uint32, is bool, err error) {
-	rest, is := strings.CutPrefix(e.Address, vsockScheme)
-	if !is {
+// Vsock reports whether the address starts with "vsock:", and if so returns its context ID and port.
+func (e Endpoint) Vsock() (cid, port uint32, isVsock bool, err error) {
+	rest, isVsock := strings.CutPrefix(e.Address, vsockScheme)
+	if !isVsock {
 		return 0, 0, false, nil
 	}
 
@@ -65,8 +66,8 @@ func (e Endpoint) Vsock() (cid, port uint32, is bool, err error) {
 	return cid, port, true, nil
 }
 
-// NodeMetadata is the gRPC request metadata that names the node which shall
-// answer a call: the asked node passes it on.
+// NodeMetadataKey is the gRPC metadata key that names the target node of a call. The node that receives the call
+// forwards it there.
 const NodeMetadata = "antler-node"
 
 // LoadClient reads a client configuration.
@@ -84,7 +85,7 @@ func LoadClient(path string) (*Client, error) {
 	}
 
 	if len(client.Endpoints) == 0 {
-		return nil, fmt.Errorf("client configuration %s: it names no endpoints: make a new one with `antlerctl gen config`", path)
+		return nil, fmt.Errorf("client configuration %s: no endpoints are listed: regenerate it with `antlerctl gen config`", path)
 	}
 
 	for i, endpoint := range client.Endpoints {
@@ -96,8 +97,7 @@ func LoadClient(path string) (*Client, error) {
 	return client, nil
 }
 
-// TLSCertificate returns the client's certificate with its key, and the pool
-// with the cluster's CA and nothing else.
+// TLSCertificate returns the client's key pair, and a pool that contains only the cluster's CA.
 func (c *Client) TLSCertificate() (tls.Certificate, *x509.CertPool, error) {
 	return PKI{CA: c.CA, Cert: c.Cert, Key: c.Key}.TLSCertificate()
 }

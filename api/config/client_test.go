@@ -14,18 +14,18 @@ import (
 func TestVsockAddress(t *testing.T) {
 	for address, want := range map[string]struct {
 		cid, port uint32
-		is        bool
+		isVsock   bool
 	}{
 		"vsock:3":             {3, constants.APIPort, true},
 		"vsock:3:77":          {3, 77, true},
 		"192.168.1.11:9440":   {},
 		"vsock.example.:9440": {},
 	} {
-		cid, port, is, err := config.Endpoint{Address: address}.Vsock()
+		cid, port, isVsock, err := config.Endpoint{Address: address}.Vsock()
 		require.NoError(t, err, address)
 		require.Equal(t, want.cid, cid, address)
 		require.Equal(t, want.port, port, address)
-		require.Equal(t, want.is, is, address)
+		require.Equal(t, want.isVsock, isVsock, address)
 	}
 
 	for _, address := range []string{"vsock:", "vsock:n1", "vsock:3:", "vsock:3:77:1", "vsock:-1", "vsock:4294967296"} {

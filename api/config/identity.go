@@ -1,13 +1,12 @@
 package config
 
-// Roles of a certificate's owner, as its subject's Organization. Whoever has a
-// certificate of the cluster's CA with one of them may use the API with the
-// rights of that role, and with no others.
+// API roles, stored in the Organization of a certificate's subject. A certificate that the cluster CA has signed
+// grants the permissions of its role and no others.
 const (
-	// OrganizationAdmin may call everything.
+	// OrganizationAdmin may call every method.
 	OrganizationAdmin = "antler:admin"
-	// OrganizationReader may look.
+	// OrganizationReader may call read-only methods.
 	OrganizationReader = "antler:reader"
-	// OrganizationNode is a member, its common name the node's name.
+	// OrganizationNode identifies a cluster member. The common name is the node's name.
 	OrganizationNode = "antler:node"
 )

@@ -10,8 +10,8 @@ import (
 	"antler/api/config"
 )
 
-// named is a node with name servers, which k3s needs.
-func named(t *testing.T) *config.Config {
+// nodeWithDNS returns a node configuration with the name servers that k3s requires.
+func nodeWithDNS(t *testing.T) *config.Config {
 	t.Helper()
 
 	cfg := node(t)
@@ -20,8 +20,8 @@ func named(t *testing.T) *config.Config {
 	return cfg
 }
 
-func TestK3sNeedsNameServers(t *testing.T) {
-	want := []string{"node.network.dns: there are none, and k3s needs some; those of DHCP are not taken over: write for example network: {dhcp: true, dns: [192.168.1.1]}"}
+func TestK3sRequiresDNSWithDHCP(t *testing.T) {
+	want := []string{"node.network.dns: is required for k3s, because name servers from DHCP are ignored: use, for example, network: {dhcp: true, dns: [192.168.1.1]}"}
 
 	for _, network := range []config.Network{{}, {DHCP: true}, {Interface: "end0", DHCP: true}} {
 		cfg := node(t)
@@ -32,13 +32,13 @@ func TestK3sNeedsNameServers(t *testing.T) {
 		require.Equal(t, want, problems(t, cfg.Validate(now())))
 	}
 
-	// Whoever writes down the whole network knows what it has.
+	// A static network may omit name servers on purpose.
 	cfg := node(t)
 	cfg.Node.Network, cfg.Node.K3s.Role = config.Network{Addresses: prefixes("10.5.0.1/24")}, config.K3sServer
 	require.NoError(t, cfg.Validate(now()))
 }
 
-func TestK3s(t *testing.T) {
+func TestK3sValidation(t *testing.T) {
 	const url, token = "https://10.5.0.1:6443", "K10abc::server:0123456789abcdef"
 
 	for _, tc := range []struct {
@@ -47,25 +47,25 @@ func TestK3s(t *testing.T) {
 		want []string
 	}{
 		{"none", config.K3s{}, nil},
-		{"the first server", config.K3s{Role: config.K3sServer}, nil},
-		{"the first server, with a token of one's own", config.K3s{Role: config.K3sServer, Token: token}, nil},
-		{"another server", config.K3s{Role: config.K3sServer, Server: url, Token: token}, nil},
-		{"an agent, by IPv6 and with a slash", config.K3s{Role: config.K3sAgent, Server: "https://[fd00::1]:6443/", Token: token}, nil},
-		{"no role", config.K3s{Token: token}, []string{"node.k3s.role: is missing: write server or agent, or remove k3s"}},
-		{"another role", config.K3s{Role: "master"}, []string{`node.k3s.role: "master" is not a role of k3s: write server or agent`}},
-		{"an agent on its own", config.K3s{Role: config.K3sAgent}, []string{
-			"node.k3s.server: is missing: an agent joins a server: write for example https://192.168.1.11:6443",
+		{"first server", config.K3s{Role: config.K3sServer}, nil},
+		{"first server with a token", config.K3s{Role: config.K3sServer, Token: token}, nil},
+		{"joining server", config.K3s{Role: config.K3sServer, Server: url, Token: token}, nil},
+		{"agent with an IPv6 URL and a trailing slash", config.K3s{Role: config.K3sAgent, Server: "https://[fd00::1]:6443/", Token: token}, nil},
+		{"no role", config.K3s{Token: token}, []string{"node.k3s.role: is missing: use server or agent, or remove the k3s section"}},
+		{"unknown role", config.K3s{Role: "master"}, []string{`node.k3s.role: "master" is not a k3s role: use server or agent`}},
+		{"agent without a server", config.K3s{Role: config.K3sAgent}, []string{
+			"node.k3s.server: is required for an agent: use, for example, https://192.168.1.11:6443",
 		}},
 		{"joining without a token", config.K3s{Role: config.K3sServer, Server: url}, []string{
-			"node.k3s.token: is missing: nobody joins a server without one: write the token that the server has",
+			"node.k3s.token: is required to join a server: use the server's token",
 		}},
-		{"everything at once", config.K3s{Role: config.K3sAgent, Server: "http://10.5.0.1:6443", Token: "two words"}, []string{
-			`node.k3s.server: "http://10.5.0.1:6443" is not the https URL of a server: write for example https://192.168.1.11:6443`,
-			"node.k3s.token: has blanks or other characters in it that no token has: copy the whole line of /var/lib/rancher/k3s/server/token from a server, or choose a long word",
+		{"invalid server and token", config.K3s{Role: config.K3sAgent, Server: "http://10.5.0.1:6443", Token: "two words"}, []string{
+			`node.k3s.server: "http://10.5.0.1:6443" is not the https URL of a server: use, for example, https://192.168.1.11:6443`,
+			"node.k3s.token: contains spaces or characters other than printable ASCII: copy the whole line of /var/lib/rancher/k3s/server/token from a server, or choose a long random string",
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			cfg := named(t)
+			cfg := nodeWithDNS(t)
 			cfg.Node.K3s = tc.k3s
 
 			err := cfg.Validate(now())
@@ -80,12 +80,12 @@ func TestK3s(t *testing.T) {
 	}
 }
 
-func TestK3sServersThatAreNone(t *testing.T) {
+func TestK3sRejectsInvalidServerURLs(t *testing.T) {
 	for _, url := range []string{
 		"10.5.0.1", "10.5.0.1:6443", "https://", "https://:6443", "https://10.5.0.1:0", "https://10.5.0.1:70000", "https://10.5.0.1:x",
 		"https://10.5.0.1:6443/cacerts", "https://10.5.0.1?a=b", "https://10.5.0.1#a", "https://me:hunter2@10.5.0.1", "https://a b", "\n",
 	} {
-		cfg := named(t)
+		cfg := nodeWithDNS(t)
 		cfg.Node.K3s = config.K3s{Role: config.K3sAgent, Server: url, Token: "0123456789abcdef"}
 
 		got := problems(t, cfg.Validate(now()))
@@ -95,9 +95,9 @@ func TestK3sServersThatAreNone(t *testing.T) {
 	}
 }
 
-func TestK3sTokensAreNotRepeated(t *testing.T) {
+func TestK3sErrorsOmitToken(t *testing.T) {
 	for _, token := range []string{"hunter2\n", "hunter2 ", "hunter2\x00", "hunter2ü", strings.Repeat("hunter2", 100)} {
-		cfg := named(t)
+		cfg := nodeWithDNS(t)
 		cfg.Node.K3s = config.K3s{Role: config.K3sServer, Token: token}
 
 		got := problems(t, cfg.Validate(now()))
@@ -106,7 +106,7 @@ func TestK3sTokensAreNotRepeated(t *testing.T) {
 	}
 }
 
-func TestKubeconfigOfANodeWithK3s(t *testing.T) {
+func TestKubeconfigDefaultsToK3s(t *testing.T) {
 	cfg := node(t)
 	require.Empty(t, cfg.Kubeconfig(), "no claims are provisioned")
 
@@ -114,5 +114,5 @@ func TestKubeconfigOfANodeWithK3s(t *testing.T) {
 	require.Equal(t, "/etc/rancher/k3s/k3s.yaml", cfg.Kubeconfig())
 
 	cfg.Cluster.Kubernetes.Kubeconfig = "/var/lib/antler/kubeconfig"
-	require.Equal(t, "/var/lib/antler/kubeconfig", cfg.Kubeconfig(), "what is configured comes first")
+	require.Equal(t, "/var/lib/antler/kubeconfig", cfg.Kubeconfig(), "the configured path takes precedence")
 }

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// DefaultPath is where a node's configuration lies.
+// DefaultPath is the default path of a node's configuration.
 const DefaultPath = "/etc/antler/config.yaml"
 
 // KernelParameter names a configuration file on the kernel command line:
@@ -28,11 +28,11 @@ const (
 	DefaultTrashTime = 86400
 )
 
-// ErrEmpty is of a file with no document in it.
+// ErrEmpty is returned for a file that contains no YAML document.
 var ErrEmpty = errors.New("the file is empty")
 
-// Path chooses the configuration file: the kernel command line wins over the
-// path given to antlerd, since it is what a person at the boot prompt has.
+// Path returns the path of the configuration file. The kernel command line overrides the path given to antlerd, because
+// it is all that an operator can edit at the boot prompt.
 func Path(given string, cmdline *procfs.Cmdline) string {
 	if cmdline != nil {
 		if path := cmdline.Get(KernelParameter).First(); path != nil && *path != "" {
@@ -47,11 +47,11 @@ func Path(given string, cmdline *procfs.Cmdline) string {
 	return DefaultPath
 }
 
-// LoadFile reads and validates the configuration at path. Nothing is touched.
+// LoadFile reads and validates the configuration at path. It has no side effects.
 func LoadFile(path string, now time.Time) (*Config, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("read configuration: %w: put the file there that `antlerctl gen config` made for this node", err)
+		return nil, fmt.Errorf("read configuration: %w: install the file that `antlerctl gen config` generated for this node", err)
 	}
 
 	cfg, err := Load(raw)
@@ -83,8 +83,7 @@ func Load(raw []byte) (*Config, error) {
 	return cfg, nil
 }
 
-// Decode decodes one YAML document strictly: a key that isn't known is an
-// error, since a setting that is silently ignored is worse than one refused.
+// Decode strictly decodes one YAML document. An unknown key is an error, so that no setting is silently ignored.
 func Decode(raw []byte, into any) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(raw))
 	decoder.KnownFields(true)
@@ -95,12 +94,12 @@ func Decode(raw []byte, into any) error {
 	}
 
 	if err != nil {
-		return explain(raw, err)
+		return explainDecodeError(raw, err)
 	}
 
 	err = decoder.Decode(new(yaml.Node))
 	if !errors.Is(err, io.EOF) {
-		return errors.New("the file has more than one YAML document: remove what follows the second `---`")
+		return errors.New("the file has more than one YAML document: remove everything after the second `---`")
 	}
 
 	return nil
@@ -108,20 +107,20 @@ func Decode(raw []byte, into any) error {
 
 var (
 	unknownKey = regexp.MustCompile(`^line (\d+): field (\S+) not found in type .*$`)
-	// An ssh key is what people look for first on a small board.
+	// Operators of small boards often try to configure an SSH key.
 	sshKey      = regexp.MustCompile(`(?i)unknown key "(ssh.*|authorized_?keys)"$`)
 	quotedValue = regexp.MustCompile(`"([^"]*)"`)
-	// As package netip says it.
+	// These match the errors of package netip.
 	noLength  = regexp.MustCompile(`netip\.ParsePrefix\("([^"]*)"\): no '/'`)
 	noPrefix  = regexp.MustCompile(`netip\.ParsePrefix\("([^"]*)"\): `)
 	noAddress = regexp.MustCompile(`ParseAddr\("([^"]*)"\): `)
 )
 
-// explain puts the decoder's words into a person's.
-func explain(raw []byte, err error) error {
+// explainDecodeError rewrites a decoder error for operators.
+func explainDecodeError(raw []byte, err error) error {
 	var typeErr *yaml.TypeError
 	if !errors.As(err, &typeErr) {
-		return locate(raw, err)
+		return explainValueError(raw, err)
 	}
 
 	lines := make([]string, 0, len(typeErr.Errors))
@@ -129,7 +128,7 @@ func explain(raw []byte, err error) error {
 	for _, text := range typeErr.Errors {
 		line := unknownKey.ReplaceAllString(text, `line $1: unknown key "$2"`)
 		if sshKey.MatchString(line) {
-			line += ": a node has no ssh server, by design: remove it; node.debug.consoleShell opens a root shell on the console, and antlerctl does all else"
+			line += ": nodes have no SSH server by design: remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console"
 		}
 
 		lines = append(lines, line)
@@ -138,13 +137,13 @@ func explain(raw []byte, err error) error {
 	return errors.New(strings.Join(lines, "\n"))
 }
 
-// locate adds the line to an error about a value (an address, mostly), which
-// the decoder leaves out.
-func locate(raw []byte, err error) error {
+// explainValueError rewrites an error about a value, usually an address, and adds the line number that the decoder
+// omits.
+func explainValueError(raw []byte, err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	quoted := quotedValue.FindStringSubmatch(text)
-	text = noLength.ReplaceAllString(text, "$1 lacks the length of its network: write $1/24, if that has 24 bits")
-	text = noPrefix.ReplaceAllString(text, "$1 is not an address with the length of its network, such as 192.168.1.250/24: ")
+	text = noLength.ReplaceAllString(text, "$1 has no prefix length: add one, for example $1/24")
+	text = noPrefix.ReplaceAllString(text, "$1 is not an address with a prefix length, such as 192.168.1.250/24: ")
 	text = noAddress.ReplaceAllString(text, "$1 is not an IP address: ")
 
 	var root yaml.Node
@@ -174,8 +173,8 @@ func findScalar(node *yaml.Node, value string) int {
 	return 0
 }
 
-// MarshalYAML leaves an unset gateway out: the encoder can't tell by itself
-// whether a netip.Addr is set, and would leave it out always.
+// MarshalYAML omits the gateway only if it is unset. The encoder cannot see whether a netip.Addr is set, and would
+// always omit it.
 func (n Network) MarshalYAML() (any, error) {
 	out := struct {
 		MAC       string         `yaml:"mac,omitempty"`
@@ -194,7 +193,7 @@ func (n Network) MarshalYAML() (any, error) {
 	return out, nil
 }
 
-// ErrorExitDelay is how long antlerd waits before it exits on an invalid configuration. Its supervisor restarts it at
-// once, and the result stays the same until the file is corrected, or until the clock that makes a certificate look
+// ErrorExitDelay is how long antlerd waits before it exits on an invalid configuration. Its supervisor restarts it
+// immediately, and every retry fails until the file is corrected, or until a wrong clock that makes a certificate look
 // expired is set.
 const ErrorExitDelay = 10 * time.Second

@@ -19,18 +19,18 @@ func TestLoadIsStrict(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"unknown key", "version: 1\ncluster:\n  title: home\n", `line 3: unknown key "title"`},
 		{"two unknown keys", "release: 1\nndoe: {}\n", "line 1: unknown key \"release\"\nline 2: unknown key \"ndoe\""},
-		{"an ssh key", "version: 1\nnode:\n  sshKeys: [ssh-ed25519 AAAA]\n  fresh: x\n", `line 3: unknown key "sshKeys": a node has no ssh server, by design: ` +
-			`remove it; node.debug.consoleShell opens a root shell on the console, and antlerctl does all else` + "\n" + `line 4: unknown key "fresh"`},
-		{"an ssh key by another name", "authorized_keys: x\n", `line 1: unknown key "authorized_keys": a node has no ssh server, by design: ` +
-			`remove it; node.debug.consoleShell opens a root shell on the console, and antlerctl does all else`},
+		{"SSH key", "version: 1\nnode:\n  sshKeys: [ssh-ed25519 AAAA]\n  fresh: x\n", `line 3: unknown key "sshKeys": nodes have no SSH server by design: ` +
+			`remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console` + "\n" + `line 4: unknown key "fresh"`},
+		{"authorized_keys", "authorized_keys: x\n", `line 1: unknown key "authorized_keys": nodes have no SSH server by design: ` +
+			`remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console`},
 		{"bad address", "version: 1\ncluster:\n  nodes:\n  - address: 10.0.0.300\n", `line 4: 10.0.0.300 is not an IP address: IPv4 field has value >255`},
-		{"bad prefix", "cluster:\n  floating: [10.0.0.1]\n", `line 2: 10.0.0.1 lacks the length of its network: write 10.0.0.1/24, if that has 24 bits`},
-		{"bad length", "cluster:\n  floating: [10.0.0.1/40]\n", `line 2: 10.0.0.1/40 is not an address with the length of its network, such as 192.168.1.250/24: prefix length out of range`},
+		{"bad prefix", "cluster:\n  floating: [10.0.0.1]\n", `line 2: 10.0.0.1 has no prefix length: add one, for example 10.0.0.1/24`},
+		{"bad length", "cluster:\n  floating: [10.0.0.1/40]\n", `line 2: 10.0.0.1/40 is not an address with a prefix length, such as 192.168.1.250/24: prefix length out of range`},
 		{"empty", "", "the file is empty"},
-		{"two documents", "version: 1\n---\nversion: 1\n", "the file has more than one YAML document: remove what follows the second `---`"},
+		{"two documents", "version: 1\n---\nversion: 1\n", "the file has more than one YAML document: remove everything after the second `---`"},
 		{"truncated", "version: 1\ncluster: {name: ho", "line 1: did not find expected ',' or '}'"},
 		{"not YAML", "\x00\x01\x02", "control characters are not allowed"},
-		{"wrong kind", "version: one\n", "line 1: cannot unmarshal !!str `one` into int"},
+		{"wrong type", "version: one\n", "line 1: cannot unmarshal !!str `one` into int"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := config.Load([]byte(tc.text))
@@ -59,7 +59,7 @@ func TestLoadFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "n1", cfg.Node.Name)
 
-	// A file cut off anywhere is refused, not half believed.
+	// A truncated file is rejected, wherever it ends.
 	for size := range len(raw) / 97 {
 		require.NoError(t, os.WriteFile(path, raw[:size*97], 0o600))
 
@@ -68,7 +68,7 @@ func TestLoadFile(t *testing.T) {
 	}
 }
 
-func TestKernelCommandLineWins(t *testing.T) {
+func TestPathPrefersKernelCommandLine(t *testing.T) {
 	cmdline := procfs.NewCmdline("root=/dev/vda2 antler.config=/boot/other.yaml quiet")
 
 	require.Equal(t, "/boot/other.yaml", config.Path("/etc/given.yaml", cmdline))
@@ -100,16 +100,16 @@ func TestValidateLocal(t *testing.T) {
 
 	bad := fakeHost{networks: prefixes("192.168.0.1/24"), sizes: map[string]int64{"/dev/vdb": 100 << 20}}
 	require.Equal(t, []string{
-		"node.replica.device: /dev/vdb has 100 MiB, which is too small: use one of at least 128 MiB",
+		"node.replica.device: /dev/vdb is too small (100 MiB): use a device of at least 128 MiB",
 		"cluster.floating[0]: 10.5.0.250/24 is outside every local network [192.168.0.1/24]: " +
-			"write a free address of one of them, or give this machine an address in its network",
-		"node.chunks[0].device: /dev/vdc is not there: plug the disk in, or correct the path",
+			"use a free address in one of them, or give this host an address in its network",
+		"node.chunks[0].device: /dev/vdc does not exist: connect the disk, or correct the path",
 	}, problems(t, config.ValidateLocal(cfg, bad)))
 
-	require.ErrorContains(t, config.ValidateLocal(cfg, fakeHost{err: errors.New("netlink is gone")}), "netlink is gone")
+	require.ErrorContains(t, config.ValidateLocal(cfg, fakeHost{err: errors.New("netlink failed")}), "netlink failed")
 }
 
-func TestMachineRefusesWhatIsNoDisk(t *testing.T) {
+func TestDeviceSizeRequiresBlockDevice(t *testing.T) {
 	_, err := config.Machine{}.DeviceSize("/dev/null")
 	require.EqualError(t, err, "/dev/null is not a block device")
 

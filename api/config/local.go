@@ -10,19 +10,17 @@ import (
 	"os"
 )
 
-// Host is what ValidateLocal asks of the machine.
+// Host is the machine that ValidateLocal inspects.
 type Host interface {
-	// Networks are the addresses with prefix length on the interfaces.
+	// Networks returns the addresses of the host's interfaces, with their prefix lengths.
 	Networks() ([]netip.Prefix, error)
-	// DeviceSize is the size of a block device in bytes; fs.ErrNotExist when
-	// there is none.
+	// DeviceSize returns the size of a block device in bytes, or fs.ErrNotExist if the device does not exist.
 	DeviceSize(path string) (int64, error)
 }
 
-// ValidateLocal checks what needs the machine, once its network is up: the
-// floating addresses against the interfaces, and the devices' presence and
-// size. What is on a device is the replication service's business. Nothing is
-// written.
+// ValidateLocal runs the checks that depend on the host: the floating addresses must be in a local network, and the
+// devices must exist and be large enough. Call it once the network is up. It writes nothing, and leaves the contents of
+// a device to the replication service.
 func ValidateLocal(c *Config, host Host) error {
 	var problems Problems
 
@@ -46,36 +44,36 @@ func ValidateLocal(c *Config, host Host) error {
 	return problems.err()
 }
 
-func validateDevice(p *Problems, host Host, path, device string, least int64) {
+func validateDevice(p *Problems, host Host, path, device string, minSize int64) {
 	size, err := host.DeviceSize(device)
 
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		p.add(path, device+" is not there", "plug the disk in, or correct the path")
+		p.add(path, device+" does not exist", "connect the disk, or correct the path")
 	case err != nil:
 		p.add(path, err.Error(), "correct the path")
-	case size < least:
-		p.add(path, fmt.Sprintf("%s has %d MiB, which is too small", device, size>>20), fmt.Sprintf("use one of at least %d MiB", least>>20))
+	case size < minSize:
+		p.add(path, fmt.Sprintf("%s is too small (%d MiB)", device, size>>20), fmt.Sprintf("use a device of at least %d MiB", minSize>>20))
 	}
 }
 
 func validateInterfaces(p *Problems, host Host, floating []netip.Prefix) error {
 	networks, err := host.Networks()
 	if err != nil {
-		return fmt.Errorf("list the addresses of this machine: %w", err)
+		return fmt.Errorf("list this host's addresses: %w", err)
 	}
 
 	for i, address := range floating {
 		if !within(networks, address.Addr()) {
 			p.add(index("cluster.floating", i), fmt.Sprintf("%s is outside every local network %v", address, networks),
-				"write a free address of one of them, or give this machine an address in its network")
+				"use a free address in one of them, or give this host an address in its network")
 		}
 	}
 
 	return nil
 }
 
-// Machine is the machine that this runs on.
+// LocalHost implements Host for the machine that the process runs on.
 type Machine struct{}
 
 // Networks implements Host.
@@ -97,8 +95,7 @@ func (Machine) Networks() ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// DeviceSize implements Host. A file's mode is looked at first: opening some
-// character devices has effects.
+// DeviceSize implements Host. It checks the file mode first, because opening some character devices has side effects.
 func (Machine) DeviceSize(path string) (int64, error) {
 	info, err := os.Stat(path)
 	if err != nil {

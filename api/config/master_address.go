@@ -7,8 +7,7 @@ import (
 	"antler/api/constants"
 )
 
-// FloatingIPv4 returns the address at which the master is reached. MooseFS
-// speaks IPv4 only; without such an address nothing here can run.
+// FloatingIPv4 returns the master's floating IPv4 address. It is required because MooseFS supports only IPv4.
 func FloatingIPv4(cluster Cluster) (netip.Addr, error) {
 	for _, prefix := range cluster.Floating {
 		if prefix.Addr().Is4() {
@@ -16,10 +15,10 @@ func FloatingIPv4(cluster Cluster) (netip.Addr, error) {
 		}
 	}
 
-	return netip.Addr{}, fmt.Errorf("cluster %q has no floating IPv4 address, and MooseFS speaks nothing else: add one to cluster.floating", cluster.Name)
+	return netip.Addr{}, fmt.Errorf("cluster %q has no floating IPv4 address, which MooseFS requires: add one to cluster.floating", cluster.Name)
 }
 
-// MasterAddress returns where clients reach the master.
+// MasterAddress returns the host:port at which clients connect to the master.
 func MasterAddress(cluster Cluster) (string, error) {
 	floating, err := FloatingIPv4(cluster)
 	if err != nil {

@@ -1,15 +1,14 @@
 package config
 
-// Secret is a setting that must not lie where anybody can read it.
+// Secret is a setting that must not be stored in a world-readable place.
 type Secret struct {
-	// Path of the setting, for example pki.key.
+	// Path is the setting's key, for example pki.key.
 	Path string
-	// Value in the configuration it was taken from.
+	// Value points to the setting in the configuration.
 	Value *string
 }
 
-// Secrets returns every secret of the configuration, in the same order always. One
-// that isn't set is "".
+// Secrets returns every secret of the configuration, in a stable order. An unset secret has an empty value.
 func (c *Config) Secrets() []Secret {
 	return []Secret{
 		{"cluster.password", &c.Cluster.Password},

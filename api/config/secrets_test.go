@@ -10,15 +10,15 @@ import (
 	"antler/api/config"
 )
 
-// A secret that is not in the list stays readable on the boot partition: so
-// whatever is called like one must be there.
-func TestSecretsNamesEverySecret(t *testing.T) {
+// TestSecretsListsEverySecret checks that every key named like a secret is listed. An unlisted secret would stay
+// readable on the boot partition.
+func TestSecretsListsEverySecret(t *testing.T) {
 	listed := map[string]bool{}
 	for _, secret := range (&config.Config{}).Secrets() {
 		listed[secret.Path] = true
 	}
 
-	secretive := regexp.MustCompile(`(?i)password|secret|token|key$`)
+	secretName := regexp.MustCompile(`(?i)password|secret|token|key$`)
 
 	var walk func(kind reflect.Type, path string)
 
@@ -32,7 +32,7 @@ func TestSecretsNamesEverySecret(t *testing.T) {
 			}
 
 			if field.Type.Kind() == reflect.String {
-				require.Equal(t, secretive.MatchString(name), listed[name], name)
+				require.Equal(t, secretName.MatchString(name), listed[name], name)
 			}
 		}
 	}

@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// Problem is one thing that is wrong with a configuration.
+// Problem is one validation error.
 type Problem struct {
-	// Path of the setting, for example cluster.nodes[2].address.
+	// Path is the setting's key, for example cluster.nodes[2].address.
 	Path string
-	// Reason says what is wrong, Hint what to do about it.
+	// Reason describes the error.
 	Reason string
-	Hint   string
+	// Hint describes how to fix it.
+	Hint string
 }
 
-// String is the problem on one line.
+// String formats the problem on one line.
 func (p Problem) String() string {
 	text := p.Path + ": " + p.Reason
 	if p.Hint != "" {
@@ -25,11 +26,10 @@ func (p Problem) String() string {
 	return text
 }
 
-// Problems is everything that is wrong with a configuration. It is an error
-// when it isn't empty.
+// Problems lists the validation errors of a configuration. A non-empty list is an error.
 type Problems []Problem
 
-// Error lists all problems, a line each.
+// Error lists all problems, one per line.
 func (p Problems) Error() string {
 	if len(p) == 1 {
 		return "refused: " + p[0].String()
@@ -50,7 +50,7 @@ func (p *Problems) add(path, reason, hint string) {
 	*p = append(*p, Problem{Path: path, Reason: reason, Hint: hint})
 }
 
-// err returns nil rather than an empty list.
+// err returns the list as an error, or nil if it is empty.
 func (p Problems) err() error {
 	if len(p) == 0 {
 		return nil
@@ -59,14 +59,13 @@ func (p Problems) err() error {
 	return p
 }
 
-// Validate checks the whole configuration and returns every problem at once
-// (as Problems). It needs no machine: what does is in ValidateLocal. The
-// certificates must be valid at the time now.
+// Validate checks the whole configuration and returns all errors at once, as Problems. The certificates must be valid
+// at now. Checks that depend on the host are in ValidateLocal.
 func (c *Config) Validate(now time.Time) error {
 	var problems Problems
 
 	if c.Version != 1 {
-		problems.add("version", fmt.Sprintf("%d is not a version of the format", c.Version), "write 1")
+		problems.add("version", fmt.Sprintf("%d is not a supported format version", c.Version), "use 1")
 	}
 
 	c.Cluster.validate(&problems)
@@ -76,8 +75,8 @@ func (c *Config) Validate(now time.Time) error {
 	return problems.err()
 }
 
-// names joins the names of members for a sentence.
-func names(members []Member) string {
+// joinNames returns the members' names, separated by commas.
+func joinNames(members []Member) string {
 	out := make([]string, 0, len(members))
 
 	for _, m := range members {

@@ -12,18 +12,18 @@ func (c Cluster) validateAddresses(p *Problems) {
 	for i, m := range c.Nodes {
 		path := index("cluster.nodes", i) + ".address"
 
-		if !usable(m.Address) {
-			p.add(path, fmt.Sprintf("%s is not an address that other nodes can reach", text(m.Address)), "write the node's IPv4 address")
+		if !isRoutable(m.Address) {
+			p.add(path, fmt.Sprintf("%s is not reachable from other nodes", formatAddr(m.Address)), "use the node's IPv4 address")
 
 			continue
 		}
 
 		if !m.Address.Is4() && slices.ContainsFunc(m.Roles, func(r Role) bool { return r != RoleWitness }) {
-			p.add(path, fmt.Sprintf("%s is an IPv6 address, and MooseFS speaks IPv4 only", m.Address), "write the node's IPv4 address: only a witness may do without")
+			p.add(path, fmt.Sprintf("%s is an IPv6 address, but MooseFS supports only IPv4", m.Address), "use the node's IPv4 address; only a node with no role but witness may use IPv6")
 		}
 
-		if first, double := taken[m.Address]; double {
-			p.add(path, fmt.Sprintf("%s is the address of %s already", m.Address, first), "give each node its own")
+		if first, duplicate := taken[m.Address]; duplicate {
+			p.add(path, fmt.Sprintf("%s is already the address of %s", m.Address, first), "use a unique value for each node")
 
 			continue
 		}
@@ -36,10 +36,10 @@ func (c Cluster) validateAddresses(p *Problems) {
 }
 
 func (c Cluster) validateFloating(p *Problems, taken map[netip.Addr]string) {
-	// What is no address at all is told of below.
+	// Invalid entries are reported in the loop below.
 	if !slices.ContainsFunc(c.Floating, func(floating netip.Prefix) bool { return !floating.IsValid() || floating.Addr().Is4() }) {
-		p.add("cluster.floating", "there is no IPv4 address, and at that clients find the master, wherever it runs",
-			"write a free address of your network with its prefix length, such as 192.168.1.250/24")
+		p.add("cluster.floating", "has no IPv4 address, which clients need to reach the active master",
+			"add a free address in your network with its prefix length, such as 192.168.1.250/24")
 	}
 
 	families := map[bool]int{}
@@ -47,48 +47,48 @@ func (c Cluster) validateFloating(p *Problems, taken map[netip.Addr]string) {
 	for i, floating := range c.Floating {
 		path := index("cluster.floating", i)
 
-		if !floating.IsValid() || !usable(floating.Addr()) {
-			p.add(path, "is not an address with prefix length", "write for example 192.168.1.250/24")
+		if !floating.IsValid() || !isRoutable(floating.Addr()) {
+			p.add(path, "is not an address with a prefix length", "use, for example, 192.168.1.250/24")
 
 			continue
 		}
 
-		if member, double := taken[floating.Addr()]; double {
-			p.add(path, fmt.Sprintf("%s is the address of %s", floating.Addr(), member), "it moves between nodes: write an address that nobody has")
+		if member, duplicate := taken[floating.Addr()]; duplicate {
+			p.add(path, fmt.Sprintf("%s is the address of %s", floating.Addr(), member), "use a free address, because a floating address moves between nodes")
 		}
 
-		if first, double := families[floating.Addr().Is4()]; double {
-			p.add(path, fmt.Sprintf("%s is of the same family as %s", floating, c.Floating[first]), "write at most one IPv4 and one IPv6 address")
+		if first, duplicate := families[floating.Addr().Is4()]; duplicate {
+			p.add(path, fmt.Sprintf("%s has the same address family as %s", floating, c.Floating[first]), "use at most one IPv4 and one IPv6 address")
 		} else {
 			families[floating.Addr().Is4()] = i
 		}
 
-		c.validateReach(p, path, floating)
+		c.validateFloatingSubnet(p, path, floating)
 	}
 }
 
-// validateReach refuses a floating address that isn't in the network of the
-// nodes that shall hold it: nobody on that network would find it.
-func (c Cluster) validateReach(p *Problems, path string, floating netip.Prefix) {
-	const oneHost = "is the network's own or its broadcast address"
+// validateFloatingSubnet rejects a floating address outside the metadata nodes' network, where it would be unreachable.
+// It also rejects network and broadcast addresses.
+func (c Cluster) validateFloatingSubnet(p *Problems, path string, floating netip.Prefix) {
+	const reservedAddress = "is the network or broadcast address"
 
-	if isEdge(floating, floating.Addr()) {
-		p.add(path, fmt.Sprintf("%s %s", floating, oneHost), "write a free address between the two")
+	if isNetworkOrBroadcast(floating, floating.Addr()) {
+		p.add(path, fmt.Sprintf("%s %s", floating, reservedAddress), "use a free host address")
 	}
 
 	for i, m := range c.Nodes {
-		if isEdge(floating, m.Address) {
-			p.add(index("cluster.nodes", i)+".address", fmt.Sprintf("%s %s, by the length of %s", m.Address, oneHost, floating), "correct one of them")
+		if isNetworkOrBroadcast(floating, m.Address) {
+			p.add(index("cluster.nodes", i)+".address", fmt.Sprintf("%s %s of %s", m.Address, reservedAddress, floating), "correct the address or the prefix length")
 		}
 	}
 
 	for _, m := range c.With(RoleMetadata) {
-		if !usable(m.Address) || m.Address.Is4() != floating.Addr().Is4() || floating.Masked().Contains(m.Address) {
+		if !isRoutable(m.Address) || m.Address.Is4() != floating.Addr().Is4() || floating.Masked().Contains(m.Address) {
 			continue
 		}
 
 		p.add(path, fmt.Sprintf("%s is outside the network of %s (%s)", floating, m.Name, m.Address),
-			"write a free address of the metadata nodes' network, with that network's prefix length")
+			"use a free address in the metadata nodes' network, with that network's prefix length")
 
 		return
 	}
@@ -96,7 +96,7 @@ func (c Cluster) validateReach(p *Problems, path string, floating netip.Prefix) 
 
 func (c Cluster) validateNetworks(p *Problems) {
 	if len(c.Networks) == 0 {
-		p.add("cluster.networks", "there are none, so nobody could mount", "write the networks of nodes and clients, such as 192.168.1.0/24")
+		p.add("cluster.networks", "is empty, so no client could mount", "list the networks of the nodes and clients, such as 192.168.1.0/24")
 
 		return
 	}
@@ -110,9 +110,9 @@ func (c Cluster) validateNetworks(p *Problems) {
 		case !network.IsValid():
 			valid = false
 
-			p.add(path, "is not a network", "write for example 192.168.1.0/24")
+			p.add(path, "is not a network", "use, for example, 192.168.1.0/24")
 		case network != network.Masked():
-			p.add(path, fmt.Sprintf("%s is an address in a network", network), fmt.Sprintf("write %s", network.Masked()))
+			p.add(path, fmt.Sprintf("%s has host bits set", network), fmt.Sprintf("use %s", network.Masked()))
 		}
 	}
 
@@ -121,19 +121,18 @@ func (c Cluster) validateNetworks(p *Problems) {
 	}
 
 	for i, m := range c.Nodes {
-		// These mount, as clients or to manage volumes.
-		if !m.Has(RoleClient) && !m.Has(RoleMetadata) || !usable(m.Address) || !m.Address.Is4() || within(c.Networks, m.Address) {
+		// Only client nodes and metadata nodes mount MooseFS; the latter do so to manage volumes.
+		if !m.Has(RoleClient) && !m.Has(RoleMetadata) || !isRoutable(m.Address) || !m.Address.Is4() || within(c.Networks, m.Address) {
 			continue
 		}
 
-		p.add(index("cluster.nodes", i)+".address", fmt.Sprintf("%s is in none of cluster.networks, so %s could not mount", m.Address, m.Name),
-			"add its network there")
+		p.add(index("cluster.nodes", i)+".address", fmt.Sprintf("%s is outside cluster.networks, so %s could not mount", m.Address, m.Name),
+			"add its network to that list")
 	}
 }
 
-// isEdge reports whether the address is the first or the last of its IPv4 network, which
-// no machine may have.
-func isEdge(network netip.Prefix, a netip.Addr) bool {
+// isNetworkOrBroadcast reports whether a is the first or last address of an IPv4 network, which no host may use.
+func isNetworkOrBroadcast(network netip.Prefix, a netip.Addr) bool {
 	if !a.Is4() || !network.Addr().Is4() || network.Bits() > 30 || !network.Masked().Contains(a) {
 		return false
 	}
@@ -141,9 +140,8 @@ func isEdge(network netip.Prefix, a netip.Addr) bool {
 	return a == network.Masked().Addr() || !network.Contains(a.Next())
 }
 
-// usable says whether other machines can reach the address and keep it apart
-// from their own.
-func usable(a netip.Addr) bool {
+// isRoutable reports whether other machines can reach the address and distinguish it from their own.
+func isRoutable(a netip.Addr) bool {
 	return a.IsValid() && !a.IsUnspecified() && !a.IsLoopback() && !a.IsMulticast() && !a.IsLinkLocalUnicast() && a.Zone() == "" && !a.Is4In6()
 }
 
@@ -157,7 +155,7 @@ func within(networks []netip.Prefix, a netip.Addr) bool {
 	return false
 }
 
-func text(a netip.Addr) string {
+func formatAddr(a netip.Addr) string {
 	if !a.IsValid() {
 		return `""`
 	}

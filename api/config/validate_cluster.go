@@ -11,22 +11,21 @@ import (
 	"antler/api/constants"
 )
 
-// dnsLabel is what a name may be (RFC 1123): it becomes a host name and a name
-// in certificates.
+// dnsLabel matches a valid name (RFC 1123). Names are used as host names and in certificates.
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// secretWord is what a password may be: it goes into mfsexports.cfg, where a
-// comma or a blank ends it.
-var secretWord = regexp.MustCompile(`^[A-Za-z0-9._-]{12,64}$`)
+// passwordPattern matches a valid password. Passwords are written to mfsexports.cfg, where a comma or a space ends the
+// value.
+var passwordPattern = regexp.MustCompile(`^[A-Za-z0-9._-]{12,64}$`)
 
 const (
-	nameHint = "use lower-case letters, digits and '-', at most 63"
-	genHint  = "take the file that `antlerctl gen config` made"
+	nameHint = "use 1 to 63 lower-case letters, digits and '-'"
+	genHint  = "use the file that `antlerctl gen config` generated"
 )
 
 func (c Cluster) validate(p *Problems) {
 	if !dnsLabel.MatchString(c.Name) {
-		p.add("cluster.name", fmt.Sprintf("%q is not a name", c.Name), nameHint)
+		p.add("cluster.name", fmt.Sprintf("%q is not a valid name", c.Name), nameHint)
 	}
 
 	if uuid.Validate(c.ID) != nil {
@@ -38,7 +37,7 @@ func (c Cluster) validate(p *Problems) {
 		{"cluster.adminPassword", c.AdminPassword},
 		{"cluster.chunkserverSecret", c.ChunkserverSecret},
 	} {
-		if !secretWord.MatchString(secret.value) {
+		if !passwordPattern.MatchString(secret.value) {
 			p.add(secret.path, "is missing, or is not 12 to 64 letters, digits, '.', '_' and '-'", genHint)
 		}
 	}
@@ -55,9 +54,9 @@ func (c Cluster) validate(p *Problems) {
 	c.validateKubernetes(p)
 }
 
-// maxSocketDir is how long kubelet's directory may be: the path of a unix socket
-// has at most 107 bytes (unix(7)), and the longer of the driver's two adds 45.
-const maxSocketDir = 62
+// maxKubeletDirLength is the maximum length of kubelet's directory. A Unix socket path has at most 107 bytes (unix(7)),
+// and the longer of the driver's two socket paths adds 45.
+const maxKubeletDirLength = 62
 
 func (c Cluster) validateKubernetes(p *Problems) {
 	const path = "cluster.kubernetes"
@@ -66,32 +65,32 @@ func (c Cluster) validateKubernetes(p *Problems) {
 
 	if !k.Enabled {
 		if k != (Kubernetes{}) {
-			p.add(path, "has settings and is not enabled", "write enabled: true, or remove them")
+			p.add(path, "has settings but is not enabled", "set enabled: true, or remove the settings")
 		}
 
 		return
 	}
 
 	if len(c.With(RoleClient)) == 0 {
-		p.add(path, "no node has the role client, so none could mount a volume for a pod", "give it to the nodes that run kubelet")
+		p.add(path, "no node has the role client, so no pod could mount a volume", "add the role to the nodes that run kubelet")
 	}
 
 	switch dir := k.Kubelet(); {
 	case !isPath(dir):
-		p.add(path+".kubeletDir", fmt.Sprintf("%q is not a clean absolute path", dir), "write kubelet's --root-dir, for example "+DefaultKubeletDir)
-	case len(dir) > maxSocketDir:
-		p.add(path+".kubeletDir", fmt.Sprintf("has %d bytes, which makes the path of a socket too long", len(dir)), fmt.Sprintf("use one of at most %d", maxSocketDir))
+		p.add(path+".kubeletDir", fmt.Sprintf("%q is not a clean absolute path", dir), "use kubelet's --root-dir, for example "+DefaultKubeletDir)
+	case len(dir) > maxKubeletDirLength:
+		p.add(path+".kubeletDir", fmt.Sprintf("is too long for a socket path (%d bytes)", len(dir)), fmt.Sprintf("use a path of at most %d bytes", maxKubeletDirLength))
 	case dir == constants.StateDir || strings.HasPrefix(dir, constants.StateDir+"/") || strings.HasPrefix(constants.StateDir, dir+"/"):
-		p.add(path+".kubeletDir", dir+" is antlerd's own, or holds it", "write kubelet's --root-dir, for example "+DefaultKubeletDir)
+		p.add(path+".kubeletDir", dir+" overlaps antlerd's state directory", "use kubelet's --root-dir, for example "+DefaultKubeletDir)
 	}
 
 	if k.MaxVolumes < 0 {
-		p.add(path+".maxVolumes", fmt.Sprintf("%d is negative", k.MaxVolumes), "write 0 for any number")
+		p.add(path+".maxVolumes", fmt.Sprintf("%d is negative", k.MaxVolumes), "use 0 for no limit")
 	}
 
 	if k.Kubeconfig != "" && !isPath(k.Kubeconfig) {
 		p.add(path+".kubeconfig", fmt.Sprintf("%q is not a clean absolute path", k.Kubeconfig),
-			"write where each metadata node has the file, for example /etc/rancher/k3s/k3s.yaml, or leave it out to provision no claims")
+			"use the file's path on the metadata nodes, for example /etc/rancher/k3s/k3s.yaml, or omit the key")
 	}
 
 	k.DeadNode.validate(p, path+".deadNode")
@@ -100,21 +99,21 @@ func (c Cluster) validateKubernetes(p *Problems) {
 func (d DeadNode) validate(p *Problems, path string) {
 	if !d.Release {
 		if d != (DeadNode{}) {
-			p.add(path, "has settings and releases nothing", "write release: true, or remove them")
+			p.add(path, "has settings but release is off", "set release: true, or remove the settings")
 		}
 
 		return
 	}
 
 	if d.After != 0 && (d.After < MinDeadAfter || d.After > MaxDeadAfter) {
-		p.add(path+".after", fmt.Sprintf("%s is not in %s..%s", d.After, MinDeadAfter, MaxDeadAfter),
-			fmt.Sprintf("write for example %s, or leave it out for that: a node resets itself %s before", DefaultDeadAfter, DeadWait))
+		p.add(path+".after", fmt.Sprintf("%s is outside the range %s..%s", d.After, MinDeadAfter, MaxDeadAfter),
+			fmt.Sprintf("omit the key for the default of %s; a node self-fences %s earlier", DefaultDeadAfter, DeadWait))
 	}
 }
 
 func (c Cluster) validateMembers(p *Problems) {
 	if len(c.Nodes) == 0 {
-		p.add("cluster.nodes", "there are none", "name at least one")
+		p.add("cluster.nodes", "is empty", "add at least one node")
 	}
 
 	seen := map[string]string{}
@@ -123,9 +122,9 @@ func (c Cluster) validateMembers(p *Problems) {
 		path := index("cluster.nodes", i)
 
 		if !dnsLabel.MatchString(m.Name) {
-			p.add(path+".name", fmt.Sprintf("%q is not a name", m.Name), nameHint)
+			p.add(path+".name", fmt.Sprintf("%q is not a valid name", m.Name), nameHint)
 		} else if first, taken := seen[m.Name]; taken {
-			p.add(path+".name", fmt.Sprintf("%q is the name of %s already", m.Name, first), "give each node its own")
+			p.add(path+".name", fmt.Sprintf("%q is already the name of %s", m.Name, first), "use a unique value for each node")
 		} else {
 			seen[m.Name] = path
 		}
@@ -134,31 +133,30 @@ func (c Cluster) validateMembers(p *Problems) {
 	}
 }
 
-// Roles are all roles there are.
+// Roles returns all node roles.
 func Roles() []Role {
 	return []Role{RoleMetadata, RoleWitness, RoleChunkserver, RoleMetalogger, RoleClient}
 }
 
 func (m Member) validateRoles(p *Problems, path string) {
 	if len(m.Roles) == 0 {
-		p.add(path, m.Name+" has none", fmt.Sprintf("give it some of %v", Roles()))
+		p.add(path, m.Name+" has no roles", fmt.Sprintf("add one or more of %v", Roles()))
 	}
 
 	for i, role := range m.Roles {
 		if !slices.Contains(Roles(), role) {
-			p.add(index(path, i), fmt.Sprintf("unknown role %q", role), fmt.Sprintf("use some of %v", Roles()))
+			p.add(index(path, i), fmt.Sprintf("unknown role %q", role), fmt.Sprintf("use one of %v", Roles()))
 		} else if slices.Index(m.Roles, role) < i {
-			p.add(index(path, i), fmt.Sprintf("%s is there twice", role), "remove one")
+			p.add(index(path, i), fmt.Sprintf("%s is listed twice", role), "remove one")
 		}
 	}
 
 	if m.Has(RoleMetadata) && m.Has(RoleWitness) {
-		p.add(path, m.Name+" is both metadata and witness", "a metadata node votes anyway: remove witness")
+		p.add(path, m.Name+" is both metadata and witness", "remove witness, because a metadata node already votes")
 	}
 }
 
-// validateVoters sees to it that there is a majority to be had, and someone to
-// take over.
+// validateVoters checks that the voters can form a majority, and that there is a standby to fail over to.
 func (c Cluster) validateVoters(p *Problems) {
 	const path = "cluster.nodes"
 
@@ -166,18 +164,18 @@ func (c Cluster) validateVoters(p *Problems) {
 
 	switch {
 	case len(metadata) == 0:
-		p.add(path, "no node has the role metadata, so none could run the master", "give it to two nodes, and witness to a third")
+		p.add(path, "no node has the role metadata, so the master cannot run", "add the role to two nodes, and witness to a third")
 	case len(metadata) == 1 && len(c.Nodes) > 1:
-		p.add(path, fmt.Sprintf("only %s has the role metadata, so nobody could take over from it", names(metadata)),
-			"give it to a second node, and witness to a third")
+		p.add(path, fmt.Sprintf("only %s has the role metadata, so failover is impossible", joinNames(metadata)),
+			"add the role to a second node, and witness to a third")
 	case len(metadata) > 2:
-		p.add(path, fmt.Sprintf("%d nodes have the role metadata (%s), but DRBD 8.4 replicates to one peer only", len(metadata), names(metadata)),
-			"keep it on two, and make the others witness or chunkserver")
+		p.add(path, fmt.Sprintf("%d nodes have the role metadata (%s), but DRBD 8.4 replicates to one peer only", len(metadata), joinNames(metadata)),
+			"keep the role on two nodes, and make the others witness or chunkserver")
 	}
 
 	if len(voters) > 0 && len(voters)%2 == 0 {
-		p.add(path, fmt.Sprintf("%d voters (%s) are an even number: when they split in half neither half may go on", len(voters), names(voters)),
-			"add the role witness to one more node, or take it from one (metadata nodes and witnesses vote)")
+		p.add(path, fmt.Sprintf("%d voters (%s) are an even number, so an even split leaves neither half with a quorum", len(voters), joinNames(voters)),
+			"add the role witness to one more node, or remove it from one (metadata nodes and witnesses vote)")
 	}
 }
 
@@ -186,14 +184,14 @@ func (c Cluster) validateStorage(p *Problems) {
 
 	switch copies := c.Storage.Copies; {
 	case copies < 1 || copies > 9:
-		p.add("cluster.storage.copies", fmt.Sprintf("%d is not in 1..9", copies), "write 2 unless you know better")
+		p.add("cluster.storage.copies", fmt.Sprintf("%d is outside the range 1..9", copies), "2 is recommended")
 	case copies > chunkservers:
-		p.add("cluster.storage.copies", fmt.Sprintf("%d copies need as many chunkservers, there are %d", copies, chunkservers),
+		p.add("cluster.storage.copies", fmt.Sprintf("%d copies need as many chunkservers, but the cluster has %d", copies, chunkservers),
 			"add the role chunkserver to more nodes, or store fewer copies")
 	}
 
 	if c.Storage.TrashTime < 0 {
-		p.add("cluster.storage.trashTime", fmt.Sprintf("%d is negative", c.Storage.TrashTime), "write seconds, 0 for no trash")
+		p.add("cluster.storage.trashTime", fmt.Sprintf("%d is negative", c.Storage.TrashTime), "use a number of seconds, or 0 to disable the trash")
 	}
 
 	switch c.Storage.Durability {

@@ -9,9 +9,9 @@ import (
 	"antler/api/constants"
 )
 
-// maxToken is far above any token of k3s: those with the hash of the CA in front
-// have some hundred bytes.
-const maxToken = 512
+// maxTokenLength is well above the length of any k3s token. Tokens that start with the CA hash have about a hundred
+// bytes.
+const maxTokenLength = 512
 
 func (k K3s) validate(p *Problems) {
 	const path = "node.k3s"
@@ -20,53 +20,52 @@ func (k K3s) validate(p *Problems) {
 	case K3sServer, K3sAgent:
 	case "":
 		if k != (K3s{}) {
-			p.add(path+".role", "is missing", fmt.Sprintf("write %s or %s, or remove k3s", K3sServer, K3sAgent))
+			p.add(path+".role", "is missing", fmt.Sprintf("use %s or %s, or remove the k3s section", K3sServer, K3sAgent))
 		}
 
 		return
 	default:
-		p.add(path+".role", fmt.Sprintf("%q is not a role of k3s", k.Role), fmt.Sprintf("write %s or %s", K3sServer, K3sAgent))
+		p.add(path+".role", fmt.Sprintf("%q is not a k3s role", k.Role), fmt.Sprintf("use %s or %s", K3sServer, K3sAgent))
 	}
 
 	k.validateJoining(p, path)
 
-	if reason := tokenFault(k.Token); reason != "" {
-		p.add(path+".token", reason, "copy the whole line of "+constants.K3sData+"/server/token from a server, or choose a long word")
+	if reason := checkToken(k.Token); reason != "" {
+		p.add(path+".token", reason, "copy the whole line of "+constants.K3sData+"/server/token from a server, or choose a long random string")
 	}
 }
 
 func (k K3s) validateJoining(p *Problems, path string) {
 	if k.Server == "" {
 		if k.Role == K3sAgent {
-			p.add(path+".server", "is missing: an agent joins a server", "write for example https://192.168.1.11:6443")
+			p.add(path+".server", "is required for an agent", "use, for example, https://192.168.1.11:6443")
 		}
 
 		return
 	}
 
-	if reason := serverFault(k.Server); reason != "" {
-		p.add(path+".server", reason, "write for example https://192.168.1.11:6443")
+	if reason := checkServerURL(k.Server); reason != "" {
+		p.add(path+".server", reason, "use, for example, https://192.168.1.11:6443")
 	}
 
 	if k.Token == "" {
-		p.add(path+".token", "is missing: nobody joins a server without one", "write the token that the server has")
+		p.add(path+".token", "is required to join a server", "use the server's token")
 	}
 }
 
-// serverFault says what is wrong with the URL of a server. The text is not
-// repeated whole: it may have a password in it.
-func serverFault(text string) string {
+// checkServerURL returns why the URL is invalid, or "". It does not quote a URL that may contain a password.
+func checkServerURL(text string) string {
 	server, err := url.Parse(text)
 
 	switch {
 	case err != nil:
 		return "is not a URL"
 	case server.User != nil:
-		return "has a user's name in it, which k3s has no use for"
+		return "contains a user name, which k3s does not use"
 	case server.Scheme != "https" || server.Hostname() == "":
 		return fmt.Sprintf("%q is not the https URL of a server", text)
 	case strings.Trim(server.Path, "/") != "" || server.RawQuery != "" || server.Fragment != "":
-		return fmt.Sprintf("%q has more in it than host and port", text)
+		return fmt.Sprintf("%q must contain only a host and a port", text)
 	}
 
 	port := server.Port()
@@ -77,15 +76,15 @@ func serverFault(text string) string {
 	return ""
 }
 
-// tokenFault never repeats the token.
-func tokenFault(token string) string {
-	if len(token) > maxToken {
-		return fmt.Sprintf("has %d bytes, more than any token", len(token))
+// checkToken returns why the token is invalid, or "". It never quotes the token.
+func checkToken(token string) string {
+	if len(token) > maxTokenLength {
+		return fmt.Sprintf("is too long for a token (%d bytes)", len(token))
 	}
 
-	odd := func(r rune) bool { return r <= ' ' || r > '~' }
-	if strings.ContainsFunc(token, odd) {
-		return "has blanks or other characters in it that no token has"
+	invalid := func(r rune) bool { return r <= ' ' || r > '~' }
+	if strings.ContainsFunc(token, invalid) {
+		return "contains spaces or characters other than printable ASCII"
 	}
 
 	return ""

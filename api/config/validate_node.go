@@ -16,7 +16,7 @@ import (
 func (c *Config) validateNode(p *Problems) {
 	self, known := c.Cluster.Member(c.Node.Name)
 	if !known {
-		p.add("node.name", fmt.Sprintf("%q is not among the nodes of the cluster (%s)", c.Node.Name, names(c.Cluster.Nodes)), genHint)
+		p.add("node.name", fmt.Sprintf("%q is not a member of the cluster (%s)", c.Node.Name, joinNames(c.Cluster.Nodes)), genHint)
 
 		return
 	}
@@ -25,7 +25,7 @@ func (c *Config) validateNode(p *Problems) {
 	c.Node.validateChunks(p, self)
 	c.Node.Network.validate(p, self)
 	c.Node.K3s.validate(p)
-	c.Node.validateNames(p)
+	c.Node.validateDNS(p)
 	c.validateNodeFloating(p, self)
 }
 
@@ -36,12 +36,12 @@ func (n Node) validateReplica(p *Problems, self Member) {
 
 	switch {
 	case self.Has(RoleMetadata) && device == "":
-		p.add(path, fmt.Sprintf("%s has the role metadata and no device for its replica", self.Name),
-			fmt.Sprintf("name a disk or partition of at least %d MiB that nothing else uses", MinReplicaSize>>20))
+		p.add(path, fmt.Sprintf("%s has the role metadata but no replica device", self.Name),
+			fmt.Sprintf("specify an unused disk or partition of at least %d MiB", MinReplicaSize>>20))
 	case !self.Has(RoleMetadata) && device != "":
-		p.add(path, fmt.Sprintf("%s does not have the role metadata and needs no replica", self.Name), "remove it, or give the node the role")
+		p.add(path, fmt.Sprintf("%s does not have the role metadata and needs no replica", self.Name), "remove the replica, or add the role")
 	case device != "" && !isDevice(device):
-		p.add(path, fmt.Sprintf("%q is not the path of a device", device), "write one that stays the same, such as /dev/disk/by-id/... or /dev/vdb")
+		p.add(path, fmt.Sprintf("%q is not a device path", device), "use a stable path, such as /dev/disk/by-id/... or /dev/vdb")
 	}
 }
 
@@ -50,9 +50,9 @@ func (n Node) validateChunks(p *Problems, self Member) {
 
 	switch {
 	case self.Has(RoleChunkserver) && len(n.Chunks) == 0:
-		p.add(path, fmt.Sprintf("%s has the role chunkserver and no place for chunks", self.Name), "name a device or a path")
+		p.add(path, fmt.Sprintf("%s has the role chunkserver but no chunk store", self.Name), "add a device or a path")
 	case !self.Has(RoleChunkserver) && len(n.Chunks) > 0:
-		p.add(path, fmt.Sprintf("%s does not have the role chunkserver", self.Name), "remove them, or give the node the role")
+		p.add(path, fmt.Sprintf("%s does not have the role chunkserver", self.Name), "remove the chunk stores, or add the role")
 	}
 
 	taken := map[string]string{n.Replica.Device: "node.replica.device"}
@@ -60,54 +60,54 @@ func (n Node) validateChunks(p *Problems, self Member) {
 	for i, store := range n.Chunks {
 		at := index(path, i)
 
-		place := store.Device + store.Path
+		location := store.Device + store.Path
 
 		switch {
 		case (store.Device == "") == (store.Path == ""):
-			p.add(at, "needs exactly one of device and path", "write one")
+			p.add(at, "needs exactly one of device and path", "set one of them")
 
 			continue
 		case store.Device != "" && !isDevice(store.Device):
-			p.add(at+".device", fmt.Sprintf("%q is not the path of a device", store.Device), "write one that stays the same, such as /dev/disk/by-id/... or /dev/vdc")
+			p.add(at+".device", fmt.Sprintf("%q is not a device path", store.Device), "use a stable path, such as /dev/disk/by-id/... or /dev/vdc")
 		case store.Path != "" && !isPath(store.Path):
-			p.add(at+".path", fmt.Sprintf("%q is not a clean absolute path", store.Path), "write for example "+constants.ChunksDir)
+			p.add(at+".path", fmt.Sprintf("%q is not a clean absolute path", store.Path), "use, for example, "+constants.ChunksDir)
 		case strings.HasPrefix(store.Path+"/", constants.StateDir+"/") && !strings.HasPrefix(store.Path+"/", constants.ChunksDir+"/"):
-			p.add(at+".path", store.Path+" is antlerd's own", "write "+constants.ChunksDir+", or one below it")
+			p.add(at+".path", store.Path+" is reserved for antlerd", "use "+constants.ChunksDir+" or a directory below it")
 		}
 
 		for _, first := range slices.Sorted(maps.Keys(taken)) {
 			switch {
-			case place == first:
-				p.add(at, fmt.Sprintf("%s is %s already", place, taken[first]), "use each place once")
-			case isPart(first, place) || isPart(place, first):
-				p.add(at, fmt.Sprintf("%s and %s, which is %s, are a disk and a part of it", place, first, taken[first]), "name a part in both")
+			case location == first:
+				p.add(at, fmt.Sprintf("%s is already used by %s", location, taken[first]), "use each device or path only once")
+			case isPartition(first, location) || isPartition(location, first):
+				p.add(at, fmt.Sprintf("%s and %s (%s) are a disk and one of its partitions", location, first, taken[first]), "use separate partitions")
 			}
 		}
 
-		taken[place] = at
+		taken[location] = at
 	}
 }
 
-// isPart reports whether part is a partition of disk, by their names.
-func isPart(disk, part string) bool {
-	number, longer := strings.CutPrefix(part, disk)
-	if !longer || !isDevice(disk) {
+// isPartition reports whether part is a partition of disk, judging by their names.
+func isPartition(disk, part string) bool {
+	number, hasPrefix := strings.CutPrefix(part, disk)
+	if !hasPrefix || !isDevice(disk) {
 		return false
 	}
 
-	mark := ""
+	separator := ""
 
 	switch {
 	case strings.HasPrefix(disk, "/dev/disk/"):
-		mark = "-part"
+		separator = "-part"
 	case unicode.IsDigit(rune(disk[len(disk)-1])):
-		mark = "p"
+		separator = "p"
 	}
 
-	number, marked := strings.CutPrefix(number, mark)
+	number, hasSeparator := strings.CutPrefix(number, separator)
 	_, err := strconv.ParseUint(number, 10, 8)
 
-	return marked && err == nil
+	return hasSeparator && err == nil
 }
 
 func (n Network) validate(p *Problems, self Member) {
@@ -118,69 +118,68 @@ func (n Network) validate(p *Problems, self Member) {
 	}
 
 	if n.MAC != "" && n.Interface != "" {
-		p.add(path, "names its interface twice, by mac and by interface", "keep one")
+		p.add(path, "has both mac and interface", "remove one")
 	}
 
 	if _, err := net.ParseMAC(n.MAC); n.MAC != "" && err != nil {
-		p.add(path+".mac", fmt.Sprintf("%q is not a MAC address", n.MAC), "write for example 52:54:00:12:34:56")
+		p.add(path+".mac", fmt.Sprintf("%q is not a MAC address", n.MAC), "use, for example, 52:54:00:12:34:56")
 	}
 
 	if len(n.Interface) > 15 || strings.ContainsAny(n.Interface, " /\n") {
-		p.add(path+".interface", fmt.Sprintf("%q is not an interface's name", n.Interface), "write for example end0")
+		p.add(path+".interface", fmt.Sprintf("%q is not a valid interface name", n.Interface), "use, for example, end0")
 	}
 
 	for i, server := range n.NTP {
-		// It becomes a word in a file of systemd-networkd's.
+		// The value is written unquoted into a systemd-networkd file.
 		if server == "" || strings.ContainsFunc(server, func(r rune) bool {
 			return !strings.ContainsRune(".-:", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 		}) {
-			p.add(index(path+".ntp", i), fmt.Sprintf("%q is not the address or name of a server", server), "write for example 192.168.1.1")
+			p.add(index(path+".ntp", i), fmt.Sprintf("%q is not the address or name of a server", server), "use, for example, 192.168.1.1")
 		}
 	}
 
 	n.validateAddresses(p, path, self)
 }
 
-// validateNames: the image has no resolver, and systemd-networkd tells nobody else which
-// name servers came by DHCP, which is also how a node without any network setting gets its
-// address. k3s asks registries by their names.
-func (n Node) validateNames(p *Problems) {
+// validateDNS requires name servers if k3s runs on a node that uses DHCP, as a node without network settings does. k3s
+// must resolve the names of registries, but the image has no resolver, and systemd-networkd does not pass on the name
+// servers that it receives by DHCP.
+func (n Node) validateDNS(p *Problems) {
 	if n.K3s.Enabled() && len(n.Network.DNS) == 0 && (n.Network.DHCP || !n.Network.Configured()) {
-		p.add("node.network.dns", "there are none, and k3s needs some; those of DHCP are not taken over", "write for example network: {dhcp: true, dns: [192.168.1.1]}")
+		p.add("node.network.dns", "is required for k3s, because name servers from DHCP are ignored", "use, for example, network: {dhcp: true, dns: [192.168.1.1]}")
 	}
 }
 
 func (n Network) validateAddresses(p *Problems, path string, self Member) {
 	if !n.DHCP && len(n.Addresses) == 0 {
-		p.add(path+".addresses", "there are none", "write some with prefix length, or dhcp: true")
+		p.add(path+".addresses", "is empty", "add an address with its prefix length, or set dhcp: true")
 	}
 
 	own := false
 
 	for i, address := range n.Addresses {
 		if !address.IsValid() || address.Addr().IsUnspecified() {
-			p.add(index(path+".addresses", i), "is not an address with prefix length", "write for example 192.168.1.11/24")
+			p.add(index(path+".addresses", i), "is not an address with a prefix length", "use, for example, 192.168.1.11/24")
 		}
 
 		own = own || address.Addr() == self.Address
 	}
 
 	if !n.DHCP && len(n.Addresses) > 0 && !own {
-		p.add(path+".addresses", fmt.Sprintf("the address by which the others know %s, %s, is not among them", self.Name, text(self.Address)), "add it")
+		p.add(path+".addresses", fmt.Sprintf("does not include the cluster address of %s, %s", self.Name, formatAddr(self.Address)), "add it")
 	}
 
 	if n.Gateway.IsValid() && len(n.Addresses) > 0 && !within(n.Addresses, n.Gateway) && !n.Gateway.IsLinkLocalUnicast() {
-		p.add(path+".gateway", fmt.Sprintf("%s is in the network of none of the addresses", n.Gateway), "correct it, or the address's prefix length")
+		p.add(path+".gateway", fmt.Sprintf("%s is outside the networks of the addresses", n.Gateway), "correct the gateway or the prefix length")
 	}
 }
 
-// validateNodeFloating checks the floating addresses against the static network
-// of a node that shall hold them. Those of the family of the node's address
-// have been checked against that.
+// validateNodeFloating checks the floating addresses against the node's static network. A floating address of the same
+// family as the node's address has already been checked by validateFloatingSubnet.
 func (c *Config) validateNodeFloating(p *Problems, self Member) {
 	for i, floating := range c.Cluster.Floating {
 		if floating.Addr() == c.Node.Network.Gateway || slices.Contains(c.Node.Network.DNS, floating.Addr()) {
-			p.add(index("cluster.floating", i), fmt.Sprintf("%s is the gateway or a name server of %s", floating.Addr(), self.Name), "write an address that nobody has")
+			p.add(index("cluster.floating", i), fmt.Sprintf("%s is the gateway or a name server of %s", floating.Addr(), self.Name), "use a free address")
 		}
 	}
 
@@ -191,7 +190,7 @@ func (c *Config) validateNodeFloating(p *Problems, self Member) {
 	for i, floating := range c.Cluster.Floating {
 		if floating.IsValid() && floating.Addr().Is4() != self.Address.Is4() && !within(c.Node.Network.Addresses, floating.Addr()) {
 			p.add(index("cluster.floating", i), fmt.Sprintf("%s is outside every network of %s", floating, self.Name),
-				"write a free address of a network that both metadata nodes are in")
+				"use a free address in a network that both metadata nodes share")
 		}
 	}
 }

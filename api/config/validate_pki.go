@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-const renewHint = "run `antlerctl gen config` again with the cluster's ca.yaml and give the node its new file"
+const renewHint = "run `antlerctl gen config` again with the cluster's ca.yaml and apply the node's new file"
 
 func (c *Config) validatePKI(p *Problems, now time.Time) {
 	ca, err := parseCertificate(c.PKI.CA)
 	if err != nil {
 		p.add("pki.ca", err.Error(), genHint)
 	} else if !ca.IsCA {
-		p.add("pki.ca", fmt.Sprintf("the certificate of %q is not one of a CA", ca.Subject.CommonName), genHint)
+		p.add("pki.ca", fmt.Sprintf("the certificate of %q is not a CA certificate", ca.Subject.CommonName), genHint)
 	}
 
 	cert, err := parseCertificate(c.PKI.Cert)
@@ -37,9 +37,9 @@ func (c *Config) validatePKI(p *Problems, now time.Time) {
 
 	validateTime(p, "pki.ca", ca, now)
 
-	// Not Verify: it would report the times once more, or instead.
+	// Verify would report the validity period again, or instead of a bad signature.
 	if cert.CheckSignatureFrom(ca) != nil {
-		p.add("pki.cert", fmt.Sprintf("is foreign: %q did not sign it, %q did", ca.Subject.CommonName, cert.Issuer.CommonName), renewHint)
+		p.add("pki.cert", fmt.Sprintf("was not signed by this cluster's CA %q; its issuer is %q", ca.Subject.CommonName, cert.Issuer.CommonName), renewHint)
 	}
 }
 
@@ -55,12 +55,12 @@ func (c *Config) validateKey(p *Problems, cert *x509.Certificate) {
 		return
 	}
 
-	p.add("pki.key", fmt.Sprintf("is not the key of the certificate of %q", cert.Subject.CommonName), genHint)
+	p.add("pki.key", fmt.Sprintf("does not match the certificate of %q", cert.Subject.CommonName), genHint)
 }
 
 func (c *Config) validateSubject(p *Problems, cert *x509.Certificate) {
 	if cert.Subject.CommonName != c.Node.Name {
-		p.add("pki.cert", fmt.Sprintf("belongs to %q, and this is %q", cert.Subject.CommonName, c.Node.Name), "take this node's own file")
+		p.add("pki.cert", fmt.Sprintf("belongs to %q, but this node is %q", cert.Subject.CommonName, c.Node.Name), "use this node's own file")
 
 		return
 	}
@@ -76,7 +76,7 @@ func (c *Config) validateSubject(p *Problems, cert *x509.Certificate) {
 
 	for _, name := range names {
 		if cert.VerifyHostname(name) != nil {
-			p.add("pki.cert", fmt.Sprintf("does not name %s, so others would not trust it there", name), renewHint)
+			p.add("pki.cert", fmt.Sprintf("does not cover %s, so other nodes would reject it", name), renewHint)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func validateTime(p *Problems, path string, cert *x509.Certificate, now time.Tim
 	case now.After(cert.NotAfter):
 		p.add(path, "expired on "+cert.NotAfter.UTC().Format(day), renewHint)
 	case now.Before(cert.NotBefore):
-		p.add(path, fmt.Sprintf("is not valid before %s, and it is %s here", cert.NotBefore.UTC().Format(day), now.UTC().Format(day)), "set the clock")
+		p.add(path, fmt.Sprintf("is not valid before %s, but this node's date is %s", cert.NotBefore.UTC().Format(day), now.UTC().Format(day)), "set the clock")
 	}
 }
 
@@ -100,29 +100,28 @@ func parseCertificate(text string) (*x509.Certificate, error) {
 
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil, errors.New("is damaged")
+		return nil, errors.New("is not a valid X.509 certificate")
 	}
 
 	return cert, nil
 }
 
-// TLSCertificate returns the node's certificate with its key, and the pool with
-// the cluster's CA and nothing else.
+// TLSCertificate returns the node's key pair, and a pool that contains only the cluster's CA.
 func (k PKI) TLSCertificate() (tls.Certificate, *x509.CertPool, error) {
 	pair, err := tls.X509KeyPair([]byte(k.Cert), []byte(k.Key))
 	if err != nil {
-		return tls.Certificate{}, nil, fmt.Errorf("use certificate: %w", err)
+		return tls.Certificate{}, nil, fmt.Errorf("load certificate: %w", err)
 	}
 
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(k.CA)) {
-		return tls.Certificate{}, nil, errors.New("use CA certificate: it is missing or is not PEM")
+		return tls.Certificate{}, nil, errors.New("load CA certificate: it is missing or is not PEM")
 	}
 
 	return pair, pool, nil
 }
 
-// Expires returns when the first of the node's certificate and the CA's is no longer good.
+// Expires returns the expiry of the node's certificate or of the CA's, whichever is earlier.
 func (p PKI) Expires() (time.Time, error) {
 	ca, err := parseCertificate(p.CA)
 	if err != nil {

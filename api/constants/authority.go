@@ -2,6 +2,6 @@ package constants
 
 import "time"
 
-// MaxHold is the longest hold the record accepts. It isn't in Timing because
-// all voters must agree on it.
+// MaxHold is the longest delay of the next grant that a holder may request for a planned restart. It is not part of
+// timing.Timing because all voters must agree on it.
 const MaxHold = 30 * time.Second

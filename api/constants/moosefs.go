@@ -1,12 +1,11 @@
 package constants
 
-// MFSUser is the uid and gid of MooseFS's daemons: the image's passwd has the
-// same, and data paths belong to it.
+// MFSUser is the UID and GID of the MooseFS daemons. It matches the image's passwd file and owns the data directories.
 const MFSUser = 942
 
-// MinReplicaFree is what must be free beside the next dump, for the changelog to go on while
-// somebody makes room: some hours' worth, in bytes.
+// MinReplicaFree is the free space, in bytes, that mfsmaster needs on the replica in addition to its next metadata
+// dump. It holds a few hours of changelog, which gives the operator time to free space.
 const MinReplicaFree = 8 << 20
 
-// LowReplicaFree is when somebody should, in bytes.
+// LowReplicaFree is the free space, in bytes, below which antlerd prunes old files and warns the operator.
 const LowReplicaFree = 8 * MinReplicaFree

@@ -1,46 +1,47 @@
 package constants
 
-// Places on a node.
+// Paths on a node.
 const (
-	// StateDir survives reboots; RunDir does not.
+	// StateDir holds the state that survives a reboot.
 	StateDir = "/var/lib/antler"
-	// ChunksDir is what chunk stores may have of it.
+	// ChunksDir is the only part of StateDir that chunk stores may use.
 	ChunksDir = StateDir + "/chunks"
-	RunDir    = "/run/antler"
-	// MountPath is the node-wide client mount, AdminMountPath the one through
-	// which the serving node manages volumes.
-	MountPath      = StateDir + "/mnt"
+	// RunDir holds the state that survives a restart of antlerd, but not a reboot.
+	RunDir = "/run/antler"
+	// MountPath is the node-wide MooseFS client mount.
+	MountPath = StateDir + "/mnt"
+	// AdminMountPath is the mount through which the active node manages volumes.
 	AdminMountPath = StateDir + "/admin"
-	// VolumeMountDir holds the mounts of single volumes, each at the volume's id;
-	// VolumeMountRecords what is wanted there until the next reboot.
-	VolumeMountDir     = StateDir + "/mounts"
+	// VolumeMountDir holds the dedicated mounts of volumes, each named after the volume ID.
+	VolumeMountDir = StateDir + "/mounts"
+	// VolumeMountRecords holds the records of the requested dedicated mounts until the next reboot.
 	VolumeMountRecords = RunDir + "/mounts"
-	// MetadataPath is where the replica is mounted while this node serves, below
-	// MetadataParent, through which mfsmaster's container sees it come and go.
-	MetadataPath   = MetadataParent + "/replica"
+	// MetadataPath is where the active node mounts the replica.
+	MetadataPath = MetadataParent + "/replica"
+	// MetadataParent is bound into mfsmaster's container, so that mounts and unmounts of the replica propagate to it.
 	MetadataParent = StateDir + "/meta"
-	// LeasePath says for how long this node may serve; mfsmaster sees its directory.
+	// LeasePath is the file that holds the expiry of this node's lease. Its directory is visible to mfsmaster.
 	LeasePath = RunDir + "/serving/lease"
-	// WatchdogDevice resets a node on which antlerd is gone.
+	// WatchdogDevice is the watchdog, which resets the node if antlerd stops feeding it.
 	WatchdogDevice = "/dev/watchdog"
-	// APISocket is root-only.
+	// APISocket is antlerd's local API socket. Only root can connect to it.
 	APISocket = RunDir + "/antlerd.sock"
-	// ContainerdSocket is the host's containerd.
+	// ContainerdSocket is the socket of the host's containerd.
 	ContainerdSocket = "/run/containerd/containerd.sock"
 )
 
-// Places of k3s on the image.
+// Paths of k3s on the appliance image.
 const (
-	// K3sProgram is in the image only if it was built with one, and K3sVersion then
-	// says which.
+	// K3sBinary is the k3s executable. It exists only in images built with k3s.
 	K3sProgram = "/usr/local/bin/k3s"
+	// K3sVersionFile holds the version of that executable.
 	K3sVersion = "/usr/local/share/k3s/version"
-	// K3sData is on the state partition. The replica holds the metadata and
-	// nothing else, and comes and goes.
+	// K3sDataDir is the data directory of k3s. It is on the state partition, because the replica holds only MooseFS
+	// metadata and is not always mounted.
 	K3sData = "/var/lib/rancher/k3s"
-	// K3sDropIn is ours. k3s reads it after its config.yaml, which is the
-	// user's, and in the order of names with whatever else is in the directory.
+	// K3sDropIn is the configuration file that Antler generates. k3s reads the operator's config.yaml first, then the
+	// files of this directory in lexical order.
 	K3sDropIn = "/etc/rancher/k3s/config.yaml.d/10-antler.yaml"
-	// K3sKubeconfig is what a server writes, for administrators.
+	// K3sKubeconfig is the administrator's kubeconfig, which a k3s server writes.
 	K3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
 )

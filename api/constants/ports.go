@@ -1,15 +1,20 @@
 package constants
 
-// Ports of the services on each node.
+// TCP ports of the services on each node.
 const (
-	APIPort  = 9440
+	// APIPort serves the gRPC API, for clients and for other nodes.
+	APIPort = 9440
+	// RaftPort carries Raft traffic between voters.
 	RaftPort = 9441
-	// MetricsPort is on the loopback address, and with mTLS on the node's own.
-	MetricsPort     = 9442
+	// MetricsPort serves metrics on the loopback address, and with mTLS on the node's address.
+	MetricsPort = 9442
+	// ReplicationPort is the first port of DRBD's range.
 	ReplicationPort = 7789
-	// ReplicationPorts are used in turn: one more each time that a replica moves.
+	// ReplicationPortCount is the size of that range. Each replica move advances to the next port, and wraps around at
+	// the end.
 	ReplicationPorts = 8
-	// MooseFS's own, from its manual pages.
+
+	// The default ports of MooseFS, from its manual pages.
 	MasterMetaloggerPort  = 9419
 	MasterChunkserverPort = 9420
 	MasterClientPort      = 9421

@@ -1,5 +1,4 @@
-// Package constants carries the version that the build was given.
 package constants
 
-// Version of this build: `git describe`, set by the linker.
+// Version is the output of `git describe` for this build. The linker sets it.
 var Version = "dev"

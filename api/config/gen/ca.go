@@ -17,31 +17,32 @@ import (
 	"antler/api/config"
 )
 
-// How long certificates are valid. People's are the shortest, since they leave
-// the machine room.
+// Certificate lifetimes. Client certificates have the shortest, because they are kept outside the cluster.
 const (
 	caLifetime     = 10 * 365 * 24 * time.Hour
 	nodeLifetime   = 5 * 365 * 24 * time.Hour
-	personLifetime = 365 * 24 * time.Hour
+	clientLifetime = 365 * 24 * time.Hour
 )
 
-// validFrom lies in the past on purpose: a board without a battery starts with
-// the time of its system's build, and must be able to form a cluster then.
+// validFrom returns the NotBefore of all certificates. It is in the past because a board without a clock battery boots
+// with the build time of its image, and must still be able to form a cluster.
 func validFrom() time.Time { return time.Date(2025, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
-// Authority is a certificate authority.
+// CA is a cluster's certificate authority.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
-	// Cert and Key are the PEM blocks.
-	Cert, Key string
+	// Cert is the CA certificate, in PEM format.
+	Cert string
+	// Key is the CA's private key, in PEM format.
+	Key string
 }
 
-// NewAuthority makes the CA of the cluster called name.
+// NewCA generates the CA of the named cluster.
 func NewAuthority(name string, now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the CA's key: %w", err)
+		return nil, fmt.Errorf("generate the CA key: %w", err)
 	}
 
 	template, err := template(pkix.Name{CommonName: "antler " + name, Organization: []string{"antler:ca"}}, now.Add(caLifetime))
@@ -51,13 +52,13 @@ func NewAuthority(name string, now time.Time) (*Authority, error) {
 
 	template.IsCA = true
 	template.BasicConstraintsValid = true
-	// It signs certificates of the cluster's members and nothing else.
+	// The CA signs leaf certificates only.
 	template.MaxPathLenZero = true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make the CA's certificate: %w", err)
+		return nil, fmt.Errorf("create the CA certificate: %w", err)
 	}
 
 	keyPEM, err := encodeKey(key)
@@ -68,7 +69,7 @@ func NewAuthority(name string, now time.Time) (*Authority, error) {
 	return LoadAuthority(encodeCert(der), keyPEM)
 }
 
-// LoadAuthority returns the CA with these PEM blocks.
+// LoadCA parses a CA from its PEM certificate and key.
 func LoadAuthority(certPEM, keyPEM string) (*Authority, error) {
 	certBlock, _ := pem.Decode([]byte(certPEM))
 	keyBlock, _ := pem.Decode([]byte(keyPEM))
@@ -89,15 +90,14 @@ func LoadAuthority(certPEM, keyPEM string) (*Authority, error) {
 
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok || !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, errors.New("load CA: the key is not that of the certificate")
+		return nil, errors.New("load CA: the key does not match the certificate")
 	}
 
 	return &Authority{cert: cert, key: key, Cert: certPEM, Key: keyPEM}, nil
 }
 
-// Node issues the certificate of a member: for its own name and addresses, for
-// the floating addresses, which every member may have to answer on, and for the
-// machine itself.
+// IssueNode issues a member's certificate. It covers the member's name and address, localhost, and the floating
+// addresses, on which any member may have to respond.
 func (a *Authority) Node(member config.Member, cluster config.Cluster, now time.Time) (config.PKI, error) {
 	template, err := template(pkix.Name{CommonName: member.Name, Organization: []string{config.OrganizationNode}}, now.Add(nodeLifetime))
 	if err != nil {
@@ -121,11 +121,11 @@ func (a *Authority) Node(member config.Member, cluster config.Cluster, now time.
 	return a.issue(template)
 }
 
-// Person issues a client certificate for the organization (a role of package
-// config), valid for the lifetime, or for a year where that is 0.
+// IssueClient issues a client certificate for an API role, such as config.OrganizationAdmin. A lifetime of 0 means one
+// year.
 func (a *Authority) Person(name, organization string, now time.Time, lifetime time.Duration) (config.PKI, error) {
 	if lifetime == 0 {
-		lifetime = personLifetime
+		lifetime = clientLifetime
 	}
 
 	template, err := template(pkix.Name{CommonName: name, Organization: []string{organization}}, now.Add(lifetime))
@@ -141,14 +141,14 @@ func (a *Authority) Person(name, organization string, now time.Time, lifetime ti
 func (a *Authority) issue(template *x509.Certificate) (config.PKI, error) {
 	name := template.Subject.CommonName
 
-	// A certificate that outlives its CA says more than it can hold.
+	// A certificate cannot be verified after its CA has expired.
 	if template.NotAfter.After(a.cert.NotAfter) {
 		template.NotAfter = a.cert.NotAfter
 	}
 
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return config.PKI{}, fmt.Errorf("make the key of %s: %w", name, err)
+		return config.PKI{}, fmt.Errorf("generate the key of %s: %w", name, err)
 	}
 
 	template.KeyUsage = x509.KeyUsageDigitalSignature
@@ -167,10 +167,10 @@ func (a *Authority) issue(template *x509.Certificate) (config.PKI, error) {
 }
 
 func template(subject pkix.Name, notAfter time.Time) (*x509.Certificate, error) {
-	// 127 bits: positive and at most 20 octets, as RFC 5280 asks for.
+	// RFC 5280 requires a positive serial number of at most 20 octets; 127 bits satisfy that.
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return nil, fmt.Errorf("make a serial number: %w", err)
+		return nil, fmt.Errorf("generate a serial number: %w", err)
 	}
 
 	return &x509.Certificate{

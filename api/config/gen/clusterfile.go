@@ -7,47 +7,68 @@ import (
 	"antler/api/config"
 )
 
-// ClusterFile is the one small file that a person writes about a cluster.
+// ClusterFile is the operator's description of a cluster, and the input of `antlerctl gen config`.
 type ClusterFile struct {
-	// Name of the cluster.
+	// Name is the cluster's display name, which also appears in the CA certificate: 1 to 63 lower-case letters, digits
+	// and hyphens, with no hyphen at either end. Required.
 	Name string `yaml:"name"`
-	// Floating addresses with prefix length, at most one IPv4 and one IPv6.
+	// Floating lists the virtual IP addresses of the active master, with prefix length, such as `192.168.1.250/24`. One
+	// IPv4 address is required and one IPv6 address is optional. Each must be an unused address in the metadata nodes'
+	// network.
 	Floating []netip.Prefix `yaml:"floating"`
-	// Networks from which may be mounted; by default those of the floating
-	// addresses and of the nodes.
+	// Networks lists the networks from which MooseFS clients may mount, without host bits. They must include the
+	// address of every `client` and `metadata` node. Default: the networks of the floating addresses and of the nodes'
+	// static addresses, plus any node address outside those.
 	Networks []netip.Prefix `yaml:"networks"`
-	// Storage holds the defaults for new data.
+	// Storage sets the defaults for new data and the durability of metadata.
 	Storage Storage `yaml:"storage"`
-	// Metadata: backups of it are off by default.
+	// Metadata configures metadata backups and restores.
 	Metadata config.Metadata `yaml:"metadata"`
-	// Kubernetes is off by default.
+	// Kubernetes configures the CSI driver and the provisioner. Both are disabled by default.
 	Kubernetes config.Kubernetes `yaml:"kubernetes"`
-	// Nodes are all members.
+	// Nodes lists all members. Exactly two must have the `metadata` role (one in a single-node cluster), and the number
+	// of voters must be odd.
 	Nodes []Node `yaml:"nodes"`
 }
 
-// Storage is config.Storage with everything optional.
+// Storage is config.Storage with optional fields.
 type Storage struct {
-	// Copies of each chunk; 2 by default, or 1 with a single chunkserver.
+	// Copies is the default number of copies of each chunk (the MooseFS goal), each on a different chunkserver. Range:
+	// 1 to 9, and at most the number of chunkservers. Default: 2, or 1 with a single chunkserver.
 	Copies *int `yaml:"copies"`
-	// TrashTime in seconds; 86400 by default.
+	// TrashTime is how long a deleted file stays in the MooseFS trash, in seconds, rounded up to whole hours. 0
+	// disables the trash, and MooseFS can store at most 65535 hours. Default: 86400.
 	TrashTime *int `yaml:"trashTime"`
-	// Durability of acknowledged metadata; "safe" by default.
+	// Durability selects when a metadata operation is acknowledged. `safe`, the default, waits until it is written to
+	// both replicas. `lose-seconds-on-power-cut` does not wait, so the last operations are lost if the active node
+	// loses power.
 	Durability config.Durability `yaml:"durability"`
 }
 
-// Node is one member with what is its own.
+// Node describes one member and its own settings.
 type Node struct {
-	Name    string     `yaml:"name"`
+	// Name is the node's unique name: 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.
+	// `ca`, `admin` and `reader` are reserved. Required.
+	Name string `yaml:"name"`
+	// Address is the unique IP address at which other nodes reach this one. It must be IPv4, unless the node's only
+	// role is `witness`. Required.
 	Address netip.Addr `yaml:"address"`
-	// Roles; if no node has any, the first two are metadata nodes, the third is
-	// the witness, and whoever has a place for chunks is a chunkserver.
-	Roles   []config.Role       `yaml:"roles"`
-	Replica config.Replica      `yaml:"replica"`
-	Chunks  []config.ChunkStore `yaml:"chunks"`
-	Network config.Network      `yaml:"network"`
-	K3s     config.K3s          `yaml:"k3s"`
-	Debug   config.Debug        `yaml:"debug"`
+	// Roles lists the node's roles. `metadata` nodes and `witness` nodes vote, and a node cannot be both. Set it on all
+	// nodes or on none. Default: the first two nodes are `metadata`, the third is `witness`, nodes with `chunks` are
+	// `chunkserver`, and all are `metalogger` and `client`.
+	Roles []config.Role `yaml:"roles"`
+	// Replica configures the metadata replica. It is required on `metadata` nodes and not allowed on others.
+	Replica config.Replica `yaml:"replica"`
+	// Chunks lists the chunk stores, each with either `path` or `device`. At least one is required on `chunkserver`
+	// nodes, and none is allowed on others.
+	Chunks []config.ChunkStore `yaml:"chunks"`
+	// Network configures the network on the appliance image. Default: DHCP on the wired port. Leave it empty on other
+	// systems, such as Talos.
+	Network config.Network `yaml:"network"`
+	// K3s configures k3s on the appliance image. It is disabled by default, and not allowed on Talos.
+	K3s config.K3s `yaml:"k3s"`
+	// Debug holds options for tests and troubleshooting.
+	Debug config.Debug `yaml:"debug"`
 }
 
 // ParseClusterFile decodes a cluster file. An unknown key is an error.
@@ -62,15 +83,15 @@ func ParseClusterFile(raw []byte) (*ClusterFile, error) {
 	return file, nil
 }
 
-// members are the nodes as all nodes see them, with their roles.
+// members returns the cluster's members. If no node has roles, it assigns the default ones.
 func (f *ClusterFile) members() []config.Member {
-	open := !slices.ContainsFunc(f.Nodes, func(n Node) bool { return len(n.Roles) > 0 })
+	useDefaults := !slices.ContainsFunc(f.Nodes, func(n Node) bool { return len(n.Roles) > 0 })
 
 	out := make([]config.Member, 0, len(f.Nodes))
 
 	for i, n := range f.Nodes {
 		roles := n.Roles
-		if open {
+		if useDefaults {
 			roles = n.defaultRoles(i)
 		}
 
@@ -97,7 +118,7 @@ func (n Node) defaultRoles(i int) []config.Role {
 	return append(roles, config.RoleMetalogger, config.RoleClient)
 }
 
-// networks are those given, or else the networks that the addresses lie in.
+// networks returns the configured networks, or else derives them from the floating and node addresses.
 func (f *ClusterFile) networks() []netip.Prefix {
 	if len(f.Networks) > 0 {
 		return f.Networks

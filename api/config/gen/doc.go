@@ -1,9 +1,7 @@
-// Package gen makes a cluster's files from one small cluster file: the CA with
-// the cluster's secrets, a configuration for each node, and one each for an
-// administrator and a reader.
+// Package gen generates a cluster's files from the cluster file: the CA with the cluster's secrets, a configuration
+// for each node, client configurations for an administrator and a reader, and optionally Talos patches.
 //
-// Making them again keeps the CA and the secrets and renews the certificates:
-// so adding a node, or prolonging certificates, is the same command as the
-// first time. Everything is validated before the first file is written, with
-// the very code that antlerd validates with.
+// Generating again keeps the CA and the secrets and renews the certificates, so the same command also adds a node or
+// renews certificates. Everything is validated, with the same code that antlerd uses, before the first file is
+// written.
 package gen

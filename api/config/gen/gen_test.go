@@ -87,19 +87,19 @@ func TestWrittenFilesLoadAndValidate(t *testing.T) {
 	require.Empty(t, leftovers)
 }
 
-func TestNodesFilesSayWhatTheyAre(t *testing.T) {
+func TestNodeFilesHaveComments(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, small)
 
 	text, err := os.ReadFile(filepath.Join(dir, "n2.yaml"))
 	require.NoError(t, err)
 
-	for _, want := range []string{"# n2 of cluster home.", "--node-config n2.yaml\n", "# On other systems: " + config.DefaultPath, "# This node's own"} {
+	for _, want := range []string{"# Node n2 of cluster home.", "--node-config n2.yaml\n", "# Other systems: install it as " + config.DefaultPath, "# Specific to this node"} {
 		require.Contains(t, string(text), want)
 	}
 }
 
-func TestAgainKeepsSecretsAndRenewsCertificates(t *testing.T) {
+func TestRegenerateKeepsSecretsAndRenewsCertificates(t *testing.T) {
 	dir := t.TempDir()
 	first := write(t, dir, small)
 
@@ -109,13 +109,13 @@ func TestAgainKeepsSecretsAndRenewsCertificates(t *testing.T) {
 	require.Equal(t, first.Nodes[0].Cluster.Password, second.Nodes[0].Cluster.Password)
 	require.NotEqual(t, first.Nodes[0].PKI.Cert, second.Nodes[0].PKI.Cert)
 
-	// Old and new certificates trust each other: nodes are restarted one by one.
+	// Old certificates must stay valid, because nodes are reconfigured one at a time.
 	mixed := *second.Nodes[0]
 	mixed.PKI.Cert, mixed.PKI.Key = first.Nodes[0].PKI.Cert, first.Nodes[0].PKI.Key
 	require.NoError(t, mixed.Validate(now()))
 }
 
-func TestForceStartsAnew(t *testing.T) {
+func TestForceCreatesNewSecrets(t *testing.T) {
 	dir := t.TempDir()
 	first := write(t, dir, small)
 
@@ -125,31 +125,31 @@ func TestForceStartsAnew(t *testing.T) {
 	require.NotEqual(t, first.Secrets.ID, secrets.ID)
 }
 
-func TestRefusesAnotherClustersDirectory(t *testing.T) {
+func TestSecretsForRejectsOtherCluster(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, small)
 
 	_, err := gen.SecretsFor(dir, "work", false, now())
-	require.EqualError(t, err, filepath.Join(dir, "ca.yaml")+` belongs to the cluster "home", and the cluster file describes "work": choose another directory with -o`)
+	require.EqualError(t, err, filepath.Join(dir, "ca.yaml")+` belongs to the cluster "home", but the cluster file describes "work": choose another directory with -o`)
 }
 
-func TestRefusesDamagedSecrets(t *testing.T) {
+func TestSecretsForRejectsCorruptFile(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "ca.yaml"), []byte("cluster: home\nid"), 0o600))
 
 	_, err := gen.SecretsFor(dir, "home", false, now())
-	require.ErrorContains(t, err, "restore it from a copy, or start a new cluster with --force")
+	require.ErrorContains(t, err, "restore it from a backup, or start a new cluster with --force")
 }
 
-func TestProblemsAreInTheWordsOfTheClusterFile(t *testing.T) {
+func TestProblemsUseClusterFilePaths(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{
 			"even number of voters",
 			"name: home\nfloating: [10.5.0.250/24]\nstorage: {copies: 1}\nnodes:\n" +
 				"- {name: n1, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}]}\n" +
 				"- {name: n2, address: 10.5.0.2, replica: {device: /dev/vdb}}\n",
-			"refused: nodes: 2 voters (n1, n2) are an even number: when they split in half neither half may go on: " +
-				"add the role witness to one more node, or take it from one (metadata nodes and witnesses vote)",
+			"refused: nodes: 2 voters (n1, n2) are an even number, so an even split leaves neither half with a quorum: " +
+				"add the role witness to one more node, or remove it from one (metadata nodes and witnesses vote)",
 		},
 		{
 			"duplicate name and address, no device",
@@ -158,21 +158,21 @@ func TestProblemsAreInTheWordsOfTheClusterFile(t *testing.T) {
 				"- {name: n2, address: 10.5.0.2, roles: [metadata, chunkserver], chunks: [{device: /dev/vdc, path: /srv}]}\n" +
 				"- {name: n3, address: 10.5.0.2, roles: [witness]}\n",
 			"refused for 3 reasons:\n" +
-				"  nodes[2].address: 10.5.0.2 is the address of nodes[1] already: give each node its own\n" +
-				"  nodes[1].replica.device: n2 has the role metadata and no device for its replica: name a disk or partition of at least 128 MiB that nothing else uses\n" +
-				"  nodes[1].chunks[0]: needs exactly one of device and path: write one",
+				"  nodes[2].address: 10.5.0.2 is already the address of nodes[1]: use a unique value for each node\n" +
+				"  nodes[1].replica.device: n2 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB\n" +
+				"  nodes[1].chunks[0]: needs exactly one of device and path: set one of them",
 		},
 		{
-			"a name of another file",
+			"reserved node name",
 			"name: home\nfloating: [10.5.0.250/24]\nnodes:\n- {name: admin, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}]}\n",
-			"refused: nodes[0].name: admin.yaml is the name of another file here: choose another name",
+			"refused: nodes[0].name: admin.yaml is reserved for another generated file: choose another name",
 		},
 		{
-			"an agent of nobody",
+			"agent without a server",
 			"name: home\nfloating: [10.5.0.250/24]\nnodes:\n- {name: n1, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}], network: {dhcp: true, dns: [10.5.0.254]}, k3s: {role: agent}}\n",
-			"refused: nodes[0].k3s.server: is missing: an agent joins a server: write for example https://192.168.1.11:6443",
+			"refused: nodes[0].k3s.server: is required for an agent: use, for example, https://192.168.1.11:6443",
 		},
-		{"nothing", "name: home\n", "refused: nodes: there are none: name at least one"},
+		{"no nodes", "name: home\n", "refused: nodes: is empty: add at least one node"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := generate(t, t.TempDir(), tc.text)
@@ -181,18 +181,18 @@ func TestProblemsAreInTheWordsOfTheClusterFile(t *testing.T) {
 	}
 }
 
-func TestUnknownKeyIsRefused(t *testing.T) {
+func TestParseRejectsUnknownKey(t *testing.T) {
 	_, err := gen.ParseClusterFile([]byte("name: home\nfloatign: [10.5.0.250/24]\n"))
 	require.EqualError(t, err, `line 2: unknown key "floatign"`)
 }
 
-func TestOneNodeIsACluster(t *testing.T) {
+func TestSingleNodeDefaults(t *testing.T) {
 	files := write(t, t.TempDir(), "name: try\nfloating: [10.5.0.250/24]\nnodes:\n- {name: n1, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}]}\n")
 	require.Equal(t, 1, files.Nodes[0].Cluster.Storage.Copies)
 	require.Equal(t, "[10.5.0.0/24]", fmtNetworks(files.Nodes[0]))
 }
 
-func TestExpiredCAIsRefused(t *testing.T) {
+func TestGenerateRejectsExpiredCA(t *testing.T) {
 	file, err := gen.ParseClusterFile([]byte(small))
 	require.NoError(t, err)
 
@@ -200,10 +200,10 @@ func TestExpiredCAIsRefused(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = gen.Generate(file, secrets, now().AddDate(11, 0, 0))
-	require.EqualError(t, err, "the cluster's CA expired on 2036-02-27: make a new one with --force, write the id that the cluster has now into the new ca.yaml, give this command again without it, and put every node's new file on its card")
+	require.EqualError(t, err, "the cluster's CA expired on 2036-02-27: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card")
 }
 
-func TestRolesOfPeople(t *testing.T) {
+func TestClientCertificatesHaveRoles(t *testing.T) {
 	files := write(t, t.TempDir(), small)
 
 	for organization, client := range map[string]*config.Client{
@@ -218,7 +218,7 @@ func TestRolesOfPeople(t *testing.T) {
 	}
 }
 
-func TestPeopleCannotServe(t *testing.T) {
+func TestClientCertificateIsInvalidForServer(t *testing.T) {
 	files := write(t, t.TempDir(), small)
 
 	pair, pool, err := files.Admin.TLSCertificate()

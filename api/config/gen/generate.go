@@ -12,18 +12,20 @@ import (
 	"antler/api/constants"
 )
 
-// Files is everything that is made for a cluster.
+// Files holds everything that is generated for a cluster.
 type Files struct {
+	// Secrets is the content of SecretsFile.
 	Secrets *Secrets
-	// Nodes in the order of the cluster file.
+	// Nodes holds the node configurations, in the order of the cluster file.
 	Nodes []*config.Config
-	// Admin and Reader are for people.
-	Admin, Reader *config.Client
+	// Admin is the client configuration with full access.
+	Admin *config.Client
+	// Reader is the client configuration with read-only access.
+	Reader *config.Client
 }
 
-// Generate makes everything for the cluster that file describes, and validates
-// it. What is wrong is reported all at once, with the paths of the cluster file
-// (config.Problems).
+// Generate builds and validates all files of a cluster. It returns all validation errors at once, as config.Problems
+// with the paths of the cluster file.
 func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error) {
 	members := file.members()
 
@@ -51,16 +53,16 @@ func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error
 		return nil, err
 	}
 
-	kept := *secrets
-	kept.Endpoints = endpoints(members)
-	files := &Files{Secrets: &kept, Nodes: nodes}
+	updated := *secrets
+	updated.Endpoints = endpoints(members)
+	files := &Files{Secrets: &updated, Nodes: nodes}
 
-	files.Admin, err = kept.Client("admin", config.OrganizationAdmin, now, 0)
+	files.Admin, err = updated.Client("admin", config.OrganizationAdmin, now, 0)
 	if err != nil {
 		return nil, err
 	}
 
-	files.Reader, err = kept.Client("reader", config.OrganizationReader, now, 0)
+	files.Reader, err = updated.Client("reader", config.OrganizationReader, now, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -69,20 +71,20 @@ func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error
 }
 
 func nodeConfigs(file *ClusterFile, cluster config.Cluster, secrets *Secrets, now time.Time) ([]*config.Config, error) {
-	authority, err := LoadAuthority(secrets.CACert, secrets.CAKey)
+	ca, err := LoadAuthority(secrets.CACert, secrets.CAKey)
 	if err != nil {
 		return nil, err
 	}
 
-	if now.After(authority.cert.NotAfter) {
-		return nil, fmt.Errorf("the cluster's CA expired on %s: make a new one with --force, write the id that the cluster has now into the new ca.yaml, give this command again without it, and put every node's new file on its card",
-			authority.cert.NotAfter.UTC().Format(time.DateOnly))
+	if now.After(ca.cert.NotAfter) {
+		return nil, fmt.Errorf("the cluster's CA expired on %s: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card",
+			ca.cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 
 	out := make([]*config.Config, 0, len(file.Nodes))
 
 	for i, n := range file.Nodes {
-		pki, err := authority.Node(cluster.Nodes[i], cluster, now)
+		pki, err := ca.Node(cluster.Nodes[i], cluster, now)
 		if err != nil {
 			return nil, err
 		}
@@ -108,22 +110,22 @@ func endpoints(members []config.Member) []config.Endpoint {
 	return out
 }
 
-// reserved are the names of files that are not of nodes.
-func reserved() []string { return []string{"ca", "admin", "reader"} }
+// reservedNames returns the names that nodes cannot have, because other generated files use them.
+func reservedNames() []string { return []string{"ca", "admin", "reader"} }
 
-// validate collects the problems of all nodes in the words of the cluster file.
+// validate collects the problems of all nodes, with the paths of the cluster file.
 func validate(nodes []*config.Config, now time.Time) error {
 	var all config.Problems
 
 	if len(nodes) == 0 {
-		all = append(all, config.Problem{Path: "nodes", Reason: "there are none", Hint: "name at least one"})
+		all = append(all, config.Problem{Path: "nodes", Reason: "is empty", Hint: "add at least one node"})
 	}
 
 	for i, node := range nodes {
-		if slices.Contains(reserved(), node.Node.Name) {
+		if slices.Contains(reservedNames(), node.Node.Name) {
 			all = append(all, config.Problem{
 				Path:   fmt.Sprintf("nodes[%d].name", i),
-				Reason: fmt.Sprintf("%s.yaml is the name of another file here", node.Node.Name),
+				Reason: fmt.Sprintf("%s.yaml is reserved for another generated file", node.Node.Name),
 				Hint:   "choose another name",
 			})
 		}
@@ -139,13 +141,13 @@ func validate(nodes []*config.Config, now time.Time) error {
 		}
 
 		for _, problem := range problems {
-			// Certificates were made just now: whatever is wrong with them comes
-			// from a name or an address that is reported itself.
+			// The certificates were just issued, so a problem with them follows from an invalid name or address, which
+			// is reported separately.
 			if strings.HasPrefix(problem.Path, "pki.") && len(problems)+len(all) > 1 {
 				continue
 			}
 
-			translate(&problem, i)
+			toClusterFilePaths(&problem, i)
 
 			if !slices.Contains(all, problem) {
 				all = append(all, problem)
@@ -160,9 +162,8 @@ func validate(nodes []*config.Config, now time.Time) error {
 	return all
 }
 
-// translate replaces the path in the configuration of the i-th node by the one
-// in the cluster file.
-func translate(problem *config.Problem, i int) {
+// toClusterFilePaths rewrites the paths in a problem of the i-th node's configuration to those of the cluster file.
+func toClusterFilePaths(problem *config.Problem, i int) {
 	if own, found := strings.CutPrefix(problem.Path, "node."); found {
 		problem.Path = fmt.Sprintf("nodes[%d].%s", i, own)
 	}

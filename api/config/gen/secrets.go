@@ -14,30 +14,34 @@ import (
 	"antler/api/config"
 )
 
-// SecretsFile is the name of the file that holds a cluster's Secrets. Whoever
-// has it can become anybody in the cluster: it belongs in a safe, not on a node.
+// SecretsFile is the name of the file that holds a cluster's Secrets. It allows impersonating any node or client, so it
+// must be stored securely and never on a node.
 const SecretsFile = "ca.yaml"
 
-// Secrets are what is made once for a cluster and kept.
+// Secrets holds the values that are generated once per cluster and then kept.
 type Secrets struct {
-	// Cluster is the name, ID the UUID of the cluster they belong to.
+	// Cluster is the cluster's name.
 	Cluster string `yaml:"cluster"`
-	ID      string `yaml:"id"`
-	// CACert and CAKey are PEM blocks.
+	// ID is the cluster's UUID.
+	ID string `yaml:"id"`
+	// CACert is the CA certificate, in PEM format.
 	CACert string `yaml:"caCert"`
-	CAKey  string `yaml:"caKey"`
-	// Password, AdminPassword and ChunkserverSecret as in config.Cluster.
-	Password          string `yaml:"password"`
-	AdminPassword     string `yaml:"adminPassword"`
+	// CAKey is the CA's private key, in PEM format.
+	CAKey string `yaml:"caKey"`
+	// Password is copied to config.Cluster.Password.
+	Password string `yaml:"password"`
+	// AdminPassword is copied to config.Cluster.AdminPassword.
+	AdminPassword string `yaml:"adminPassword"`
+	// ChunkserverSecret is copied to config.Cluster.ChunkserverSecret.
 	ChunkserverSecret string `yaml:"chunkserverSecret"`
-	// Endpoints of the cluster when its files were last made, for the client
-	// files made later.
+	// Endpoints lists the cluster's endpoints as of the last generation, for client configurations that are issued
+	// later.
 	Endpoints []config.Endpoint `yaml:"endpoints"`
 }
 
-// NewSecrets makes the secrets of a new cluster.
+// NewSecrets generates the secrets of a new cluster.
 func NewSecrets(cluster string, now time.Time) (*Secrets, error) {
-	authority, err := NewAuthority(cluster, now)
+	ca, err := NewAuthority(cluster, now)
 	if err != nil {
 		return nil, err
 	}
@@ -45,16 +49,16 @@ func NewSecrets(cluster string, now time.Time) (*Secrets, error) {
 	return &Secrets{
 		Cluster: cluster,
 		ID:      uuid.NewString(),
-		CACert:  authority.Cert,
-		CAKey:   authority.Key,
-		// rand.Text has 130 bits in 26 letters and digits.
+		CACert:  ca.Cert,
+		CAKey:   ca.Key,
+		// rand.Text returns 26 letters and digits, which hold 130 random bits.
 		Password:          rand.Text(),
 		AdminPassword:     rand.Text(),
 		ChunkserverSecret: rand.Text(),
 	}, nil
 }
 
-// LoadSecrets reads the secrets file at path. A missing one is fs.ErrNotExist.
+// LoadSecrets reads the secrets file at path. If the file is missing, the error wraps fs.ErrNotExist.
 func LoadSecrets(path string) (*Secrets, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -65,14 +69,14 @@ func LoadSecrets(path string) (*Secrets, error) {
 
 	err = config.Decode(raw, secrets)
 	if err != nil {
-		return nil, fmt.Errorf("the cluster's secrets in %s: %w", path, err)
+		return nil, fmt.Errorf("parse the cluster's secrets in %s: %w", path, err)
 	}
 
 	return secrets, nil
 }
 
-// SecretsFor returns the secrets in dir of the cluster called name, or new ones
-// where there are none or renew is set. Secrets of another cluster are refused.
+// SecretsFor loads the named cluster's secrets from dir. It generates new ones if there are none or if renew is set,
+// and rejects the secrets of another cluster.
 func SecretsFor(dir, name string, renew bool, now time.Time) (*Secrets, error) {
 	path := filepath.Join(dir, SecretsFile)
 
@@ -82,22 +86,22 @@ func SecretsFor(dir, name string, renew bool, now time.Time) (*Secrets, error) {
 	case errors.Is(err, fs.ErrNotExist) || renew:
 		return NewSecrets(name, now)
 	case err != nil:
-		return nil, fmt.Errorf("%w: restore it from a copy, or start a new cluster with --force", err)
+		return nil, fmt.Errorf("%w: restore it from a backup, or start a new cluster with --force", err)
 	case secrets.Cluster != name:
-		return nil, fmt.Errorf("%s belongs to the cluster %q, and the cluster file describes %q: choose another directory with -o", path, secrets.Cluster, name)
+		return nil, fmt.Errorf("%s belongs to the cluster %q, but the cluster file describes %q: choose another directory with -o", path, secrets.Cluster, name)
 	default:
 		return secrets, nil
 	}
 }
 
-// Client makes a client configuration for a person.
+// Client issues a client configuration. A lifetime of 0 means one year.
 func (s *Secrets) Client(name, organization string, now time.Time, lifetime time.Duration) (*config.Client, error) {
-	authority, err := LoadAuthority(s.CACert, s.CAKey)
+	ca, err := LoadAuthority(s.CACert, s.CAKey)
 	if err != nil {
 		return nil, err
 	}
 
-	pki, err := authority.Person(name, organization, now, lifetime)
+	pki, err := ca.Person(name, organization, now, lifetime)
 	if err != nil {
 		return nil, err
 	}

@@ -13,27 +13,26 @@ import (
 	"antler/api/constants"
 )
 
-// TalosDRBD is the DRBD that a Talos node has.
+// TalosDRBD is the DRBD version of a Talos node.
 type TalosDRBD string
 
-// The two there are.
+// Supported DRBD versions.
 const (
-	// TalosDRBD9 comes with Talos's own drbd extension, which the official
-	// kernel needs: it takes no module that was not built with it.
+	// TalosDRBD9 comes with Talos's drbd extension. The official kernel requires it, because that kernel loads only
+	// modules that were built with it.
 	TalosDRBD9 TalosDRBD = "9"
-	// TalosDRBD84 is of a kernel of one's own, and comes with our extension.
+	// TalosDRBD84 requires a custom kernel, and comes with Antler's extension.
 	TalosDRBD84 TalosDRBD = "8.4"
 )
 
-// talosService is the extension's name, and that of its document.
+// talosService is the name of the extension and of its ExtensionServiceConfig document.
 const talosService = "antler"
 
-// talosHelper is DRBD's handler as the node's kernel finds it.
+// talosHelper is the host path of DRBD's handler, which the kernel executes.
 const talosHelper = "/usr/local/lib/containers/" + talosService + "/usr/bin/antler-fence"
 
-// talosModule and the types below are the part of Talos's configuration that is
-// written here; Talos's own types come with all of its dependencies, and are
-// what the tests hold this against.
+// talosModule and the types below mirror the parts of the Talos configuration that the patches set. Importing Talos's
+// own types would add all of its dependencies, so only the tests do, to validate the patches.
 type talosModule struct {
 	Name       string   `yaml:"name"`
 	Parameters []string `yaml:"parameters,omitempty"`
@@ -70,26 +69,22 @@ type talosHostname struct {
 	Auto       string `yaml:"auto"`
 }
 
-// TalosPatches are the patches of a node's Talos machine configuration. They are several
-// because Talos refuses some of them on some nodes, and because Service is applied each time
-// certificates are renewed: the others add to the lists that are there what is in them
-// already, which is harmless and ugly.
+// TalosPatches holds the patches to a node's Talos machine configuration. They are separate because Talos rejects some
+// of them on some nodes, and because Service is reapplied at every certificate renewal. Reapplying the others is
+// harmless, but appends duplicate list entries.
 type TalosPatches struct {
-	// Hostname gives the node its name, where Talos has made one up. Talos refuses it where
-	// machine.network.hostname says one.
+	// Hostname replaces the host name that Talos generated with the node's name. Talos rejects it if
+	// machine.network.hostname is set.
 	Hostname []byte
-	// Machine is what the machine needs.
+	// Machine sets kernel modules, sysctls and kubelet's address filter.
 	Machine []byte
-	// ControlPlane is what a control plane node needs beside that, and Talos refuses on
-	// a worker; nil where there is nothing.
+	// ControlPlane sets etcd's address filter. Talos rejects it on a worker. It is nil if no filter is needed.
 	ControlPlane []byte
-	// Service is the ExtensionServiceConfig document with the node's whole
-	// configuration.
+	// Service is the ExtensionServiceConfig document that contains the node's configuration.
 	Service []byte
 }
 
-// NewTalosPatches makes the patches of a node. `talosctl patch mc --patch @FILE`
-// takes them as they are.
+// NewTalosPatches generates a node's patches, in the format that `talosctl patch mc --patch @FILE` accepts.
 func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) {
 	err := validateTalos(node)
 	if err != nil {
@@ -107,12 +102,13 @@ func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) 
 		machine.Machine.Kernel = &talosKernel{modules}
 	}
 
-	machine.Machine.Kubelet = talosKubeletOf(node)
+	machine.Machine.Kubelet = newTalosKubelet(node)
 
-	// mfsmaster forks to write its metadata: without this the fork fails as soon
-	// as metadata takes more than half of the memory.
-	// And requests that come to a new master too early are sent again each 0.2 s,
-	// SYNs each 0.1 s, instead of after pauses that double (traffic.ClientGate, traffic.FastSYN).
+	// mfsmaster forks to dump its metadata. Without overcommit, the fork fails once the metadata uses more than half
+	// of the memory.
+	//
+	// Linear timeouts replace TCP's exponential backoff: a request that reaches a new master too early is
+	// retransmitted every 0.2 s, and a SYN every 0.1 s. The client gate and the reconnect controller rely on this.
 	machine.Machine.Sysctls = map[string]string{
 		"vm.overcommit_memory": "1", "net.ipv4.tcp_thin_linear_timeouts": "1", "net.ipv4.tcp_syn_linear_timeouts": "20",
 	}
@@ -138,7 +134,7 @@ func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) 
 		})
 	}
 
-	if plane := talosControlPlaneOf(node); err == nil && plane != nil {
+	if plane := newTalosControlPlane(node); err == nil && plane != nil {
 		out.ControlPlane, err = yaml.Marshal(plane)
 	}
 
@@ -149,13 +145,12 @@ func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) 
 	return out, nil
 }
 
-// talosMachineFile is what follows a node's name in that file's.
-const talosMachineFile = ".talos-machine.yaml"
+// talosMachineSuffix follows the node's name in the file name of the Machine patch.
+const talosMachineSuffix = ".talos-machine.yaml"
 
-// LastTalosDRBD is the DRBD for which patches were written into dir last, or "" where there
-// are none.
+// LastTalosDRBD returns the DRBD version of the patches in dir, or "" if there are none.
 func LastTalosDRBD(dir string) (last TalosDRBD, err error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*"+talosMachineFile))
+	paths, err := filepath.Glob(filepath.Join(dir, "*"+talosMachineSuffix))
 	if err != nil {
 		return "", fmt.Errorf("look for patches in %s: %w", dir, err)
 	}
@@ -163,7 +158,7 @@ func LastTalosDRBD(dir string) (last TalosDRBD, err error) {
 	for _, path := range paths {
 		raw, err := os.ReadFile(path)
 		if err != nil {
-			return "", fmt.Errorf("read the patches that are there: %w", err)
+			return "", fmt.Errorf("read existing patch: %w", err)
 		}
 
 		if strings.Contains(string(raw), talosHelper) {
@@ -176,7 +171,7 @@ func LastTalosDRBD(dir string) (last TalosDRBD, err error) {
 	return last, nil
 }
 
-// talosModules are those that Talos loads, since no extension service may.
+// talosModules returns the kernel modules that Talos must load, because an extension service may not load any.
 func talosModules(self config.Member, drbd TalosDRBD) ([]talosModule, error) {
 	if !self.Has(config.RoleMetadata) {
 		return nil, nil
@@ -184,7 +179,7 @@ func talosModules(self config.Member, drbd TalosDRBD) ([]talosModule, error) {
 
 	switch drbd {
 	case TalosDRBD9:
-		// DRBD freezes by its quorum option there and calls nobody: services/replication.
+		// DRBD 9 suspends I/O through its quorum option and calls no handler; see services/replication.
 		return []talosModule{
 			{Name: "drbd", Parameters: []string{"usermode_helper=disabled"}},
 			{Name: "drbd_transport_tcp"},
@@ -196,8 +191,7 @@ func talosModules(self config.Member, drbd TalosDRBD) ([]talosModule, error) {
 	return nil, fmt.Errorf("DRBD %s is not known: use %s or %s", drbd, TalosDRBD9, TalosDRBD84)
 }
 
-// validateTalos refuses what a node's configuration says about a machine that is
-// Talos's.
+// validateTalos rejects node settings that Talos does not support.
 func validateTalos(node *config.Config) error {
 	var problems config.Problems
 
@@ -206,11 +200,11 @@ func validateTalos(node *config.Config) error {
 	}
 
 	if node.Node.Network.Configured() {
-		refuse("network", "on Talos the network is Talos's", "remove it here, and write it in the machine configuration")
+		refuse("network", "is managed by Talos", "move these settings to the Talos machine configuration")
 	}
 
 	if node.Node.K3s.Enabled() {
-		refuse("k3s", "Talos has a Kubernetes of its own", "remove it")
+		refuse("k3s", "Talos provides its own Kubernetes", "remove it")
 	}
 
 	if node.Node.Debug.ConsoleShell {
@@ -219,8 +213,8 @@ func validateTalos(node *config.Config) error {
 
 	for i, store := range node.Node.Chunks {
 		if store.Path != "" && !strings.HasPrefix(store.Path, constants.StateDir+"/") {
-			refuse(fmt.Sprintf("chunks[%d].path", i), store.Path+" is not among what the service sees of a Talos node",
-				"write one below "+constants.StateDir+", or a device")
+			refuse(fmt.Sprintf("chunks[%d].path", i), store.Path+" is not visible to the extension service on Talos",
+				"use a path below "+constants.StateDir+", or a device")
 		}
 	}
 
@@ -231,14 +225,14 @@ func validateTalos(node *config.Config) error {
 	return problems
 }
 
-// CheckTalos returns why the nodes can't be Talos nodes, or nil.
+// CheckTalos returns an error if any node's configuration cannot be used on Talos.
 func (f *Files) CheckTalos(drbd TalosDRBD) error {
 	_, err := f.talosPatches(drbd)
 
 	return err
 }
 
-// talosPatches of all nodes; what is wrong is told of all of them at once.
+// talosPatches returns the patches of all nodes, or the problems of all nodes at once.
 func (f *Files) talosPatches(drbd TalosDRBD) ([]TalosPatches, error) {
 	var (
 		all     config.Problems
@@ -247,8 +241,8 @@ func (f *Files) talosPatches(drbd TalosDRBD) ([]TalosPatches, error) {
 
 	if path := f.Nodes[0].Cluster.Kubernetes.Kubeconfig; path != "" && !strings.HasPrefix(path, constants.StateDir+"/") {
 		all = append(all, config.Problem{
-			Path: "kubernetes.kubeconfig", Reason: path + " is not among what the service sees of a Talos node",
-			Hint: "name a file below " + constants.StateDir + ", and give the nodes its content with `antlerctl kubeconfig set`",
+			Path: "kubernetes.kubeconfig", Reason: path + " is not visible to the extension service on Talos",
+			Hint: "use a path below " + constants.StateDir + ", and upload the file with `antlerctl kubeconfig set`",
 		})
 	}
 
@@ -271,8 +265,8 @@ func (f *Files) talosPatches(drbd TalosDRBD) ([]TalosPatches, error) {
 	return patches, nil
 }
 
-// WriteTalos writes the patches of all nodes into dir, which is there, and
-// returns their paths. They hold keys and are readable by their owner only.
+// WriteTalos writes the patches of all nodes into the existing directory dir and returns their paths. The patches
+// contain keys, so only their owner can read them.
 func (f *Files) WriteTalos(dir string, drbd TalosDRBD) ([]string, error) {
 	patches, err := f.talosPatches(drbd)
 	if err != nil {
@@ -287,7 +281,7 @@ func (f *Files) WriteTalos(dir string, drbd TalosDRBD) ([]string, error) {
 			content []byte
 		}{
 			{node.Node.Name + ".talos-hostname.yaml", patches[i].Hostname},
-			{node.Node.Name + talosMachineFile, patches[i].Machine},
+			{node.Node.Name + talosMachineSuffix, patches[i].Machine},
 			{node.Node.Name + ".talos-controlplane.yaml", patches[i].ControlPlane},
 			{node.Node.Name + ".talos-service.yaml", patches[i].Service},
 		} {

@@ -6,17 +6,17 @@ import (
 	"antler/api/config"
 )
 
-// Talos takes one of the addresses that a node has for kubelet's and for etcd's, and looks
-// for it again whenever they change: the lowest, unless it is told otherwise. A floating
-// address that is lower than the nodes' own would be the serving node's in Kubernetes, and
-// where it has moved etcd would find two members at one address. The entries below say
-// otherwise. Each is a network, or with "!" one that is not to be taken; one with "!" counts
-// for those before it, so a patch that Talos adds to what is there already holds as well.
+// Talos selects the addresses of kubelet and etcd from the node's addresses, and selects again whenever those change.
+// By default it takes the lowest. A floating address below the nodes' own would therefore become the active node's
+// address in Kubernetes, and after a failover etcd would find two members at one address.
+//
+// The subnet filters in this file exclude the floating addresses. An entry is a network, or an exclusion if it starts
+// with "!". An exclusion applies to all entries before it, so it also works when Talos appends the patch to an
+// existing list.
 
-// talosAnywhere are the networks in which kubelet's addresses may be: all, since a node's
-// Kubernetes may be in another network than its MooseFS, and have a second family. Talos has
-// no list of exceptions alone.
-var talosAnywhere = []string{"0.0.0.0/0", "::/0"}
+// talosAllSubnets allows kubelet any address, because a node's Kubernetes network may differ from its MooseFS network
+// and may be dual-stack. Talos does not support a filter that has only exclusions.
+var talosAllSubnets = []string{"0.0.0.0/0", "::/0"}
 
 type talosKubelet struct {
 	NodeIP struct {
@@ -32,35 +32,34 @@ type talosControlPlane struct {
 	} `yaml:"cluster"`
 }
 
-// talosKubeletOf is nil in a cluster without a floating address. A node without a replica
-// has it as well: one may move there.
-func talosKubeletOf(node *config.Config) *talosKubelet {
+// newTalosKubelet returns kubelet's address filter, or nil if the cluster has no floating address. Nodes without a
+// replica get it too, because a replica can move to them.
+func newTalosKubelet(node *config.Config) *talosKubelet {
 	if len(node.Cluster.Floating) == 0 {
 		return nil
 	}
 
 	kubelet := &talosKubelet{}
-	kubelet.NodeIP.ValidSubnets = butFloating(node.Cluster, talosAnywhere...)
+	kubelet.NodeIP.ValidSubnets = excludeFloating(node.Cluster, talosAllSubnets...)
 
 	return kubelet
 }
 
-// talosControlPlaneOf has etcd advertise the address that the node has in the cluster file,
-// since it would advertise all that it may. It is nil in a cluster without a floating
-// address.
-func talosControlPlaneOf(node *config.Config) *talosControlPlane {
+// newTalosControlPlane makes etcd advertise only the node's address from the cluster file; etcd would otherwise
+// advertise every address that the filter allows. It returns nil if the cluster has no floating address.
+func newTalosControlPlane(node *config.Config) *talosControlPlane {
 	if len(node.Cluster.Floating) == 0 {
 		return nil
 	}
 
 	own := node.Self().Address
 	plane := &talosControlPlane{}
-	plane.Cluster.Etcd.AdvertisedSubnets = butFloating(node.Cluster, netip.PrefixFrom(own, own.BitLen()).String())
+	plane.Cluster.Etcd.AdvertisedSubnets = excludeFloating(node.Cluster, netip.PrefixFrom(own, own.BitLen()).String())
 
 	return plane
 }
 
-func butFloating(cluster config.Cluster, subnets ...string) []string {
+func excludeFloating(cluster config.Cluster, subnets ...string) []string {
 	out := append([]string{}, subnets...)
 
 	for _, floating := range cluster.Floating {

@@ -11,8 +11,8 @@ import (
 	"antler/api/config/gen"
 )
 
-// lowest has floating addresses that Talos would take before the nodes' own.
-const lowest = `
+// lowFloating is a cluster file whose floating addresses Talos would prefer to the nodes' own.
+const lowFloating = `
 name: home
 floating: [10.5.0.10/24, fd00:5::10/64]
 nodes:
@@ -21,14 +21,14 @@ nodes:
 - {name: n3, address: 10.5.0.13, chunks: [{device: /dev/vdc}]}
 `
 
-// ownSubnets is a machine configuration in which somebody has chosen networks already.
-const ownSubnets = `
+// existingSubnets is a patch with which the operator has already set a subnet filter.
+const existingSubnets = `
 machine: {kubelet: {nodeIP: {validSubnets: [10.5.0.0/24]}}}
 `
 
-// taken are the addresses that Talos takes of those that n1 has while it serves, in the
-// order in which Talos has them (its controllers k8s.NodeIP and etcd.Spec).
-func taken(t *testing.T, subnets []string) []netip.Addr {
+// selectedAddresses returns the addresses that Talos selects while n1 is active, in the order that its k8s.NodeIP and
+// etcd.Spec controllers use.
+func selectedAddresses(t *testing.T, subnets []string) []netip.Addr {
 	t.Helper()
 
 	var serving []netip.Addr
@@ -42,8 +42,8 @@ func taken(t *testing.T, subnets []string) []netip.Addr {
 	return out
 }
 
-func TestTalosTakesNoFloatingAddressForTheNodes(t *testing.T) {
-	files, err := generate(t, t.TempDir(), lowest)
+func TestTalosExcludesFloatingAddresses(t *testing.T) {
+	files, err := generate(t, t.TempDir(), lowFloating)
 	require.NoError(t, err)
 	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.TalosDRBD9)
 	require.NoError(t, err)
@@ -52,19 +52,19 @@ func TestTalosTakesNoFloatingAddressForTheNodes(t *testing.T) {
 
 	for _, kind := range []machine.Type{machine.TypeControlPlane, machine.TypeWorker} {
 		base := talosConfig(t, kind)
-		require.Equal(t, both, taken(t, loaded(t, applied(t, base, patches.Machine)).Machine().Kubelet().NodeIP().ValidSubnets()))
+		require.Equal(t, both, selectedAddresses(t, loaded(t, applied(t, base, patches.Machine)).Machine().Kubelet().NodeIP().ValidSubnets()))
 
-		chosen := applied(t, applied(t, base, []byte(ownSubnets)), patches.Machine)
-		require.Equal(t, both, taken(t, loaded(t, chosen).Machine().Kubelet().NodeIP().ValidSubnets()), "that is added to what is there")
+		chosen := applied(t, applied(t, base, []byte(existingSubnets)), patches.Machine)
+		require.Equal(t, both, selectedAddresses(t, loaded(t, chosen).Machine().Kubelet().NodeIP().ValidSubnets()), "the patch must also work when appended to an existing filter")
 	}
 
 	plane := applied(t, talosConfig(t, machine.TypeControlPlane), patches.ControlPlane)
-	require.Equal(t, both[:1], taken(t, loaded(t, plane).Cluster().Etcd().AdvertisedSubnets()))
+	require.Equal(t, both[:1], selectedAddresses(t, loaded(t, plane).Cluster().Etcd().AdvertisedSubnets()))
 }
 
-// TestAWorkerTakesNothingOfEtcds is why that is a patch of its own.
-func TestAWorkerTakesNothingOfEtcds(t *testing.T) {
-	files, err := generate(t, t.TempDir(), lowest)
+// TestWorkerRejectsControlPlanePatch shows why the etcd filter is a separate patch.
+func TestWorkerRejectsControlPlanePatch(t *testing.T) {
+	files, err := generate(t, t.TempDir(), lowFloating)
 	require.NoError(t, err)
 	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.TalosDRBD9)
 	require.NoError(t, err)

@@ -11,12 +11,12 @@ import (
 	"antler/api/config"
 )
 
-// Write writes all files into dir, which it makes, and returns their paths. All
-// of them hold keys and are readable by their owner only.
+// Write creates dir, writes all files into it and returns their paths. The files contain keys, so only their owner can
+// read them.
 func (f *Files) Write(dir string) ([]string, error) {
 	err := os.MkdirAll(dir, 0o700)
 	if err != nil {
-		return nil, fmt.Errorf("make the directory for the files: %w", err)
+		return nil, fmt.Errorf("create the output directory: %w", err)
 	}
 
 	type file struct {
@@ -24,11 +24,11 @@ func (f *Files) Write(dir string) ([]string, error) {
 		content any
 	}
 
-	// The secrets come first: without them the others could not be made again.
+	// Write the secrets first: the other files cannot be regenerated without them.
 	todo := []file{{SecretsFile, f.Secrets}}
 
 	for _, node := range f.Nodes {
-		commented, err := explained(node)
+		commented, err := withComments(node)
 		if err != nil {
 			return nil, fmt.Errorf("encode the configuration of %s: %w", node.Node.Name, err)
 		}
@@ -54,9 +54,9 @@ func (f *Files) Write(dir string) ([]string, error) {
 	return written, nil
 }
 
-// Replaces reports whether the files in dir would take the place of the one at path.
+// Overwrites reports whether writing the files into dir would overwrite the file at path.
 func (f *Files) Replaces(dir, path string) bool {
-	there, err := os.Stat(path)
+	existing, err := os.Stat(path)
 	if err != nil {
 		return false
 	}
@@ -67,14 +67,14 @@ func (f *Files) Replaces(dir, path string) bool {
 	}
 
 	return slices.ContainsFunc(names, func(name string) bool {
-		made, err := os.Stat(filepath.Join(dir, name))
+		generated, err := os.Stat(filepath.Join(dir, name))
 
-		return err == nil && os.SameFile(there, made)
+		return err == nil && os.SameFile(existing, generated)
 	})
 }
 
-// explained is a node's configuration with comments for whoever opens the file.
-func explained(node *config.Config) (*yaml.Node, error) {
+// withComments encodes a node's configuration, with comments for the operator.
+func withComments(node *config.Config) (*yaml.Node, error) {
 	var doc yaml.Node
 
 	err := doc.Encode(node)
@@ -82,16 +82,16 @@ func explained(node *config.Config) (*yaml.Node, error) {
 		return nil, err
 	}
 
-	doc.HeadComment = fmt.Sprintf(`%[1]s of cluster %[2]s. This file holds keys: whoever has it can be this node.
+	doc.HeadComment = fmt.Sprintf(`Node %[1]s of cluster %[2]s. Keep this file private: it contains the node's key and the cluster's passwords.
 
-On the image: antlerctl flash IMAGE DISK --node-config %[1]s.yaml
-or put it as antler.yaml on the partition ANTLER of a card that has the image.
-On other systems: %[3]s`, node.Node.Name, node.Cluster.Name, config.DefaultPath)
+Appliance image: antlerctl flash IMAGE DISK --node-config %[1]s.yaml
+or copy it as antler.yaml to the ANTLER partition of a flashed card.
+Other systems: install it as %[3]s`, node.Node.Name, node.Cluster.Name, config.DefaultPath)
 
 	comments := map[string]string{
-		"cluster": "The same on every node: change it in the cluster file, and make all files again.",
-		"node":    "This node's own: its disks, by a path that stays the same, and its network.",
-		"pki":     "Who this node is. Certificates expire: make the files again to renew them.",
+		"cluster": "Identical on every node. To change it, edit the cluster file and regenerate all files.",
+		"node":    "Specific to this node: its disks, by stable paths, and its network.",
+		"pki":     "The node's identity. Certificates expire; regenerate the files to renew them.",
 	}
 
 	for i := 0; i < len(doc.Content); i += 2 {
@@ -113,14 +113,14 @@ func writeYAML(path string, content any) error {
 	return writeFile(path, raw)
 }
 
-// writeFile replaces the file in one step, so that it is never half there.
+// writeFile replaces the file atomically.
 func writeFile(path string, raw []byte) error {
-	// CreateTemp gives mode 0600.
+	// CreateTemp creates the file with mode 0600.
 	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	// After the rename there is nothing left to remove.
+	// This is a no-op after a successful rename.
 	defer func() { _ = os.Remove(temporary.Name()) }()
 
 	defer temporary.Close()
