@@ -9,13 +9,13 @@ import (
 // AddressSpecType is the type of AddressSpec.
 const AddressSpecType = resource.Type("AddressSpecs.antler")
 
-// AddressSpec is the resource around AddressSpecSpec.
+// AddressSpec is the resource that holds an AddressSpecSpec.
 type AddressSpec = typed.Resource[AddressSpecSpec, AddressSpecExtension]
 
-// AddressSpecID is the id of the one AddressSpec.
+// AddressSpecID is the ID of the singleton AddressSpec.
 const AddressSpecID = resource.ID("floating")
 
-// NewAddressSpec returns the one AddressSpec with an empty spec.
+// NewAddressSpec returns the singleton AddressSpec with an empty spec.
 func NewAddressSpec() *AddressSpec {
 	return typed.NewResource[AddressSpecSpec, AddressSpecExtension](
 		Metadata(AddressSpecType, AddressSpecID), AddressSpecSpec{})
@@ -29,15 +29,15 @@ func (AddressSpecExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(AddressSpecType, "addressspec")
 }
 
-// AddressSpecSpec is the floating address this node should hold.
+// AddressSpecSpec is the desired state of the floating addresses on this node.
 type AddressSpecSpec struct {
-	// Addresses with prefix length, as netip.Prefix strings.
+	// Addresses lists the floating addresses, with prefix length.
 	Addresses []string `yaml:"addresses"`
-	// Candidate: this node may come to hold them.
+	// Candidate is true on a metadata node, which may have to hold the addresses.
 	Candidate bool `yaml:"candidate,omitempty"`
-	// Hold is true on the serving node.
+	// Hold is true on the active node, which must hold the addresses now.
 	Hold bool `yaml:"hold"`
-	// Epoch in which the address may be held.
+	// Epoch is the epoch in which the node may hold them.
 	Epoch uint64 `yaml:"epoch"`
 }
 

@@ -13,13 +13,13 @@ import (
 // AuthorityStatusType is the type of AuthorityStatus.
 const AuthorityStatusType = resource.Type("AuthorityStatuses.antler")
 
-// AuthorityStatusID is the id of the one AuthorityStatus.
+// AuthorityStatusID is the ID of the singleton AuthorityStatus.
 const AuthorityStatusID = resource.ID("authority")
 
-// AuthorityStatus is the resource around AuthorityStatusSpec.
+// AuthorityStatus is the resource that holds an AuthorityStatusSpec.
 type AuthorityStatus = typed.Resource[AuthorityStatusSpec, AuthorityStatusExtension]
 
-// NewAuthorityStatus returns the one AuthorityStatus with an empty spec.
+// NewAuthorityStatus returns the singleton AuthorityStatus with an empty spec.
 func NewAuthorityStatus() *AuthorityStatus {
 	return typed.NewResource[AuthorityStatusSpec, AuthorityStatusExtension](
 		Metadata(AuthorityStatusType, AuthorityStatusID), AuthorityStatusSpec{})
@@ -33,96 +33,111 @@ func (AuthorityStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec
 	return Define(AuthorityStatusType, "authority")
 }
 
-// AuthorityStatusSpec is the record as this node knows it, and this node's part.
+// AuthorityStatusSpec is this node's view of the replicated state, and its own lease and Raft status.
 type AuthorityStatusSpec struct {
-	Phase     AuthorityPhase `yaml:"phase"`
-	ConsentID string         `yaml:"consentID,omitempty"`
-	// OwnConsent is that for this node's replica, and Away says that it is to have none.
-	// Neither is set before a leader has answered this run of antlerd.
+	// Phase is the cluster's bootstrap phase: empty before the consent, `forming` while the replicas and the file
+	// system may be created, and `formed` afterwards.
+	Phase AuthorityPhase `yaml:"phase"`
+	// ConsentID is the random ID of the consent, the quorum's one-time authorization to initialize blank replicas.
+	ConsentID string `yaml:"consentID,omitempty"`
+	// OwnConsent is the consent ID for this node's replica. It is empty on a node without one, and until a leader has
+	// responded since antlerd started.
 	OwnConsent string `yaml:"ownConsent,omitempty"`
-	Away       bool   `yaml:"away,omitempty"`
-	ClusterID  string `yaml:"clusterID,omitempty"`
+	// Away is true if the quorum assigns no replica to this node. It is false until a leader has responded since
+	// antlerd started.
+	Away bool `yaml:"away,omitempty"`
+	// ClusterID is the cluster's UUID, as recorded with the consent.
+	ClusterID string `yaml:"clusterID,omitempty"`
 
-	Epoch      uint64 `yaml:"epoch"`
-	Holder     string `yaml:"holder,omitempty"`
+	// Epoch is the number of the latest grant of the right to run mfsmaster.
+	Epoch uint64 `yaml:"epoch"`
+	// Holder is the node that holds the epoch. It is empty before the first grant and after a release.
+	Holder string `yaml:"holder,omitempty"`
+	// LastHolder is the node that was granted the epoch, even if it has since released it.
 	LastHolder string `yaml:"lastHolder,omitempty"`
-	Target     string `yaml:"target,omitempty"`
-	// Discard is the replica whose own writes a person has given up in this epoch:
-	// it is to be filled from the holder's.
+	// Target is the destination of a requested switchover.
+	Target string `yaml:"target,omitempty"`
+	// Discard is the node whose diverged writes an operator has discarded in this epoch. Its replica is resynced from
+	// the holder's.
 	Discard string `yaml:"discard,omitempty"`
-	// Hold is how much longer than usual the next grant waits, for a planned
-	// restart of antlerd on the holder.
+	// Hold is the extra delay before the next grant, which covers a planned restart of antlerd on the holder. It is at
+	// most 30s.
 	Hold time.Duration `yaml:"hold,omitempty"`
 
-	// Replicas hold the metadata; those in UpToDate have every acknowledged
-	// write.
+	// Replicas lists the nodes that hold a metadata replica.
 	Replicas []string `yaml:"replicas,omitempty"`
-	// Moves counts how often one was moved to another node.
-	Moves    int      `yaml:"moves,omitempty"`
+	// Moves counts the moves of a replica to another node.
+	Moves int `yaml:"moves,omitempty"`
+	// UpToDate lists the replicas that have every acknowledged write.
 	UpToDate []string `yaml:"upToDate,omitempty"`
-	// Formatted: file system and first metadata exist.
+	// Formatted is true once the file system and the initial metadata exist.
 	Formatted bool `yaml:"formatted"`
-	// MetaVersion is the highest ever served; MetadataID is 0 before the first.
+	// MetaVersion is the highest metadata version that the quorum knows was served.
 	MetaVersion uint64 `yaml:"metaVersion,omitempty"`
-	MetadataID  uint64 `yaml:"metadataID,omitempty"`
-	// GiveUps is each node's last release.
+	// MetadataID is the MooseFS ID of the metadata. It is 0 until a master has served.
+	MetadataID uint64 `yaml:"metadataID,omitempty"`
+	// GiveUps maps each node to the record of its last step-down.
 	GiveUps map[string]GiveUp `yaml:"giveUps,omitempty"`
-	Audit   []Audit           `yaml:"audit,omitempty"`
-	// Guards are the nodes that reset themselves when they hear nothing of the
-	// quorum, and which of them surely have.
+	// Audit lists the last 32 operator commands, oldest first.
+	Audit []Audit `yaml:"audit,omitempty"`
+	// Guards maps each node that self-fences on quorum loss to its guarantee.
 	Guards map[string]Guard `yaml:"guards,omitempty"`
 
+	// Self is this node's name.
 	Self string `yaml:"self"`
-	// IsHolder: this node holds Epoch and has not given it up.
+	// IsHolder is true if this node holds the epoch and has not stepped down.
 	IsHolder bool `yaml:"isHolder"`
-	// LeaseValid: this node may serve in Epoch, until LeaseUntil (of this
-	// node's clock; it moves on with each renewal and is written as it was when
-	// anything else changed).
-	LeaseValid bool      `yaml:"leaseValid"`
+	// LeaseValid is true if this node has an unexpired lease, and so may serve in the epoch.
+	LeaseValid bool `yaml:"leaseValid"`
+	// LeaseUntil is the expiry of the lease, by this node's clock. Each lease renewal extends it, but this field is
+	// updated only when another field changes.
 	LeaseUntil time.Time `yaml:"leaseUntil,omitempty"`
-	// Starting: antlerd was just started and has had no lease of its own yet, and
-	// the one that its last run got may be valid: what serves on this node is left
-	// as it is, and nothing is started. That ends with that lease, or as soon as
-	// somebody else is seen to be the holder.
+	// Starting is true while a restarted antlerd has no lease yet, and its previous lease may still be valid. It then
+	// neither stops nor starts mfsmaster. This lasts until that lease expires or another node is seen to be the holder.
 	Starting bool `yaml:"starting"`
-	// Leaving: this machine goes down.
+	// Leaving is true while this node is shutting down.
 	Leaving bool `yaml:"leaving,omitempty"`
 
-	// Leader of the quorum, and whether this node hears from it.
-	Leader     string `yaml:"leader,omitempty"`
-	HaveQuorum bool   `yaml:"haveQuorum"`
-	// Voting: this node takes part in Raft. A voter that doesn't says in Error
-	// why.
+	// Leader is the name of the Raft leader.
+	Leader string `yaml:"leader,omitempty"`
+	// HaveQuorum is true if a Raft leader has responded to this node within the lease duration.
+	HaveQuorum bool `yaml:"haveQuorum"`
+	// Voting is true if this node participates in Raft. If a voter does not, `error` explains why.
 	Voting bool `yaml:"voting"`
 
+	// Members lists all nodes, as the leader sees them.
 	Members []MemberStatus `yaml:"members,omitempty"`
-	// Reason is what the cluster waits for, and what to do about it; empty while
-	// somebody holds.
+	// Reason describes what the cluster is waiting for, and the next step. It is empty while there is a holder.
 	Reason string `yaml:"reason,omitempty"`
-	// Error is what is wrong with this node's own part, and what to do about it.
+	// Error describes a problem with this node's part in the quorum, and the next step.
 	Error string `yaml:"error,omitempty"`
 }
 
 // MemberStatus is a node as the leader sees it.
 type MemberStatus struct {
-	Name    string   `yaml:"name"`
-	Address string   `yaml:"address"`
-	Voter   bool     `yaml:"voter"`
-	Roles   []string `yaml:"roles,omitempty"`
-	// LastSeen is when the leader last heard from a node that is not Alive, by this
-	// node's clock to the second; it is not told of one that is.
+	// Name is the node's name.
+	Name string `yaml:"name"`
+	// Address is the host and port of the node's API.
+	Address string `yaml:"address"`
+	// Voter is true for metadata nodes and witnesses.
+	Voter bool `yaml:"voter"`
+	// Roles lists the node's configured roles.
+	Roles []string `yaml:"roles,omitempty"`
+	// LastSeen is the leader's last contact with an unreachable node, by this node's clock, rounded to the second. It
+	// is unset while the node is alive.
 	LastSeen time.Time `yaml:"lastSeen,omitempty"`
-	Alive    bool      `yaml:"alive"`
+	// Alive is true if the node has recently contacted the leader.
+	Alive bool `yaml:"alive"`
 }
 
-// MayServe reports whether a master may serve on this node now: with a lease
-// that is known to be valid, or when nothing is known yet.
+// MayServe reports whether mfsmaster may serve on this node now: the lease is valid, or antlerd has just restarted and
+// its previous lease may still be.
 func (s AuthorityStatusSpec) MayServe() bool { return s.LeaseValid || s.Starting }
 
-// OtherReplica is the node beside this one that holds a replica; "" for none.
+// OtherReplica returns the other node that holds a replica, or "" if there is none.
 func (s AuthorityStatusSpec) OtherReplica() string { return OtherThan(s.Self, s.Replicas) }
 
-// OtherThan self is the first of the nodes that is another one, or "".
+// OtherThan returns the first of nodes that is not self, or "".
 func OtherThan(self string, nodes []string) string {
 	for _, n := range nodes {
 		if n != self {
@@ -133,8 +148,9 @@ func OtherThan(self string, nodes []string) string {
 	return ""
 }
 
-// Forced is how a person last granted an epoch, whatever other replicas and copies held; zero if nobody has lately. What
-// was served until then may go further than what was served next, and the versions after that are counted anew.
+// LastForced returns the latest forced failover or restore in the audit trail, or the zero value. Such a grant ignores
+// what other replicas and copies hold. Metadata served before it may therefore be ahead of the metadata served after
+// it, and version numbers are reused from that point.
 func (s AuthorityStatusSpec) Forced() Audit {
 	for _, a := range slices.Backward(s.Audit) {
 		if a.Kind == CommandForceGrant || a.Kind == CommandRestore {
@@ -145,8 +161,7 @@ func (s AuthorityStatusSpec) Forced() Audit {
 	return Audit{}
 }
 
-// HandsOver reports whether this node gives up in order what it serves: for a
-// switchover, or because it goes down.
+// HandingOver reports whether this node is stepping down gracefully, for a switchover or a shutdown.
 func (s AuthorityStatusSpec) HandsOver() bool {
 	return s.Leaving || s.Target != "" && s.Target != s.Self
 }

@@ -11,14 +11,13 @@ import (
 // BackupStatusType is the type of BackupStatus.
 const BackupStatusType = resource.Type("BackupStatuses.antler")
 
-// BackupStatus is the resource around BackupStatusSpec. There is none on a node
-// that makes no backups.
+// BackupStatus is the resource that holds a BackupStatusSpec. It exists only on nodes with scheduled backups.
 type BackupStatus = typed.Resource[BackupStatusSpec, BackupStatusExtension]
 
-// BackupStatusID is the id of the one BackupStatus.
+// BackupStatusID is the ID of the singleton BackupStatus.
 const BackupStatusID = resource.ID("backup")
 
-// NewBackupStatus returns the one BackupStatus with an empty spec.
+// NewBackupStatus returns the singleton BackupStatus with an empty spec.
 func NewBackupStatus() *BackupStatus {
 	return typed.NewResource[BackupStatusSpec, BackupStatusExtension](
 		Metadata(BackupStatusType, BackupStatusID), BackupStatusSpec{})
@@ -32,17 +31,16 @@ func (BackupStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(BackupStatusType, "backup")
 }
 
-// BackupStatusSpec is what has come of this node's backups of the metadata.
+// BackupStatusSpec is the state of this node's scheduled metadata backups.
 type BackupStatusSpec struct {
-	// Last is when the newest one was begun, by this run of antlerd or an earlier
-	// one; zero if there is none.
+	// Last is the start time of this node's newest backup, including those made before antlerd restarted. It is unset
+	// if there is none.
 	Last time.Time `yaml:"last,omitempty"`
-	// Next is when the next one is due; zero where this node doesn't serve.
+	// Next is when the next backup is due. It is set only on the active node.
 	Next time.Time `yaml:"next,omitempty"`
-	// Error says why the last attempt came to nothing. Where this node doesn't
-	// serve there is none: another one makes the backups.
+	// Error describes why the last attempt failed. It is set only on the active node, which makes the backups.
 	Error string `yaml:"error,omitempty"`
-	// ExportError says why the last one is in its directory only, and not in the volume that is named for it.
+	// ExportError describes why the last backup could not be copied from its directory to the configured volume.
 	ExportError string `yaml:"exportError,omitempty"`
 }
 

@@ -9,8 +9,7 @@ import (
 // ChunkStoreStatusType is the type of ChunkStoreStatus.
 const ChunkStoreStatusType = resource.Type("ChunkStoreStatuses.antler")
 
-// ChunkStoreStatus says of one chunk store of this node whether it is in use.
-// Its id is the store's index in the configuration.
+// ChunkStoreStatus is the state of one of this node's chunk stores. Its ID is the store's index in the configuration.
 type ChunkStoreStatus = typed.Resource[ChunkStoreStatusSpec, ChunkStoreStatusExtension]
 
 // NewChunkStoreStatus returns the status of a store with an empty spec.
@@ -29,14 +28,15 @@ func (ChunkStoreStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpe
 
 // ChunkStoreStatusSpec is the state of a chunk store.
 type ChunkStoreStatusSpec struct {
-	// Device or path as configured.
+	// Configured is the device or path from the configuration.
 	Configured string `yaml:"configured"`
-	// Ready: handed to the chunkserver, at Path.
-	Ready bool   `yaml:"ready"`
-	Path  string `yaml:"path,omitempty"`
-	// Durable: a write there returns when it is on disk.
+	// Ready is true if the store is assigned to the chunkserver.
+	Ready bool `yaml:"ready"`
+	// Path is the directory that holds the chunks.
+	Path string `yaml:"path,omitempty"`
+	// Durable is true if a write to the store returns only once it is on disk.
 	Durable bool `yaml:"durable"`
-	// Error says why it is not in use, and what to do about it.
+	// Error describes why the store is not in use, and the next step.
 	Error string `yaml:"error,omitempty"`
 }
 

@@ -11,10 +11,10 @@ import (
 // ContainerSpecType is the type of ContainerSpec.
 const ContainerSpecType = resource.Type("ContainerSpecs.antler")
 
-// ContainerSpec is the resource around ContainerSpecSpec.
+// ContainerSpec is the resource that holds a ContainerSpecSpec.
 type ContainerSpec = typed.Resource[ContainerSpecSpec, ContainerSpecExtension]
 
-// NewContainerSpec returns the ContainerSpec called id with an empty spec.
+// NewContainerSpec returns a ContainerSpec with the given ID and an empty spec.
 func NewContainerSpec(id resource.ID) *ContainerSpec {
 	return typed.NewResource[ContainerSpecSpec, ContainerSpecExtension](
 		Metadata(ContainerSpecType, id), ContainerSpecSpec{})
@@ -28,79 +28,82 @@ func (ContainerSpecExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(ContainerSpecType, "containerspec")
 }
 
-// ContainerSpecSpec is one process that should run as a containerd task. Each
-// owner (master, chunkserver, metalogger, mounts) writes its own; the id is the
-// container's name.
+// ContainerSpecSpec describes a process that should run as a containerd task. The controllers of the master, the
+// chunkserver, the metalogger and the mounts each write their own. The resource ID is the container's name.
 type ContainerSpecSpec struct {
-	// Args is the command line; no secrets in it.
+	// Args is the command line. It contains no secrets.
 	Args []string `yaml:"args"`
-	// Env are more variables of its environment, as NAME=value.
+	// Env lists additional environment variables, as `NAME=value`.
 	Env []string `yaml:"env,omitempty"`
-	// Files are written before start, below the container's /etc and with mode
-	// 0600 owned by UID:GID 0 unless World is set: name -> content.
+	// Files maps names to files that are written below the container's `/etc` before it starts. Their contents may be
+	// secret and are never shown.
 	Files map[string]ContainerFile `yaml:"files,omitempty"`
-	// Mounts are binds from the host.
+	// Mounts lists the bind mounts from the host.
 	Mounts []ContainerMount `yaml:"mounts,omitempty"`
-	// Fuse gives /dev/fuse and CAP_SYS_ADMIN.
+	// Fuse gives the container `/dev/fuse` and `CAP_SYS_ADMIN`.
 	Fuse bool `yaml:"fuse,omitempty"`
-	// Capabilities beyond none (for example CAP_SYS_NICE, CAP_IPC_LOCK).
+	// Capabilities lists the process's Linux capabilities, such as `CAP_SYS_NICE` or `CAP_IPC_LOCK`. Default: none.
 	Capabilities []string `yaml:"capabilities,omitempty"`
-	// Restart says whether a task that ended is started again by the
-	// containers service (chunkserver: yes; master: no, its controller decides).
+	// Restart is true if the process is restarted automatically when it exits, as the chunkserver is. It is false for
+	// mfsmaster, whose controller decides.
 	Restart bool `yaml:"restart"`
-	// Generation forces a restart when it changes though nothing else did.
+	// Generation is a counter. Changing it restarts the process even if nothing else has changed.
 	Generation uint64 `yaml:"generation,omitempty"`
-	// RestartOnChange says whether a changed spec restarts a running task (true) or
-	// waits until it ends by itself (mounts).
+	// RestartOnChange is true if a change to the spec restarts the running process. If false, as for mounts, the change
+	// waits until the process exits.
 	RestartOnChange bool `yaml:"restartOnChange"`
-	// StopSignal and StopTimeout (seconds) for an orderly end; then SIGKILL.
-	StopSignal  int `yaml:"stopSignal,omitempty"`
+	// StopSignal is the number of the signal for a graceful stop. Default: 15 (SIGTERM).
+	StopSignal int `yaml:"stopSignal,omitempty"`
+	// StopTimeout is the time from the stop signal to SIGKILL, in seconds. Default: 10.
 	StopTimeout int `yaml:"stopTimeout,omitempty"`
-	// Stopped says that nothing should run: with Spare, that it should only be
-	// ready to.
+	// Stopped is true if the process must not run. A spare container is still kept ready.
 	Stopped bool `yaml:"stopped,omitempty"`
-	// Spare keeps one more container of the same kind waiting to start,
-	// so that a start takes no more than letting it go. A spare runs nothing.
+	// Spare keeps an additional container created but not started, so that the next start is fast. A spare runs
+	// nothing.
 	Spare bool `yaml:"spare,omitempty"`
-	// Nice is in -20..19, see sched(7).
+	// Nice is the scheduling priority, from -20 to 19; see sched(7). Default: 0.
 	Nice int `yaml:"nice,omitempty"`
-	// TimerSlack is how late its sleeps may end; 0 means DefaultTimerSlack.
+	// TimerSlack is how much the kernel may delay the process's timers. Default: 50ms.
 	TimerSlack time.Duration `yaml:"timerSlack,omitempty"`
-	// OOMScoreAdj in -1000..1000.
+	// OOMScoreAdj is the OOM score adjustment, from -1000 to 1000. Default: 0.
 	OOMScoreAdj int `yaml:"oomScoreAdj,omitempty"`
-	// OpenFiles is RLIMIT_NOFILE; 0 means DefaultOpenFiles.
+	// OpenFiles is the limit on open files (`RLIMIT_NOFILE`). Default: 131072.
 	OpenFiles uint64 `yaml:"openFiles,omitempty"`
 }
 
-// DefaultOpenFiles lets a chunkserver keep some ten thousand chunks and
-// connections open, and mfsmount the 100,000 it asks for by itself.
+// DefaultOpenFiles covers a chunkserver's tens of thousands of open chunks and connections, and the 100,000 files that
+// mfsmount requests.
 const DefaultOpenFiles = 131072
 
-// DefaultTimerSlack lets the kernel wake a process for several of its short
-// sleeps at once. MooseFS's daemons poll every millisecond or ten from several
-// threads, some 1,500 times a second on a node where nothing happens. What comes over
-// a connection wakes them at once, whatever the slack.
+// DefaultTimerSlack lets the kernel coalesce the wakeups of a process. The MooseFS daemons poll every 1 to 10 ms from
+// several threads, about 1,500 times per second on an idle node. Network traffic still wakes them immediately.
 const DefaultTimerSlack = 50 * time.Millisecond
 
 // ContainerFile is a file below the container's /etc.
+//
+// Never rename its fields: they are part of the container digest, and a changed digest restarts MooseFS processes.
 type ContainerFile struct {
-	// Content may be secret: it is never shown.
+	// Content is the file's content. It may be secret and is never shown.
 	Content string `yaml:"-"`
-	// World makes it readable by everybody (passwd, group, hosts).
+	// World makes the file world-readable (mode 0644 instead of 0600), as for `passwd`, `group` and `hosts`.
 	World bool `yaml:"world,omitempty"`
-	// Owner is the uid and gid of the file (0 root).
+	// Owner is the file's UID and GID. Default: 0 (root).
 	Owner int `yaml:"owner,omitempty"`
 }
 
 // ContainerMount is a bind mount from the host.
+//
+// Never rename its fields: they are part of the container digest, and a changed digest restarts MooseFS processes.
 type ContainerMount struct {
-	Source      string `yaml:"source"`
+	// Source is the path on the host.
+	Source string `yaml:"source"`
+	// Destination is the path in the container.
 	Destination string `yaml:"destination"`
-	ReadOnly    bool   `yaml:"readOnly,omitempty"`
-	// Shared propagates mounts made inside the container to the host (FUSE).
+	// ReadOnly makes the mount read-only.
+	ReadOnly bool `yaml:"readOnly,omitempty"`
+	// Shared propagates mounts from the container to the host, as FUSE mounts require.
 	Shared bool `yaml:"shared,omitempty"`
-	// Slave propagates mounts made on the host, below the source, to the
-	// container. The source is made where it is missing.
+	// Slave propagates mounts below the source from the host to the container. A missing source is created.
 	Slave bool `yaml:"slave,omitempty" json:",omitempty"`
 }
 

@@ -9,13 +9,13 @@ import (
 // DeviceUseType is the type of DeviceUse.
 const DeviceUseType = resource.Type("DeviceUses.antler")
 
-// DeviceUse is the resource around DeviceUseSpec.
+// DeviceUse is the resource that holds a DeviceUseSpec.
 type DeviceUse = typed.Resource[DeviceUseSpec, DeviceUseExtension]
 
-// DeviceUseID is the id of the one DeviceUse.
+// DeviceUseID is the ID of the singleton DeviceUse.
 const DeviceUseID = resource.ID("meta")
 
-// NewDeviceUse returns the one DeviceUse with an empty spec.
+// NewDeviceUse returns the singleton DeviceUse with an empty spec.
 func NewDeviceUse() *DeviceUse {
 	return typed.NewResource[DeviceUseSpec, DeviceUseExtension](
 		Metadata(DeviceUseType, DeviceUseID), DeviceUseSpec{})
@@ -29,15 +29,13 @@ func (DeviceUseExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(DeviceUseType, "deviceuse")
 }
 
-// DeviceUseSpec is what is made of the replica's device on this node. Whoever
-// mounts it writes it: that depends on this package, so this package can't read
-// its status.
+// DeviceUseSpec describes how this node uses the replica's device. The metadata service, which mounts the device,
+// writes it for the replication service.
 type DeviceUseSpec struct {
-	// Mounted: the device can't become secondary.
+	// Mounted is true while the device is mounted, which prevents demotion to Secondary.
 	Mounted bool `yaml:"mounted"`
-	// Alive: a process that writes to it may run that has not been sent SIGKILL.
-	// While it is, frozen I/O must not end: it could tell somebody that it was
-	// done.
+	// Alive is true while a process that writes to the device may be running and has not been sent SIGKILL. Until then,
+	// suspended I/O must not be aborted, because the process could acknowledge the write to a client.
 	Alive bool `yaml:"alive"`
 }
 

@@ -1,33 +1,36 @@
 package resources
 
-// ConnectionConnected is DRBD's word for a connection over which it replicates.
+// ConnectionConnected is DRBD's state of an established replication connection.
 const ConnectionConnected = "Connected"
 
+// DiskUpToDate is DRBD's state of a disk with consistent, current data.
 const DiskUpToDate = "UpToDate"
 
+// SuspendedFencing means that DRBD 8.4 has suspended I/O until the peer is fenced.
 const SuspendedFencing = "fencing"
 
+// SuspendedQuorum means that DRBD 9 has suspended I/O because it lost its own quorum.
 const SuspendedQuorum = "quorum"
 
-// WaitsForFencing reports whether I/O that is suspended so goes on when our quorum has
-// recorded that the peer is outdated.
+// WaitsForFencing reports whether I/O that is suspended for this reason resumes once the Raft quorum has recorded the
+// peer as outdated.
 func WaitsForFencing(suspended string) bool {
 	return suspended == SuspendedFencing || suspended == SuspendedQuorum
 }
 
-// DRBDVersion is a line of DRBD's releases.
+// DRBDVersion is a DRBD release series.
 type DRBDVersion string
 
-// The lines that are known.
+// Supported DRBD versions.
 const (
 	DRBD84 DRBDVersion = "8.4"
 	DRBD9  DRBDVersion = "9"
 )
 
-// ReplicaRole is DRBD's role of a node.
+// ReplicaRole is the DRBD role of a node.
 type ReplicaRole string
 
-// DRBD's roles.
+// DRBD roles.
 const (
 	RolePrimary   ReplicaRole = "Primary"
 	RoleSecondary ReplicaRole = "Secondary"

@@ -6,13 +6,13 @@ import (
 	"github.com/cosi-project/runtime/pkg/resource/typed"
 )
 
-// InventoryType is the type of Inventory, and InventoryID the only one's name.
+// The type of Inventory, and the ID of its singleton.
 const (
 	InventoryType = resource.Type("ContainerInventories.antler")
 	InventoryID   = "containers"
 )
 
-// Inventory is the resource around InventorySpec.
+// Inventory is the resource that holds an InventorySpec.
 type Inventory = typed.Resource[InventorySpec, InventoryExtension]
 
 // NewInventory returns the Inventory with an empty spec.
@@ -29,10 +29,9 @@ func (InventoryExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(InventoryType, "containerinventory")
 }
 
-// InventorySpec says what is known of the containers as a whole.
+// InventorySpec is the progress of container discovery after antlerd starts.
 type InventorySpec struct {
-	// Complete says that every container that was there before antlerd was started
-	// has a ContainerStatus.
+	// Complete is true once every container that existed before antlerd started has a container status.
 	Complete bool `yaml:"complete"`
 }
 

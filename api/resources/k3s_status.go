@@ -11,20 +11,20 @@ import (
 // K3sStatusType is the type of K3sStatus.
 const K3sStatusType = resource.Type("K3sStatuses.antler")
 
-// K3sStatusID is the id of the one K3sStatus.
+// K3sStatusID is the ID of the singleton K3sStatus.
 const K3sStatusID = resource.ID("k3s")
 
-// K3sStatus says what k3s is on this node, and whether the image has one. It is
-// there only where the configuration asks for k3s, and is created once: neither
-// changes while antlerd runs. Whether k3s is well Kubernetes says.
+// K3sStatus describes this node's k3s installation. It exists only if k3s is configured, and never changes while
+// antlerd runs. Kubernetes, not this resource, reports the health of k3s.
 type K3sStatus = typed.Resource[K3sStatusSpec, K3sStatusExtension]
 
 // K3sStatusSpec is the content of K3sStatus.
 type K3sStatusSpec struct {
+	// Role is the configured k3s role.
 	Role config.K3sRole `yaml:"role"`
-	// Version that the image was built with; "" if with none.
+	// Version is the version of k3s in the image. It is empty if the image was built without k3s.
 	Version string `yaml:"version,omitempty"`
-	// Error says why k3s does not run.
+	// Error describes why k3s cannot run.
 	Error string `yaml:"error,omitempty"`
 }
 

@@ -9,13 +9,13 @@ import (
 // MasterSpecType is the type of MasterSpec.
 const MasterSpecType = resource.Type("MasterSpecs.antler")
 
-// MasterSpec is the resource around MasterSpecSpec.
+// MasterSpec is the resource that holds a MasterSpecSpec.
 type MasterSpec = typed.Resource[MasterSpecSpec, MasterSpecExtension]
 
-// MasterSpecID is the id of the one MasterSpec.
+// MasterSpecID is the ID of the singleton MasterSpec.
 const MasterSpecID = resource.ID("master")
 
-// NewMasterSpec returns the one MasterSpec with an empty spec.
+// NewMasterSpec returns the singleton MasterSpec with an empty spec.
 func NewMasterSpec() *MasterSpec {
 	return typed.NewResource[MasterSpecSpec, MasterSpecExtension](
 		Metadata(MasterSpecType, MasterSpecID), MasterSpecSpec{})
@@ -29,39 +29,42 @@ func (MasterSpecExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(MasterSpecType, "masterspec")
 }
 
-// StopMode says how much time a stop may take.
+// StopMode selects how mfsmaster is stopped.
 type StopMode string
 
 const (
-	// StopClean saves the metadata and has every request answered first (planned
-	// switchover).
+	// StopClean saves the metadata and answers all pending requests first. A switchover uses it.
 	StopClean StopMode = "clean"
-	// StopKill sends SIGKILL at once (lease lost, device gone); recovery is
-	// `mfsmaster -a` on the next start.
+	// StopKill sends SIGKILL immediately, because the lease or the device was lost. The next start recovers with
+	// `mfsmaster -a`.
 	StopKill StopMode = "kill"
 )
 
-// MasterSpecSpec is what mfsmaster on this node should be.
+// MasterSpecSpec is the desired state of mfsmaster on this node.
 type MasterSpecSpec struct {
-	// Run asks for a mounted file system and a serving mfsmaster.
+	// Run is true if the replica must be mounted and mfsmaster must serve.
 	Run bool `yaml:"run"`
-	// Epoch in which it may serve.
+	// Epoch is the epoch in which mfsmaster may serve.
 	Epoch uint64 `yaml:"epoch"`
-	// Device to mount.
+	// Device is the DRBD device to mount.
 	Device string `yaml:"device,omitempty"`
-	// Format allows mkfs and the first metadata.mfs: consent is recorded and
-	// nothing was ever served.
+	// Format allows creating the file system and the initial `metadata.mfs`. It is true only between the recorded
+	// consent, or a restore, and the first use of the file system.
 	Format bool `yaml:"format"`
-	// MinMetaVersion and MetadataID are the quorum's record: nothing older and
-	// nothing else is started. Zero and empty while nothing was served.
+	// MinMetaVersion is the highest metadata version that the quorum knows was served. Older metadata is never started.
+	// It is 0 until a master has served.
 	MinMetaVersion uint64 `yaml:"minMetaVersion"`
-	MetadataID     uint64 `yaml:"metadataID"`
-	// Forced is the last epoch that a person has granted: what Format restores was meant for it.
+	// MetadataID is the metadata ID that the quorum has recorded. Metadata with another ID is never started. It is 0
+	// until a master has served.
+	MetadataID uint64 `yaml:"metadataID"`
+	// Forced is the epoch of the last forced failover or restore. A format installs only metadata that was staged for
+	// this epoch.
 	Forced uint64 `yaml:"forced,omitempty"`
-	// Chunkservers that should be connected before clients' requests are let in: as
-	// many as there are to be copies, or fewer nodes are there to have them.
+	// Chunkservers is the number of chunkservers that should be connected before client requests are admitted: the
+	// configured number of copies, or the number of reachable chunkserver nodes if that is lower.
 	Chunkservers int `yaml:"chunkservers"`
-	// Stop is how to stop when Run is false.
+	// Stop selects how mfsmaster is stopped when `run` is false. `clean` saves the metadata and answers pending
+	// requests; `kill` sends SIGKILL immediately.
 	Stop StopMode `yaml:"stop,omitempty"`
 }
 

@@ -13,13 +13,13 @@ import (
 // MasterStatusType is the type of MasterStatus.
 const MasterStatusType = resource.Type("MasterStatuses.antler")
 
-// MasterStatus is the resource around MasterStatusSpec.
+// MasterStatus is the resource that holds a MasterStatusSpec.
 type MasterStatus = typed.Resource[MasterStatusSpec, MasterStatusExtension]
 
-// MasterStatusID is the id of the one MasterStatus.
+// MasterStatusID is the ID of the singleton MasterStatus.
 const MasterStatusID = resource.ID("master")
 
-// NewMasterStatus returns the one MasterStatus with an empty spec.
+// NewMasterStatus returns the singleton MasterStatus with an empty spec.
 func NewMasterStatus() *MasterStatus {
 	return typed.NewResource[MasterStatusSpec, MasterStatusExtension](
 		Metadata(MasterStatusType, MasterStatusID), MasterStatusSpec{})
@@ -33,10 +33,10 @@ func (MasterStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(MasterStatusType, "master")
 }
 
-// MasterPhase is the step of taking over, in order, or of giving up.
+// MasterPhase is a step of mfsmaster's startup or shutdown. The phases are declared in order.
 type MasterPhase string
 
-// Phases of the master on this node.
+// Master phases.
 const (
 	MasterPhaseStopped    MasterPhase = "stopped"
 	MasterPhaseFormatting MasterPhase = "formatting"
@@ -45,61 +45,64 @@ const (
 	MasterPhaseStarting   MasterPhase = "starting"
 	MasterPhaseServing    MasterPhase = "serving"
 	MasterPhaseRestarting MasterPhase = "restarting"
-	// MasterPhaseSaving: it serves still, and saves its metadata before it stops.
+	// MasterPhaseSaving means that mfsmaster still serves, and is saving its metadata before it stops.
 	MasterPhaseSaving   MasterPhase = "saving"
 	MasterPhaseStopping MasterPhase = "stopping"
-	// MasterPhaseUnmounting: no mfsmaster runs any more, and its file system goes.
+	// MasterPhaseUnmounting means that mfsmaster has exited and the replica is being unmounted.
 	MasterPhaseUnmounting MasterPhase = "unmounting"
-	// MasterPhaseFull: its file system has no room for the changelog. It stays mounted, and the
-	// master is started again as soon as somebody has made room: the other replica is the
-	// same, so it is no better.
+	// MasterPhaseFull means that the replica has no space for the changelog. It stays mounted, and mfsmaster restarts
+	// as soon as space is freed. A failover would not help, because the other replica is identical.
 	MasterPhaseFull MasterPhase = "full"
-	// MasterPhaseFailed: this node can't serve; Error says why and what to do.
+	// MasterPhaseFailed means that this node cannot serve. Error has the cause and the next step.
 	MasterPhaseFailed MasterPhase = "failed"
 )
 
-// MasterStatusSpec is what mfsmaster on this node is.
+// MasterStatusSpec is the observed state of mfsmaster on this node.
 type MasterStatusSpec struct {
+	// Phase is the current step of startup or shutdown. `full` means that mfsmaster waits for free space on the
+	// replica, and `failed` that this node cannot serve.
 	Phase MasterPhase `yaml:"phase"`
-	// Epoch it serves in.
+	// Epoch is the epoch in which mfsmaster serves.
 	Epoch uint64 `yaml:"epoch"`
-	// Mounted says that the replica's file system is mounted: while it is, the
-	// replica can't become secondary.
+	// Mounted is true while the replica's file system is mounted, which prevents demotion to Secondary.
 	Mounted bool `yaml:"mounted"`
-	// Answering says that the last probe over MooseFS's protocol was answered.
+	// Answering is true if mfsmaster responded to the last MooseFS protocol probe.
 	Answering bool `yaml:"answering"`
-	// MetaVersion and MetadataID as the master last told them.
+	// MetaVersion is the metadata version that mfsmaster last reported.
 	MetaVersion uint64 `yaml:"metaVersion"`
-	MetadataID  uint64 `yaml:"metadataID"`
-	// Formatted says that this pass created the file system and the first
-	// metadata; the authority records it before anything is served.
+	// MetadataID is the metadata ID that mfsmaster last reported.
+	MetadataID uint64 `yaml:"metadataID"`
+	// Formatted is true if this startup created the file system and the initial metadata. The quorum records that
+	// before any client is served.
 	Formatted bool `yaml:"formatted"`
-	// Restarts in place since this epoch began.
+	// Restarts counts the in-place restarts of mfsmaster in this epoch.
 	Restarts int `yaml:"restarts"`
-	// Version of mfsmaster, for example "4.57.5".
+	// Version is the version of mfsmaster, for example `4.57.5`.
 	Version string `yaml:"version,omitempty"`
-	// ReplicaFree is what the replica's file system has left while it is mounted, beside what the next
-	// dump takes, in bytes, rounded down so that not each change of it is news.
+	// ReplicaFree is the free space on the mounted replica, in bytes, minus the size of the next metadata dump. It is
+	// rounded down to avoid frequent updates.
 	ReplicaFree uint64 `yaml:"replicaFree,omitempty"`
-	// TotalSpace and FreeSpace in bytes, Chunks and missing copies as the
-	// master counts them.
-	TotalSpace   uint64 `yaml:"totalSpace"`
-	FreeSpace    uint64 `yaml:"freeSpace"`
-	Chunks       uint64 `yaml:"chunks"`
-	Chunkservers int    `yaml:"chunkservers"`
-	// Error says what went wrong and what to do next.
+	// TotalSpace is the raw capacity of all chunkservers, in bytes.
+	TotalSpace uint64 `yaml:"totalSpace"`
+	// FreeSpace is the raw free space of all chunkservers, in bytes.
+	FreeSpace uint64 `yaml:"freeSpace"`
+	// Chunks is the number of chunks.
+	Chunks uint64 `yaml:"chunks"`
+	// Chunkservers is the number of connected chunkservers.
+	Chunkservers int `yaml:"chunkservers"`
+	// Error describes a failure, and the next step.
 	Error string `yaml:"error,omitempty"`
 }
 
 // DeepCopy implements typed.DeepCopyable.
 func (s MasterStatusSpec) DeepCopy() MasterStatusSpec { return s }
 
-// ServingMaster returns the status of this node's master while it serves, and nil otherwise.
-// Whether it answers at the moment is another question.
+// ServingMaster returns the status of this node's master in the serving phase, and nil in any other. It does not check
+// that the master currently responds.
 func ServingMaster(ctx context.Context, r controller.Reader) (*MasterStatusSpec, error) {
 	master, err := Spec[*MasterStatus](ctx, r, MasterStatusID)
 	if err != nil {
-		return nil, fmt.Errorf("see whether the master serves here: %w", err)
+		return nil, fmt.Errorf("read the master status: %w", err)
 	}
 
 	if master == nil || master.Phase != MasterPhaseServing {

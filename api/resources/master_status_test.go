@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestServing(t *testing.T) {
+func TestServingMasterRequiresServingPhase(t *testing.T) {
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 
 	found, err := ServingMaster(t.Context(), st)
 	require.NoError(t, err)
-	require.Nil(t, found, "nothing is known yet")
+	require.Nil(t, found, "no status exists yet")
 
 	master := NewMasterStatus()
 	*master.TypedSpec() = MasterStatusSpec{Phase: MasterPhaseSaving, Epoch: 5, Answering: true}

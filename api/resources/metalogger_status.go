@@ -11,13 +11,13 @@ import (
 // MetaloggerStatusType is the type of MetaloggerStatus.
 const MetaloggerStatusType = resource.Type("MetaloggerStatuses.antler")
 
-// MetaloggerStatusID is the id of the one MetaloggerStatus.
+// MetaloggerStatusID is the ID of the singleton MetaloggerStatus.
 const MetaloggerStatusID = resource.ID("metalogger")
 
-// MetaloggerStatus is how far the metadata goes that this node's metalogger holds.
+// MetaloggerStatus is the progress of this node's metalogger.
 type MetaloggerStatus = typed.Resource[MetaloggerStatusSpec, MetaloggerStatusExtension]
 
-// NewMetaloggerStatus returns the one MetaloggerStatus with an empty spec.
+// NewMetaloggerStatus returns the singleton MetaloggerStatus with an empty spec.
 func NewMetaloggerStatus() *MetaloggerStatus {
 	return typed.NewResource[MetaloggerStatusSpec, MetaloggerStatusExtension](
 		Metadata(MetaloggerStatusType, MetaloggerStatusID), MetaloggerStatusSpec{})
@@ -31,11 +31,11 @@ func (MetaloggerStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpe
 	return Define(MetaloggerStatusType, "metalogger")
 }
 
-// MetaloggerStatusSpec is the last change that the metalogger has written down.
+// MetaloggerStatusSpec describes the last change that the metalogger has written.
 type MetaloggerStatusSpec struct {
-	// MetaVersion that its changes reach; 0 before the first.
+	// MetaVersion is the metadata version that the metalogger's changelog reaches. It is 0 before the first change.
 	MetaVersion uint64 `yaml:"metaVersion"`
-	// LastChange is when the last of them was made, by the clock of who served then.
+	// LastChange is the time of the last change, by the clock of the node that was active then.
 	LastChange time.Time `yaml:"lastChange,omitempty"`
 }
 

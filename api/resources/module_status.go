@@ -9,10 +9,10 @@ import (
 // ModuleStatusType is the type of ModuleStatus.
 const ModuleStatusType = resource.Type("ModuleStatuses.antler")
 
-// ModuleStatus says of one kernel module whether it is there as needed.
+// ModuleStatus is the state of a required kernel module. Its ID is the module's name.
 type ModuleStatus = typed.Resource[ModuleStatusSpec, ModuleStatusExtension]
 
-// NewModuleStatus returns the status of the module called id.
+// NewModuleStatus returns the status of the named module, with an empty spec.
 func NewModuleStatus(id resource.ID) *ModuleStatus {
 	return typed.NewResource[ModuleStatusSpec, ModuleStatusExtension](
 		Metadata(ModuleStatusType, id), ModuleStatusSpec{})
@@ -20,8 +20,10 @@ func NewModuleStatus(id resource.ID) *ModuleStatus {
 
 // ModuleStatusSpec is the state of a kernel module.
 type ModuleStatusSpec struct {
-	Loaded bool   `yaml:"loaded"`
-	Error  string `yaml:"error,omitempty"`
+	// Loaded is true if the module is loaded as Antler requires.
+	Loaded bool `yaml:"loaded"`
+	// Error describes why the module is missing or unusable.
+	Error string `yaml:"error,omitempty"`
 }
 
 // DeepCopy implements typed.DeepCopyable.

@@ -9,8 +9,7 @@ import (
 // MountStatusType is the type of MountStatus.
 const MountStatusType = resource.Type("MountStatuses.antler")
 
-// MountStatus is a MooseFS mount of this node. Its id is the name of the
-// container that holds it.
+// MountStatus is the state of a MooseFS mount on this node. Its ID is the name of the container that runs mfsmount.
 type MountStatus = typed.Resource[MountStatusSpec, MountStatusExtension]
 
 // NewMountStatus returns the status of a mount with an empty spec.
@@ -29,15 +28,17 @@ func (MountStatusExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 
 // MountStatusSpec is the state of a mount.
 type MountStatusSpec struct {
+	// Path is the mount point on the host.
 	Path string `yaml:"path"`
-	// Volume is the one that is mounted there; empty for all of MooseFS.
+	// Volume is the name of the mounted volume. It is empty for a mount of the whole file system.
 	Volume string `yaml:"volume,omitempty"`
-	// PID of the process that makes it.
+	// PID is the process ID of mfsmount.
 	PID int `yaml:"pid,omitempty"`
-	// Mounted: a FUSE file system is mounted at Path.
+	// Mounted is true if a FUSE file system is mounted at `path`.
 	Mounted bool `yaml:"mounted"`
-	// Alive: it answered statfs in time, so its session with the master works.
-	Alive bool   `yaml:"alive"`
+	// Alive is true if the mount answered statfs before the timeout, so its session with the master works.
+	Alive bool `yaml:"alive"`
+	// Error describes why the mount is not usable.
 	Error string `yaml:"error,omitempty"`
 }
 

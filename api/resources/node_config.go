@@ -11,28 +11,26 @@ import (
 // NodeConfigType is the type of NodeConfig.
 const NodeConfigType = resource.Type("NodeConfigs.antler")
 
-// NodeConfigID is the id of the one NodeConfig.
+// NodeConfigID is the ID of the singleton NodeConfig.
 const NodeConfigID = resource.ID("node")
 
-// NodeConfig is the validated configuration of this node. It is created once,
-// before any controller runs. Secrets never leave the process: marshalling it
-// gives the public part only.
+// NodeConfig is this node's validated configuration. It is created once, before any controller runs. Marshalling omits
+// the secrets, so they never leave the process.
 type NodeConfig = typed.Resource[NodeConfigSpec, NodeConfigExtension]
 
-// NewNodeConfig returns the NodeConfig resource around cfg.
+// NewNodeConfig returns the NodeConfig that holds cfg.
 func NewNodeConfig(cfg *config.Config) *NodeConfig {
 	return typed.NewResource[NodeConfigSpec, NodeConfigExtension](
 		Metadata(NodeConfigType, NodeConfigID), NodeConfigSpec{Config: cfg})
 }
 
-// NodeConfigSpec wraps the configuration, which nobody changes after it was
-// loaded: copies share it.
+// NodeConfigSpec wraps the configuration. Copies share it, so it must not be modified after loading.
 type NodeConfigSpec struct{ *config.Config }
 
 // DeepCopy returns the spec itself, since a loaded configuration is immutable.
 func (s NodeConfigSpec) DeepCopy() NodeConfigSpec { return s }
 
-// MarshalYAML leaves the secrets out.
+// MarshalYAML omits the secrets.
 func (s NodeConfigSpec) MarshalYAML() (any, error) {
 	public := *s.Config
 	public.PKI = config.PKI{}

@@ -10,8 +10,8 @@ import (
 	"antler/api/resources"
 )
 
-// Whoever may look may look at resources: `antlerctl get config` shows this.
-func TestTheConfigurationIsShownWithoutItsSecrets(t *testing.T) {
+// `antlerctl get config` shows this resource to the reader role.
+func TestNodeConfigOmitsSecrets(t *testing.T) {
 	cfg := &config.Config{}
 	for _, secret := range cfg.Secrets() {
 		*secret.Value = "hunter2-" + secret.Path
@@ -20,5 +20,5 @@ func TestTheConfigurationIsShownWithoutItsSecrets(t *testing.T) {
 	shown, err := yaml.Marshal(resources.NodeConfigSpec{Config: cfg})
 	require.NoError(t, err)
 	require.NotContains(t, string(shown), "hunter2")
-	require.Equal(t, "hunter2-pki.key", cfg.PKI.Key, "the node's own stays as it is")
+	require.Equal(t, "hunter2-pki.key", cfg.PKI.Key, "marshalling must not modify the configuration")
 }

@@ -13,8 +13,8 @@ import (
 // NodeReportType is the type of NodeReport.
 const NodeReportType = resource.Type("NodeReports.antler")
 
-// NodeReport is the resource around NodeReportSpec; its id is the node's name.
-// The leader collects them, so every node has one of every node.
+// NodeReport is the resource that holds a NodeReportSpec. Its ID is the node's name. The leader collects the reports
+// and distributes them, so every node has the report of every node.
 type NodeReport = typed.Resource[NodeReportSpec, NodeReportExtension]
 
 // NewNodeReport returns the report of a node with an empty spec.
@@ -31,79 +31,111 @@ func (NodeReportExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(NodeReportType, "report", "reports")
 }
 
-// NodeReportSpec is what a node says of itself with each renewal.
+// NodeReportSpec is a node's last report, with the leader's view of its liveness.
 type NodeReportSpec struct {
-	// Alive as the leader last said; LastSeen as in MemberStatus.
-	Alive    bool      `yaml:"alive"`
+	// Alive is true if the node has recently contacted the leader, according to the leader's last response.
+	Alive bool `yaml:"alive"`
+	// LastSeen is the leader's last contact with an unreachable node, by this node's clock, rounded to the second. It
+	// is unset while the node is alive.
 	LastSeen time.Time `yaml:"lastSeen,omitempty"`
-	Report   Report    `yaml:"report"`
+	// Report is the state that the node last sent to the leader.
+	Report Report `yaml:"report"`
 }
 
-// Report is what a node says of itself. The words are those of ReplicaStatus
-// and MasterStatus on that node.
+// Report is the state that a node sends with each lease renewal. It uses the values of that node's ReplicaStatus and
+// MasterStatus. The authority itself fills in Guard, Unheard and ClockAhead.
 type Report struct {
-	// Version of antlerd.
-	Version string        `yaml:"version,omitempty"`
+	// Version is the version of antlerd.
+	Version string `yaml:"version,omitempty"`
+	// Replica is the state of the node's metadata replica.
 	Replica ReplicaReport `yaml:"replica"`
-	Master  MasterReport  `yaml:"master"`
-	// Metalogger is zero on a node without one.
+	// Master is the state of the node's mfsmaster.
+	Master MasterReport `yaml:"master"`
+	// Metalogger is the progress of the node's metalogger. It is unset on a node without one.
 	Metalogger MetaloggerReport `yaml:"metalogger,omitempty"`
-	// Services are the supervised processes and their states.
+	// Services maps each supervised process to its state: `running`, `standing by`, `it is being started`, or a
+	// description of the failure.
 	Services map[string]string `yaml:"services,omitempty"`
-	// Addresses are the floating addresses that the node holds.
+	// Addresses lists the floating addresses that the node holds.
 	Addresses []string `yaml:"addresses,omitempty"`
-	// AddressError is what is wrong with them here, or would be if the node held them.
+	// AddressError describes a problem with the floating addresses on the node, or one that would occur if it held
+	// them.
 	AddressError string `yaml:"addressError,omitempty"`
-	// StateError is why the node can't write any more what it may not forget.
+	// StateError describes why the node can no longer write its persistent state.
 	StateError string `yaml:"stateError,omitempty"`
-	// Leaving: antlerd or the node is going down; don't grant it anything.
+	// Leaving is true while antlerd or the node is shutting down. Such a node is not granted an epoch.
 	Leaving bool `yaml:"leaving,omitempty"`
-	// Guard that the node offers. The authority fills it in itself.
+	// Guard is the self-fencing guarantee that the node offers.
 	Guard Guard `yaml:"guard,omitempty"`
-	// Unheard is the leader in whose place the node stood for election, since it heard
-	// nothing of it. The authority fills it in itself.
+	// Unheard is the Raft leader that the node could not reach, and against which it therefore started an election.
 	Unheard string `yaml:"unheard,omitempty"`
-	// ClockAhead is by how much the node's wall clock is ahead of that of the node that
-	// serves, in whole seconds. The authority fills it in itself.
+	// ClockAhead is the offset of the node's wall clock from the active node's, in whole seconds. It is negative if the
+	// clock is behind.
 	ClockAhead time.Duration `yaml:"clockAhead,omitempty"`
 }
 
-// ReplicaReport is the state of a node's replica. See replication.ReplicaStatus.
+// ReplicaReport is the part of ReplicaStatusSpec that a node reports.
 type ReplicaReport struct {
-	Phase       string  `yaml:"phase,omitempty"`
-	Role        string  `yaml:"role,omitempty"`
-	Disk        string  `yaml:"disk,omitempty"`
-	Connection  string  `yaml:"connection,omitempty"`
-	PeerDisk    string  `yaml:"peerDisk,omitempty"`
-	Suspended   string  `yaml:"suspended,omitempty"`
+	// Phase is the state of the device: `missing`, `refused`, `blank`, `down` or `up`.
+	Phase string `yaml:"phase,omitempty"`
+	// Role is the DRBD role: `Primary` or `Secondary`.
+	Role string `yaml:"role,omitempty"`
+	// Disk is the DRBD disk state, such as `UpToDate`.
+	Disk string `yaml:"disk,omitempty"`
+	// Connection is the DRBD connection state, such as `Connected`.
+	Connection string `yaml:"connection,omitempty"`
+	// PeerDisk is the DRBD disk state of the other replica.
+	PeerDisk string `yaml:"peerDisk,omitempty"`
+	// Suspended is the reason why DRBD has suspended I/O, or empty if it has not.
+	Suspended string `yaml:"suspended,omitempty"`
+	// SyncPercent is the progress of a resync, from 0 to 100.
 	SyncPercent float64 `yaml:"syncPercent,omitempty"`
-	SplitBrain  bool    `yaml:"splitBrain,omitempty"`
-	Comparison  string  `yaml:"comparison,omitempty"`
-	Size        int64   `yaml:"size,omitempty"`
-	Error       string  `yaml:"error,omitempty"`
+	// SplitBrain is true if the replica has diverged from its peer and stays disconnected from it.
+	SplitBrain bool `yaml:"splitBrain,omitempty"`
+	// Comparison is the state of the DRBD online verify: `outstanding`, `different` or empty.
+	Comparison string `yaml:"comparison,omitempty"`
+	// Size is the size of the backing device, in bytes. It is set while the device is not attached.
+	Size int64 `yaml:"size,omitempty"`
+	// Error describes a failure of the replica, and the next step.
+	Error string `yaml:"error,omitempty"`
 }
 
-// MasterReport is the state of a node's mfsmaster. See metadata.MasterStatus.
+// MasterReport is the part of MasterStatusSpec that a node reports.
 type MasterReport struct {
-	Phase        string `yaml:"phase,omitempty"`
-	Epoch        uint64 `yaml:"epoch,omitempty"`
-	Answering    bool   `yaml:"answering,omitempty"`
-	MetaVersion  uint64 `yaml:"metaVersion,omitempty"`
-	MetadataID   uint64 `yaml:"metadataID,omitempty"`
-	Version      string `yaml:"version,omitempty"`
-	ReplicaFree  uint64 `yaml:"replicaFree,omitempty"`
-	TotalSpace   uint64 `yaml:"totalSpace,omitempty"`
-	FreeSpace    uint64 `yaml:"freeSpace,omitempty"`
-	Chunks       uint64 `yaml:"chunks,omitempty"`
-	Chunkservers int    `yaml:"chunkservers,omitempty"`
-	Restarts     int    `yaml:"restarts,omitempty"`
-	Error        string `yaml:"error,omitempty"`
+	// Phase is the current step of mfsmaster's startup or shutdown, such as `serving`.
+	Phase string `yaml:"phase,omitempty"`
+	// Epoch is the epoch in which mfsmaster serves.
+	Epoch uint64 `yaml:"epoch,omitempty"`
+	// Answering is true if mfsmaster responded to the last MooseFS protocol probe.
+	Answering bool `yaml:"answering,omitempty"`
+	// MetaVersion is the metadata version that mfsmaster last reported.
+	MetaVersion uint64 `yaml:"metaVersion,omitempty"`
+	// MetadataID is the metadata ID that mfsmaster last reported.
+	MetadataID uint64 `yaml:"metadataID,omitempty"`
+	// Version is the version of mfsmaster.
+	Version string `yaml:"version,omitempty"`
+	// ReplicaFree is the free space on the mounted replica, in bytes, minus the size of the next metadata dump.
+	ReplicaFree uint64 `yaml:"replicaFree,omitempty"`
+	// TotalSpace is the raw capacity of all chunkservers, in bytes.
+	TotalSpace uint64 `yaml:"totalSpace,omitempty"`
+	// FreeSpace is the raw free space of all chunkservers, in bytes.
+	FreeSpace uint64 `yaml:"freeSpace,omitempty"`
+	// Chunks is the number of chunks.
+	Chunks uint64 `yaml:"chunks,omitempty"`
+	// Chunkservers is the number of connected chunkservers.
+	Chunkservers int `yaml:"chunkservers,omitempty"`
+	// Restarts counts the in-place restarts of mfsmaster in this epoch.
+	Restarts int `yaml:"restarts,omitempty"`
+	// Error describes a failure of the master, and the next step.
+	Error string `yaml:"error,omitempty"`
 }
 
-// MetaloggerReport is how far a node's metalogger is. See moosefs.MetaloggerStatus.
+// MetaloggerReport is the MetaloggerStatusSpec that a node reports.
 type MetaloggerReport struct {
-	MetaVersion uint64    `yaml:"metaVersion,omitempty"`
-	LastChange  time.Time `yaml:"lastChange,omitempty"`
+	// MetaVersion is the metadata version that the metalogger's changelog reaches.
+	MetaVersion uint64 `yaml:"metaVersion,omitempty"`
+	// LastChange is the time of the last change, by the clock of the node that was active then.
+	LastChange time.Time `yaml:"lastChange,omitempty"`
 }
 
 // DeepCopy implements typed.DeepCopyable.

@@ -11,14 +11,13 @@ import (
 // ProvisionerStatusType is the type of ProvisionerStatus.
 const ProvisionerStatusType = resource.Type("ProvisionerStatuses.antler")
 
-// ProvisionerStatusID is the id of the one ProvisionerStatus.
+// ProvisionerStatusID is the ID of the singleton ProvisionerStatus.
 const ProvisionerStatusID = resource.ID("provisioner")
 
-// ProvisionerStatus says what becomes of Kubernetes's claims. It exists where
-// provisioning is configured.
+// ProvisionerStatus is the state of the Kubernetes provisioner. It exists only if provisioning is configured.
 type ProvisionerStatus = typed.Resource[ProvisionerStatusSpec, ProvisionerStatusExtension]
 
-// NewProvisionerStatus returns the one ProvisionerStatus with an empty spec.
+// NewProvisionerStatus returns the singleton ProvisionerStatus with an empty spec.
 func NewProvisionerStatus() *ProvisionerStatus {
 	return typed.NewResource[ProvisionerStatusSpec, ProvisionerStatusExtension](
 		Metadata(ProvisionerStatusType, ProvisionerStatusID), ProvisionerStatusSpec{})
@@ -32,47 +31,52 @@ func (ProvisionerStatusExtension) ResourceDefinition() meta.ResourceDefinitionSp
 	return Define(ProvisionerStatusType, "provisioner")
 }
 
-// ProvisionerPhase is how far the provisioner of a node is.
+// ProvisionerPhase is the phase of a node's provisioner.
 type ProvisionerPhase string
 
 const (
-	// ProvisionerIdle means that another node serves, or none does.
+	// ProvisionerIdle means that this node is not the active node.
 	ProvisionerIdle ProvisionerPhase = "idle"
-	// ProvisionerConnecting means that the API server gives no answer that will do.
+	// ProvisionerConnecting means that the provisioner has no working connection to the API server.
 	ProvisionerConnecting ProvisionerPhase = "connecting"
-	// ProvisionerWorking means that claims are watched.
+	// ProvisionerWorking means that the provisioner is watching claims.
 	ProvisionerWorking ProvisionerPhase = "working"
 )
 
 // ProvisionerStatusSpec is the state of this node's provisioner.
 type ProvisionerStatusSpec struct {
+	// Phase is `idle` unless this node is active. It is then `connecting` until the API server accepts the
+	// provisioner's requests, and `working` while claims are watched.
 	Phase ProvisionerPhase `yaml:"phase"`
-	// Epoch in which it works.
-	Epoch      uint64 `yaml:"epoch,omitempty"`
+	// Epoch is the epoch in which the provisioner runs.
+	Epoch uint64 `yaml:"epoch,omitempty"`
+	// Kubeconfig is the path of the provisioner's kubeconfig.
 	Kubeconfig string `yaml:"kubeconfig"`
-	// Server is the API server's address.
+	// Server is the address of the API server.
 	Server string `yaml:"server,omitempty"`
-	// Since when it is in this phase.
+	// Since is the time at which the current phase began.
 	Since time.Time `yaml:"since,omitempty"`
-	// Done since antlerd's start.
+	// Done counts the operations since antlerd started.
 	Done ProvisionerCounts `yaml:"done"`
-	// Error says why it can't work, and what to do about it.
+	// Error describes why the provisioner cannot work, and the next step.
 	Error string `yaml:"error,omitempty"`
-	// SnapshotsError says why it takes no VolumeSnapshots, while claims are provisioned.
+	// SnapshotsError describes why VolumeSnapshots are not handled although claims are provisioned.
 	SnapshotsError string `yaml:"snapshotsError,omitempty"`
-	// TaintsError says why the taints of dead nodes are not as they should be.
+	// TaintsError describes why the taints of dead nodes could not be reconciled.
 	TaintsError string `yaml:"taintsError,omitempty"`
 }
 
-// ProvisionerCounts count what was done.
+// ProvisionerCounts counts the provisioner's operations.
 type ProvisionerCounts struct {
-	// Provisioned claims, Deleted volumes of released persistent volumes,
-	// Expanded claims, and claims Modified to another VolumeAttributesClass.
+	// Provisioned is the number of claims provisioned.
 	Provisioned uint64 `yaml:"provisioned"`
-	Deleted     uint64 `yaml:"deleted"`
-	Expanded    uint64 `yaml:"expanded"`
-	Modified    uint64 `yaml:"modified"`
-	// Failed attempts of all these. Each is made again.
+	// Deleted is the number of volumes deleted after their PersistentVolume was released.
+	Deleted uint64 `yaml:"deleted"`
+	// Expanded is the number of claims expanded.
+	Expanded uint64 `yaml:"expanded"`
+	// Modified is the number of claims changed to another VolumeAttributesClass.
+	Modified uint64 `yaml:"modified"`
+	// Failed is the number of failed attempts at these operations. Each is retried.
 	Failed uint64 `yaml:"failed"`
 }
 

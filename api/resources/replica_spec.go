@@ -9,13 +9,13 @@ import (
 // ReplicaSpecType is the type of ReplicaSpec.
 const ReplicaSpecType = resource.Type("ReplicaSpecs.antler")
 
-// ReplicaSpec is the resource around ReplicaSpecSpec.
+// ReplicaSpec is the resource that holds a ReplicaSpecSpec.
 type ReplicaSpec = typed.Resource[ReplicaSpecSpec, ReplicaSpecExtension]
 
-// ReplicaSpecID is the id of the one ReplicaSpec.
+// ReplicaSpecID is the ID of the singleton ReplicaSpec.
 const ReplicaSpecID = resource.ID("meta")
 
-// NewReplicaSpec returns the one ReplicaSpec with an empty spec.
+// NewReplicaSpec returns the singleton ReplicaSpec with an empty spec.
 func NewReplicaSpec() *ReplicaSpec {
 	return typed.NewResource[ReplicaSpecSpec, ReplicaSpecExtension](
 		Metadata(ReplicaSpecType, ReplicaSpecID), ReplicaSpecSpec{})
@@ -29,49 +29,52 @@ func (ReplicaSpecExtension) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return Define(ReplicaSpecType, "replicaspec")
 }
 
-// ReplicaSpecSpec is what the replica of this node should be. It exists on metadata
-// nodes only.
+// ReplicaSpecSpec is the desired state of this node's replica. It exists only on metadata nodes.
 type ReplicaSpecSpec struct {
 	// Device is the backing device.
 	Device string `yaml:"device"`
-	// Peer is the other replica; empty on a cluster of one.
-	Peer        string `yaml:"peer,omitempty"`
+	// Peer is the node that holds the other replica. It is empty in a single-node cluster.
+	Peer string `yaml:"peer,omitempty"`
+	// PeerAddress is the peer's IP address.
 	PeerAddress string `yaml:"peerAddress,omitempty"`
+	// SelfAddress is this node's IP address.
 	SelfAddress string `yaml:"selfAddress"`
-	// Moves counts how often a replica was moved to another node: see port.
+	// Moves counts the moves of a replica to another node. DRBD uses port 7789 plus this number modulo 8.
 	Moves int `yaml:"moves,omitempty"`
-	// ConsentID is the quorum's recorded consent to create the replica; without
-	// one nothing is ever written to a blank device, and none is attached.
+	// ConsentID is the quorum's recorded consent to create this replica. Without it, a blank device is never written
+	// and no device is attached.
 	ConsentID string `yaml:"consentID,omitempty"`
-	// Away: the quorum has no replica on this node.
+	// Away is true if the quorum assigns no replica to this node.
 	Away bool `yaml:"away,omitempty"`
-	// Formatted says that the replica holds a file system: from then on a blank
-	// device is a replacement and never the start of a new history.
+	// Formatted is true once the replicas hold a file system. From then on, a blank device is a replacement and never
+	// starts a new history.
 	Formatted bool `yaml:"formatted"`
-	// Role wanted, and the epoch in which it was granted. An empty role leaves
-	// what is as it is: antlerd has just started and knows nothing yet.
-	Role  ReplicaRole `yaml:"role"`
-	Epoch uint64      `yaml:"epoch"`
-	// First is true on the node that declares the two blank replicas equal
-	// (the holder of the first epoch, until Formatted).
+	// Role is the desired DRBD role. It is empty just after antlerd starts, which leaves the current role unchanged.
+	Role ReplicaRole `yaml:"role"`
+	// Epoch is the epoch in which the role was granted.
+	Epoch uint64 `yaml:"epoch"`
+	// First is true on the node that declares the two blank replicas in sync: the holder of the first epoch, until
+	// `formatted` is true.
 	First bool `yaml:"first"`
-	// Restored is true beside First when metadata was served before and a person
-	// has given all replicas up: no two of them are equal then.
+	// Restored is true together with `first` if metadata was served before and an operator has abandoned all replicas
+	// for a restore. The replicas cannot be assumed to be in sync then.
 	Restored bool `yaml:"restored,omitempty"`
-	// PeerYields: the peer served last and has given up in order. It unmounts and
-	// becomes secondary by itself, while this node is already granted the epoch.
+	// PeerYields is true if the peer was active last and has stepped down gracefully. It unmounts and demotes itself
+	// while this node already holds the new epoch.
 	PeerYields bool `yaml:"peerYields,omitempty"`
-	// PeerTrusted: this node holds the epoch, and for the quorum the peer is up to
-	// date as well: it may be granted the next one.
+	// PeerTrusted is true if this node holds the epoch and the quorum also considers the peer up to date, so the peer
+	// could be granted the next epoch.
 	PeerTrusted bool `yaml:"peerTrusted,omitempty"`
-	// HandsOver: another node is to serve soon, and needs this one's peer for that.
+	// HandsOver is true while this node is stepping down for a switchover or a shutdown. The peer must stay ready to
+	// take over, so no online verify is started.
 	HandsOver bool `yaml:"handsOver,omitempty"`
-	// Force breaks off frozen I/O with errors to get out of the primary role:
-	// the lease is lost and nothing that is still unwritten may be kept.
+	// Force aborts suspended I/O with errors, so that the node can leave the Primary role. It is set when the lease is
+	// lost, and pending writes must not complete.
 	Force bool `yaml:"force"`
-	// Discard gives up what only this replica has, by a person's word, once its
-	// metadata is saved; PeerDiscards says that the peer's is.
-	Discard      bool `yaml:"discard,omitempty"`
+	// Discard is true if an operator has discarded this replica's diverged writes. They are overwritten once its
+	// metadata has been saved.
+	Discard bool `yaml:"discard,omitempty"`
+	// PeerDiscards is true if an operator has discarded the peer's diverged writes.
 	PeerDiscards bool `yaml:"peerDiscards,omitempty"`
 }
 

@@ -1,13 +1,14 @@
-// Package resources holds what the resource types of all services share: the
-// one namespace they live in, and the constructor of their definitions.
+// Package resources declares the COSI resource types in which antlerd keeps its state, and helpers to read them.
+// Services exchange state through these types instead of importing each other. All lists the types.
 //
-// Every piece of state in antlerd is a COSI resource. Its type is declared in
-// the package that it describes, and exactly one controller writes it. A
-// resource is either a Spec (what should be) or a Status (what is); a failover
-// can be read off them in order:
+// Exactly one controller writes each resource. A resource is either a spec (desired state) or a status (observed
+// state). A failover propagates through them in this order:
 //
 //	AuthorityStatus -> ReplicaSpec -> ReplicaStatus -> MasterSpec ->
 //	MasterStatus -> AddressSpec -> AddressStatus
+//
+// Type names, IDs, aliases, YAML keys and enumerated values are public and must not change. The field comments are
+// published as the resource reference, so write them for operators.
 package resources
 
 import (
@@ -26,8 +27,7 @@ import (
 // Namespace is the only COSI namespace of antlerd.
 const Namespace = resource.Namespace("antler")
 
-// Define returns the definition of a resource type that lives in Namespace and
-// answers to the given aliases in `antlerctl get`.
+// Define returns the definition of a resource type in Namespace, with the aliases that `antlerctl get` accepts.
 func Define(t resource.Type, aliases ...resource.Type) meta.ResourceDefinitionSpec {
 	return meta.ResourceDefinitionSpec{
 		Type:             t,
@@ -36,17 +36,17 @@ func Define(t resource.Type, aliases ...resource.Type) meta.ResourceDefinitionSp
 	}
 }
 
-// Metadata returns the metadata of a resource of type t called id.
+// Metadata returns the metadata of the resource with the given type and ID.
 func Metadata(t resource.Type, id resource.ID) resource.Metadata {
 	return resource.NewMetadata(Namespace, t, id, resource.VersionUndefined)
 }
 
-// Input is the one resource of a type, to look at.
+// Input returns a weak controller input for one resource.
 func Input(t resource.Type, id resource.ID) controller.Input {
 	return controller.Input{Namespace: Namespace, Type: t, ID: optional.Some(id), Kind: controller.InputWeak}
 }
 
-// Read returns a resource, nil if there is none.
+// Read returns a resource, or nil if it does not exist.
 func Read[R generic.ResourceWithRD](ctx context.Context, r controller.Reader, id resource.ID) (R, error) {
 	var none R
 
@@ -62,7 +62,7 @@ func Read[R generic.ResourceWithRD](ctx context.Context, r controller.Reader, id
 	return res, nil
 }
 
-// Spec returns a copy of what a resource says, nil if there is none.
+// Spec returns a copy of a resource's spec, or nil if the resource does not exist.
 func Spec[R interface {
 	comparable
 	generic.ResourceWithRD

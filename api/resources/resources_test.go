@@ -11,7 +11,7 @@ import (
 	"antler/api/resources"
 )
 
-func TestWhatIsNotThereIsNil(t *testing.T) {
+func TestReadReturnsNilForMissingResource(t *testing.T) {
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 
 	res, err := resources.Read[*resources.MasterStatus](t.Context(), st, resources.MasterStatusID)

@@ -9,21 +9,22 @@ import (
 // StateDiskStatusType is the type of StateDiskStatus.
 const StateDiskStatusType = resource.Type("StateDiskStatuses.antler")
 
-// StateDiskStatusID is the id of the one StateDiskStatus.
+// StateDiskStatusID is the ID of the singleton StateDiskStatus.
 const StateDiskStatusID = resource.ID("state")
 
-// StateDiskStatus says whether what the node may not forget can still be written: a flash
-// card that is worn out turns read-only, and the node runs on until its next start.
+// StateDiskStatus reports whether the node can still write its persistent state. A worn-out flash card turns read-only,
+// and the node keeps running until its next boot.
 type StateDiskStatus = typed.Resource[StateDiskStatusSpec, StateDiskStatusExtension]
 
-// NewStateDiskStatus returns it with nothing wrong.
+// NewStateDiskStatus returns the singleton StateDiskStatus without an error.
 func NewStateDiskStatus() *StateDiskStatus {
 	return typed.NewResource[StateDiskStatusSpec, StateDiskStatusExtension](
 		Metadata(StateDiskStatusType, StateDiskStatusID), StateDiskStatusSpec{})
 }
 
-// StateDiskStatusSpec is what is wrong, if anything is.
+// StateDiskStatusSpec is the state of the state directory.
 type StateDiskStatusSpec struct {
+	// Error describes why the state directory cannot be written. It is empty while it can.
 	Error string `yaml:"error,omitempty"`
 }
 

@@ -11,13 +11,11 @@ import (
 // VolumeMountSpecType is the type of VolumeMountSpec.
 const VolumeMountSpecType = resource.Type("VolumeMountSpecs.antler")
 
-// VolumeMountSpec asks for a mount of one volume's data on this node. Its id is
-// the volume's, so that a later volume of the same name is never taken for it.
-// VolumeMounts writes it.
+// VolumeMountSpec requests a dedicated mount of one volume's data on this node. Its ID is the volume's ID, so that it
+// never matches a later volume of the same name. The moosefs service writes it.
 type VolumeMountSpec = typed.Resource[VolumeMountSpecSpec, VolumeMountSpecExtension]
 
-// NewVolumeMountSpec returns the mount of the volume with this id, with an empty
-// spec.
+// NewVolumeMountSpec returns an empty VolumeMountSpec for the volume with the given ID.
 func NewVolumeMountSpec(id resource.ID) *VolumeMountSpec {
 	return typed.NewResource[VolumeMountSpecSpec, VolumeMountSpecExtension](
 		Metadata(VolumeMountSpecType, id), VolumeMountSpecSpec{})
@@ -31,11 +29,11 @@ func (VolumeMountSpecExtension) ResourceDefinition() meta.ResourceDefinitionSpec
 	return Define(VolumeMountSpecType, "mountspec", "mountspecs")
 }
 
-// VolumeMountSpecSpec is a mount as it shall be.
+// VolumeMountSpecSpec is the desired state of a dedicated mount.
 type VolumeMountSpecSpec struct {
-	// Volume is its name.
+	// Volume is the volume's name.
 	Volume string `json:"volume" yaml:"volume"`
-	// Options of mfsmount beyond those that every mount has.
+	// Options lists the mfsmount options in addition to those of every mount.
 	Options []string `json:"options,omitempty" yaml:"options,omitempty"`
 }
 

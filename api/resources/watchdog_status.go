@@ -9,20 +9,21 @@ import (
 // WatchdogStatusType is the type of WatchdogStatus.
 const WatchdogStatusType = resource.Type("WatchdogStatuses.antler")
 
-// WatchdogStatusID is the id of the one WatchdogStatus.
+// WatchdogStatusID is the ID of the singleton WatchdogStatus.
 const WatchdogStatusID = resource.ID("watchdog")
 
-// WatchdogStatus says whether the node is reset where antlerd or the kernel hangs.
+// WatchdogStatus reports whether the watchdog would reset the node if antlerd or the kernel hung.
 type WatchdogStatus = typed.Resource[WatchdogStatusSpec, WatchdogStatusExtension]
 
-// NewWatchdogStatus returns it with nothing wrong.
+// NewWatchdogStatus returns the singleton WatchdogStatus without an error.
 func NewWatchdogStatus() *WatchdogStatus {
 	return typed.NewResource[WatchdogStatusSpec, WatchdogStatusExtension](
 		Metadata(WatchdogStatusType, WatchdogStatusID), WatchdogStatusSpec{})
 }
 
-// WatchdogStatusSpec is what is wrong, if anything has been for long.
+// WatchdogStatusSpec is the state of the watchdog.
 type WatchdogStatusSpec struct {
+	// Error describes why the watchdog is not armed. Transient failures are not reported.
 	Error string `yaml:"error,omitempty"`
 }
 
