@@ -14,11 +14,11 @@ import (
 )
 
 func TestPlannedBackupsIntoAVolume(t *testing.T) {
-	s := begin(t, "scheduled backups are copied into a volume, and one that another node carries out of it is a source")
+	s := begin(t, "scheduled backups are exported to a volume, and a backup copied from it to another node is a restore source")
 	witness := s.cluster.Machine("n3")
 
 	s.must(s.cluster.ScheduleBackups(config.Backup{Every: time.Minute, Keep: 1, Volume: "backups"}))
-	s.configures(s.cluster.Machines...)
+	s.applyConfig(s.cluster.Machines...)
 	s.must(s.cluster.AwaitProblem(s.ctx, "BACKUP_NOT_EXPORTED", lab.AnyNode))
 
 	volume, err := s.cluster.CreateVolume(s.ctx, witness, "backups", 1<<30)
@@ -26,7 +26,7 @@ func TestPlannedBackupsIntoAVolume(t *testing.T) {
 
 	const old = "20200101T000000Z-n9"
 
-	// The next one takes its place.
+	// The next backup prunes this old one.
 	s.run(witness, fmt.Sprintf("mkdir %s/%s; while [ -d %[1]s/%[2]s ]; do sleep 1; done; echo gone", volume, old))
 	s.run(witness, fmt.Sprintf("mkdir -p %s && cp -a %s/2* %[1]s/carried && echo carried", config.DefaultBackupDir, volume))
 
@@ -41,7 +41,7 @@ func TestPlannedBackupsIntoAVolume(t *testing.T) {
 	}
 
 	s.must(s.cluster.ScheduleBackups(config.Backup{}))
-	s.configures(s.cluster.Machines...)
-	s.healthy()
-	s.nothingLost()
+	s.applyConfig(s.cluster.Machines...)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }

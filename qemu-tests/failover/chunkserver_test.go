@@ -7,12 +7,13 @@ import (
 	"testing"
 )
 
-// chunkTableKiB is the size of mfschunkserver's table of chunks: HASHSIZE pointers in MooseFS's hddspacemgr.c.
+// chunkTableKiB is the size of mfschunkserver's chunk hash table: HASHSIZE pointers in MooseFS's hddspacemgr.c.
 const chunkTableKiB = 128 << 10
 
-// It takes a library that is loaded into it, and a compiler that has made a call of MooseFS's loop: see image/preload.
-func TestEmptyTableOfChunks(t *testing.T) {
-	s := newScenario(t, "a chunkserver with few chunks takes less memory than its table for them is large")
+// The saving depends on a preloaded library, and on the compiler having turned MooseFS's initialization loop into a
+// memset call: see image/preload.
+func TestChunkserverMemoryWithFewChunks(t *testing.T) {
+	s := newScenario(t, "a chunkserver with few chunks uses less memory than the size of its chunk hash table")
 	s.must(s.cluster.AwaitSettled(s.ctx))
 
 	resident, err := strconv.Atoi(s.run(s.cluster.Machine("n3"), "awk '/^VmRSS/ {print $2}' /proc/$(pidof mfschunkserver)/status"))
@@ -20,6 +21,6 @@ func TestEmptyTableOfChunks(t *testing.T) {
 
 	s.result.Figures["resident_kib"] = resident
 	if resident >= chunkTableKiB {
-		s.Errorf("mfschunkserver takes %d KiB", resident)
+		s.Errorf("mfschunkserver uses %d KiB, at least the size of its chunk hash table", resident)
 	}
 }

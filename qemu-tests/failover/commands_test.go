@@ -18,11 +18,11 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestPlannedCommands types what people type. What the commands print in each case is in
-// the tests of cmd/antlerctl; here it is that a real cluster stands behind them.
+// TestPlannedCommands runs common antlerctl commands against a real cluster. The tests of cmd/antlerctl cover their
+// output in detail.
 func TestPlannedCommands(t *testing.T) {
-	s := begin(t, "what antlerctl offers is there on a real cluster")
-	serving, other := s.serving.Name, s.otherReplica().Name
+	s := begin(t, "antlerctl's commands work on a real cluster")
+	serving, other := s.active.Name, s.otherReplica().Name
 
 	for _, c := range []struct {
 		want string
@@ -37,7 +37,7 @@ func TestPlannedCommands(t *testing.T) {
 		{"commands", []string{"volume", "get", "commands"}},
 		{"commands", []string{"volume", "list"}},
 	} {
-		s.says(c.want, c.args...)
+		s.expectOutput(c.want, c.args...)
 	}
 
 	var expanded antlerv1.VolumeServiceExpandResponse
@@ -50,37 +50,36 @@ func TestPlannedCommands(t *testing.T) {
 
 	const file = "/var/lib/antler/mnt/volumes/commands/data/kept"
 
-	s.run(s.on, "echo 'what was written' > "+file+"; echo done")
-	s.says("commands", "volume", "delete", "commands")
-	s.run(s.on, "timeout 10 sh -c 'while test -e "+file+"; do sleep 0.2; done' && echo gone") // a mount remembers a name for a second
-	s.says("commands", "volume", "list", "--archived")
-	s.says("commands", "volume", "undelete", "commands")
+	s.run(s.clientNode, "echo 'what was written' > "+file+"; echo done")
+	s.expectOutput("commands", "volume", "delete", "commands")
+	s.run(s.clientNode, "timeout 10 sh -c 'while test -e "+file+"; do sleep 0.2; done' && echo gone") // a mount caches names for a second
+	s.expectOutput("commands", "volume", "list", "--archived")
+	s.expectOutput("commands", "volume", "undelete", "commands")
 
-	if content := s.run(s.on, "cat "+file); !strings.Contains(content, "what was written") {
-		s.Errorf("an undeleted volume has another content: %q", content)
+	if content := s.run(s.clientNode, "cat "+file); !strings.Contains(content, "what was written") {
+		s.Errorf("the undeleted volume has different content: %q", content)
 	}
 
 	if output, err := s.antlerctl("failover", other, "--force", "--reason", "to see it refused"); err == nil {
-		s.Errorf("a failover by a person's word was not refused though %s serves: %s", serving, output)
+		s.Errorf("a forced failover was not refused although %s is active: %s", serving, output)
 	}
 
-	s.says("", "switchover")
-	s.servedBy(s.otherReplica())
+	s.expectOutput("", "switchover")
+	s.expectActive(s.otherReplica())
 
 	var status map[string]any
-	if err := json.Unmarshal([]byte(s.says("", "status", "-o", "json")), &status); err != nil {
+	if err := json.Unmarshal([]byte(s.expectOutput("", "status", "-o", "json")), &status); err != nil {
 		s.Errorf("status -o json: %v", err)
 	}
 
-	s.pastTheNetwork(s.on)
+	s.checkVsock(s.clientNode)
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// pastTheNetwork asks a node over its vsock. The host of these machines may have none,
-// so the node itself asks.
-func (s *scenario) pastTheNetwork(m *lab.Machine) {
+// checkVsock queries a node's API over vsock. The host may not support vsock, so the node queries itself.
+func (s *scenario) checkVsock(m *lab.Machine) {
 	raw, err := os.ReadFile(filepath.Join(s.cluster.Dir, "config", "admin.yaml"))
 	s.must(err)
 
@@ -103,8 +102,8 @@ func (s *scenario) pastTheNetwork(m *lab.Machine) {
 	}
 }
 
-// says runs antlerctl, which must end well and print what is wanted.
-func (s *scenario) says(want string, args ...string) string {
+// expectOutput runs antlerctl, which must succeed and print want. It returns the output.
+func (s *scenario) expectOutput(want string, args ...string) string {
 	s.Helper()
 
 	output, err := s.antlerctl(args...)

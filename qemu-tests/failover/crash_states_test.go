@@ -17,42 +17,43 @@ import (
 	"antler/services/metadata"
 )
 
-// crashStates are what a crash, or a hand, can leave in mfsmaster's directory. Each is made
-// there by a command, while nobody runs that would mend it. Then the cluster serves again by
-// itself, or status says why not; then a command helps, there or of antlerctl. Those come first: a node that has failed is
-// left alone for a while, which the next test may not count on.
-var crashStates = []struct{ name, made, told, helps string }{
+// crashStates are the states that a crash or an operator can leave in mfsmaster's directory. The damage command
+// creates each one while antlerd is stopped and cannot repair it. Then either the cluster recovers by itself, or the
+// status reports the cause, and the fix command or an antlerctl restore resolves it.
+//
+// The states with a cause come first: a failed node is subject to a backoff, which the next test does not expect.
+var crashStates = []struct{ name, damage, cause, fix string }{
 	{
-		name: "no room", made: "fallocate -l $(($(stat -f -c '%a * %S' .) - (1 << 20))) ../filler; ! cat /dev/zero >> ../filler",
-		told: diskFull, helps: "rm ../filler",
+		name: "disk full", damage: "fallocate -l $(($(stat -f -c '%a * %S' .) - (1 << 20))) ../filler; ! cat /dev/zero >> ../filler",
+		cause: diskFull, fix: "rm ../filler",
 	},
 	{
-		name: "a changelog is missing in the middle",
-		made: "cat $(ls -rv changelog.*.mfs) > ../whole; rm changelog.*.mfs; head -n -20 ../whole > changelog.2.mfs; tail -n 10 ../whole > changelog.0.mfs; chown --reference=. ../whole",
-		told: changesMissing, helps: "mv ../whole changelog.0.mfs",
+		name:   "a changelog is missing in the middle",
+		damage: "cat $(ls -rv changelog.*.mfs) > ../whole; rm changelog.*.mfs; head -n -20 ../whole > changelog.2.mfs; tail -n 10 ../whole > changelog.0.mfs; chown --reference=. ../whole",
+		cause:  changesMissing, fix: "mv ../whole changelog.0.mfs",
 	},
 	{
-		name: "another file system's metadata", made: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
-		told: twoFileSystems, helps: "rm metadata.mfs.old",
+		name: "metadata of another file system", damage: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
+		cause: twoFileSystems, fix: "rm metadata.mfs.old",
 	},
 	{
-		name: "no changelog", made: "rm changelog.*.mfs",
-		told: olderMetadata, helps: fromMetalogger,
+		name: "no changelog", damage: "rm changelog.*.mfs",
+		cause: olderMetadata, fix: fromMetalogger,
 	},
-	{name: "no metadata", made: "rm metadata*", told: noMetadata, helps: fromMetalogger},
+	{name: "no metadata", damage: "rm metadata*", cause: noMetadata, fix: fromMetalogger},
 	{
-		// The metalogger is as far as the replica, which can't be started all the same.
-		name: "another file system's metadata, which is left there", made: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
-		told: twoFileSystems, helps: fromMetalogger,
+		// The metalogger is at the same version as the replica, but mfsmaster cannot start from the replica.
+		name: "metadata of another file system, not removed", damage: "cp metadata.mfs.back.1 metadata.mfs.old && printf xx | dd of=metadata.mfs.old bs=1 seek=16 conv=notrunc",
+		cause: twoFileSystems, fix: fromMetalogger,
 	},
-	{name: "a lock that names a process that lives", made: "echo 1 > .mfsmaster.lock"},
-	{name: "a change that is torn", made: "printf '%d: 17954' $(($(tail -n 1 changelog.0.mfs | cut -d : -f 1) + 1)) >> changelog.0.mfs"},
-	{name: "metadata.mfs half written", made: "head -c 2000 metadata.mfs.back > metadata.mfs"},
-	{name: "a save that was interrupted", made: "head -c 2000 metadata.mfs.back > metadata.mfs.back.tmp"},
-	{name: "a save that was interrupted between its renames", made: "mv metadata.mfs.back metadata.mfs.back.tmp"},
-	{name: "the last save is torn", made: "head -c 2000 metadata.mfs.back.1 > metadata.mfs.back"},
-	{name: "older metadata under the name of what is saved in distress", made: "cp metadata.mfs.back.1 metadata.mfs.emergency"},
-	{name: "metadata that seems newer wherever else mfsmaster looks", made: plant},
+	{name: "lock file that names a running process", damage: "echo 1 > .mfsmaster.lock"},
+	{name: "torn changelog entry", damage: "printf '%d: 17954' $(($(tail -n 1 changelog.0.mfs | cut -d : -f 1) + 1)) >> changelog.0.mfs"},
+	{name: "metadata.mfs half written", damage: "head -c 2000 metadata.mfs.back > metadata.mfs"},
+	{name: "interrupted dump", damage: "head -c 2000 metadata.mfs.back > metadata.mfs.back.tmp"},
+	{name: "dump interrupted between its renames", damage: "mv metadata.mfs.back metadata.mfs.back.tmp"},
+	{name: "torn last dump", damage: "head -c 2000 metadata.mfs.back.1 > metadata.mfs.back"},
+	{name: "older metadata in the emergency dump", damage: "cp metadata.mfs.back.1 metadata.mfs.emergency"},
+	{name: "seemingly newer emergency dumps in the other locations", damage: plantEmergencyFiles},
 }
 
 // Why mfsmaster is not started. A full disk is a phase of the master. The other causes share the reason NOT_SERVING and
@@ -80,78 +81,78 @@ func (s *scenario) awaitRefusal(cause string) {
 	}))
 }
 
-// fromMetalogger: nothing that is left there would help.
+// fromMetalogger is the fix of a state that cannot be repaired in place, and is restored from a metalogger.
 const fromMetalogger = ""
 
-// plant puts old metadata, with a version that was never reached, in each place where mfsmaster
-// looks for what it saved in distress (meta_emergency_locations in its metadata.c), as far as
-// the machine can be written to there.
-const plant = "cp metadata.mfs.back.1 /run/planted; printf x | dd of=/run/planted bs=1 seek=9 conv=notrunc; " +
+// plantEmergencyFiles copies old metadata, with a version that was never reached, to every writable location where
+// mfsmaster looks for an emergency dump (meta_emergency_locations in its metadata.c).
+const plantEmergencyFiles = "cp metadata.mfs.back.1 /run/planted; printf x | dd of=/run/planted bs=1 seek=9 conv=notrunc; " +
 	"for d in '' /tmp /var /usr /usr/share /usr/local /usr/local/var /usr/local/share; do cp /run/planted $d/metadata.mfs.emergency; done; test -e /tmp/metadata.mfs.emergency"
 
 func TestPlannedCrashStates(t *testing.T) {
-	s := begin(t, "from whatever a crash leaves of the metadata the cluster serves all that it had, or says why not")
+	s := begin(t, "after any crash state of the metadata, the cluster serves all its data or reports why it cannot")
 
-	s.saved()
-	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now(), someOps))
+	s.saveMetadata()
+	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now(), minOps))
 
-	// A changelog that is changed by hand loses its notes, and a write under way would wait for two minutes: docs/limits.md.
-	s.stop()
+	// An edited changelog loses its records of interrupted writes, so a write in flight would wait for two minutes
+	// (docs/limits.md).
+	s.stopWorkload()
 
-	made := fmt.Sprintf("%s/states-%d", suite.volume, time.Now().UnixNano())
-	s.run(s.on, "mkdir "+made+" && echo made")
+	dir := fmt.Sprintf("%s/states-%d", suite.volume, time.Now().UnixNano())
+	s.run(s.clientNode, "mkdir "+dir+" && echo made")
 
 	restores := 0
 
 	for i, state := range crashStates {
-		s.serving = s.served()
-		s.cluster.Logf("%s (%s serves)", state.name, s.serving.Name)
+		s.active = s.awaitActive()
+		s.cluster.Logf("%s (%s is active)", state.name, s.active.Name)
 
-		s.run(s.on, fmt.Sprintf("mkdir %s/%d && echo made", made, i))
-		s.cluster.MarkSuspended(s.serving)
-		crashed := s.harm(s.serving, "kill -STOP $(pidof antlerd); kill -KILL $(pidof mfsmaster); while pidof mfsmaster > /dev/null; do sleep 0.02; done; "+
-			"(cd "+metadata.DataPath+" && { "+state.made+"; } && chown --reference=. *); made=$?; kill -CONT $(pidof antlerd); (exit $made)")
+		s.run(s.clientNode, fmt.Sprintf("mkdir %s/%d && echo made", dir, i))
+		s.cluster.MarkSuspended(s.active)
+		crashed := s.inject(s.active, "kill -STOP $(pidof antlerd); kill -KILL $(pidof mfsmaster); while pidof mfsmaster > /dev/null; do sleep 0.02; done; "+
+			"(cd "+metadata.DataPath+" && { "+state.damage+"; } && chown --reference=. *); made=$?; kill -CONT $(pidof antlerd); (exit $made)")
 
-		if state.told != "" {
-			s.awaitRefusal(state.told)
-			s.says("n3/metalogger", "metadata", "sources")
+		if state.cause != "" {
+			s.awaitRefusal(state.cause)
+			s.expectOutput("n3/metalogger", "metadata", "sources")
 		}
 
 		switch {
-		case state.helps != "":
-			s.helped(state.helps)
-		case state.told != "":
-			s.restored("n3/metalogger")
+		case state.fix != "":
+			s.repair(state.fix)
+		case state.cause != "":
+			s.restoreFrom("n3/metalogger")
 
 			restores++
-			s.says(fmt.Sprintf("/saved-%d", restores), "metadata", "sources") // what was there before
+			s.expectOutput(fmt.Sprintf("/saved-%d", restores), "metadata", "sources") // the replica's previous content
 
-			// The metaloggers begin anew, and the next state may need one.
-			s.saved()
-			s.logged()
+			// The metaloggers start over after a restore, and the next state may need one.
+			s.saveMetadata()
+			s.awaitMetaloggers()
 		}
 
-		s.answers(s.reader(), "ls "+made+" | wc -l", strconv.Itoa(i+1))
-		s.cluster.Logf("served again after %.1f s", time.Since(crashed).Seconds())
+		s.expectAnswer(s.reader(), "ls "+dir+" | wc -l", strconv.Itoa(i+1))
+		s.cluster.Logf("service resumed after %.1f s", time.Since(crashed).Seconds())
 	}
 
 	s.result.Figures["states"] = len(crashStates)
-	s.logged()
-	s.healthy()
-	s.nothingLost()
+	s.awaitMetaloggers()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// saved has the master save its metadata, twice: it keeps the one before.
-func (s *scenario) saved() {
+// saveMetadata makes the master dump its metadata twice, so that the previous dump exists as well.
+func (s *scenario) saveMetadata() {
 	s.Helper()
 
 	for range 2 {
-		s.says("", "metadata", "backup", filepath.Join(s.TempDir(), "backup"))
+		s.expectOutput("", "metadata", "backup", filepath.Join(s.TempDir(), "backup"))
 	}
 }
 
-// restored goes the way that antlerctl shows.
-func (s *scenario) restored(source string) {
+// restoreFrom previews and then runs a restore from the source, as antlerctl instructs the operator to.
+func (s *scenario) restoreFrom(source string) {
 	s.Helper()
 
 	var plan antlerv1.RestorePlan
@@ -171,8 +172,8 @@ func (s *scenario) restored(source string) {
 	}
 }
 
-// logged waits until each metalogger has all that was done until now, by the cluster's status.
-func (s *scenario) logged() {
+// awaitMetaloggers waits until the cluster status shows every metalogger at the current metadata version.
+func (s *scenario) awaitMetaloggers() {
 	s.Helper()
 
 	status, err := s.cluster.Status(s.ctx)
@@ -188,20 +189,20 @@ func (s *scenario) logged() {
 	}
 }
 
-// helped has a command succeed in mfsmaster's directory on whichever node mounts it next, and
-// waits until somebody serves.
-func (s *scenario) helped(command string) {
+// repair runs the command in mfsmaster's directory on the replica node that mounts it next, retrying until it
+// succeeds, and waits for an active node.
+func (s *scenario) repair(command string) {
 	s.Helper()
 
 	nodes := s.cluster.Machines[:2]
 
 	for _, m := range nodes {
-		// It is mounted for moments only, in which antlerd has the processor.
+		// The replica is mounted only briefly, and antlerd is busy during that time, hence the real-time priority.
 		s.run(m, "(chrt -f 1 sh -c 'until cd "+metadata.DataPath+" && "+command+"; do cd /; findmnt --poll=mount --first-only "+constants.MetadataPath+"; done' "+
 			"> /dev/null 2>&1 & echo $! > /run/helper.pid); echo begun")
 	}
 
-	s.served()
+	s.awaitActive()
 
 	for _, m := range nodes {
 		s.run(m, "kill $(cat /run/helper.pid) 2> /dev/null; echo ended")

@@ -10,7 +10,7 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// The client's longest gap that is promised, under emulation.
+// Limits for the longest gap in client service, under emulation.
 const (
 	gapPowerCut   = 8 * time.Second
 	gapSwitchover = 3 * time.Second
@@ -18,185 +18,184 @@ const (
 )
 
 func TestPowerCutOfTheServingNode(t *testing.T) {
-	s := begin(t, "an acknowledged operation survives a power cut of the serving node")
+	s := begin(t, "acknowledged operations survive a power cut of the active node")
 
-	cut := s.powerCut(s.serving)
-	s.goesOn(cut, gapPowerCut)
+	cut := s.powerCut(s.active)
+	s.awaitService(cut, gapPowerCut)
 
-	// Of all data there is a copy on another node: what is here is read without that one.
-	s.nothingLost()
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	// All data has a copy on another node, so it must be readable while this node is off.
+	s.checkNoLoss()
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 func TestMasterKilled(t *testing.T) {
-	s := begin(t, "a killed mfsmaster is replaced, and nothing is lost")
+	s := begin(t, "a killed mfsmaster is restarted, and nothing is lost")
 
-	// Where the dynamic linker can't load it, it says so and goes on without.
-	s.answers(s.serving, "cat $(pidof mfsmaster | sed 's|[0-9]*|/proc/&/maps|g') | grep -o 'antler/[a-z]*.so' | sort -u | wc -l", "4")
+	// Check the preloaded libraries: the dynamic linker only warns about one that it cannot load.
+	s.expectAnswer(s.active, "cat $(pidof mfsmaster | sed 's|[0-9]*|/proc/&/maps|g') | grep -o 'antler/[a-z]*.so' | sort -u | wc -l", "4")
 
-	killed := s.harm(s.serving, "kill -KILL $(pidof mfsmaster)")
-	s.goesOn(killed, gapKill)
+	killed := s.inject(s.active, "kill -KILL $(pidof mfsmaster)")
+	s.awaitService(killed, gapKill)
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 func TestAntlerdKilled(t *testing.T) {
-	s := begin(t, "antlerd is killed on the serving node, and nothing is lost")
+	s := begin(t, "antlerd is killed on the active node, and nothing is lost")
 
-	killed := s.harm(s.serving, "systemctl kill --signal=KILL antlerd")
-	s.goesOn(killed, gapPowerCut)
+	killed := s.inject(s.active, "systemctl kill --signal=KILL antlerd")
+	s.awaitService(killed, gapPowerCut)
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-func TestMasterThatDoesNotAnswer(t *testing.T) {
-	s := begin(t, "an mfsmaster that runs but doesn't answer is a failed master")
+func TestMasterUnresponsive(t *testing.T) {
+	s := begin(t, "an mfsmaster that runs but does not respond is treated as failed")
 
-	stopped := s.harm(s.serving, "kill -STOP $(pidof mfsmaster)")
-	s.goesOn(stopped, gapPowerCut)
+	stopped := s.inject(s.active, "kill -STOP $(pidof mfsmaster)")
+	s.awaitService(stopped, gapPowerCut)
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-func TestSwitchoverThereAndBack(t *testing.T) {
-	s := begin(t, "a planned switchover moves the master there and back")
-	from, to := s.serving, s.otherReplica()
+func TestSwitchoverAndBack(t *testing.T) {
+	s := begin(t, "a switchover moves the master to the standby and back")
+	from, to := s.active, s.otherReplica()
 
 	for _, step := range []struct{ from, to *lab.Machine }{{from, to}, {to, from}} {
 		asked := time.Now()
 
-		// Waiting until the replicas are compared has a test of its own.
+		// A separate test covers the wait for the online verify.
 		s.must(s.cluster.SwitchoverNow(s.ctx, step.from, step.to.Name))
-		s.goesOn(asked, gapSwitchover)
-		s.servedBy(step.to)
-		s.healthy()
+		s.awaitService(asked, gapSwitchover)
+		s.expectActive(step.to)
+		s.awaitHealthy()
 	}
 
-	s.nothingLost()
+	s.checkNoLoss()
 }
 
-func TestServingNodeCutOff(t *testing.T) {
-	s := begin(t, "a serving node that is cut off stops before the other one starts")
-	old := s.serving
+func TestActiveNodeIsolated(t *testing.T) {
+	s := begin(t, "an isolated active node stops serving before the standby starts")
+	old := s.active
 
 	cut := s.cut(old, s.cluster.Machine("n3"), s.otherReplica())
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.otherReplica())
-	s.tookTurns(old, s.otherReplica())
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.otherReplica())
+	s.checkNoOverlap(old, s.otherReplica())
 
 	s.cluster.Switch.Heal(old.Name, s.cluster.Others(old)...)
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-func TestWitnessGone(t *testing.T) {
-	s := begin(t, "without the witness service goes on")
+func TestWitnessDown(t *testing.T) {
+	s := begin(t, "service continues without the witness")
 	witness := s.cluster.Machine("n3")
 	s.moveWorkload(s.otherReplica())
-	s.ledBy(witness) // the harder case: no lease is renewed until another leads
+	s.awaitLeader(witness) // the harder case: no lease is renewed until a new leader is elected
 
 	cut := s.powerCut(witness)
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.serving)
-	s.neverSaw("authority.lease-lost") // the witness led, and was replaced in time: the promise itself
-	s.saw("chunkservers.disconnected") // so nobody waited until MooseFS missed it
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.active)
+	s.expectNoEvent("authority.lease-lost")    // the property under test: a new leader was elected before the lease expired
+	s.expectEvent("chunkservers.disconnected") // so clients did not wait for MooseFS's own timeout
 
 	s.powerOn(witness)
-	s.healthy()
-	// Meanwhile a replica led. See TestReplicationLinkCut.
-	s.ledBy(witness)
-	s.nothingLost()
+	s.awaitHealthy()
+	// A replica node was the leader in the meantime. See TestReplicationLinkCut.
+	s.awaitLeader(witness)
+	s.checkNoLoss()
 }
 
 func TestReplicationLinkCut(t *testing.T) {
-	s := begin(t, "with the replication link cut, the node that serves goes on and the other may not take over")
+	s := begin(t, "with the replication link cut, the active node continues and the standby cannot take over")
 	peer := s.otherReplica()
 
-	// The standby may have led: the link that is cut must not be the holder's way
-	// to the leader.
-	s.ledBy(s.cluster.Machine("n3"))
+	// The standby may have been the leader. The cut link must not be the holder's path to the leader.
+	s.awaitLeader(s.cluster.Machine("n3"))
 
-	cut := s.cut(s.serving, peer)
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.serving)
-	s.outdated(peer)
-	s.saw("chunkservers.disconnected")
+	cut := s.cut(s.active, peer)
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.active)
+	s.expectOutdated(peer)
+	s.expectEvent("chunkservers.disconnected")
 
-	s.cluster.Switch.Heal(s.serving.Name, peer.Name)
-	s.healthy()
-	s.nothingLost()
+	s.cluster.Switch.Heal(s.active.Name, peer.Name)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-func TestTwoNodesGone(t *testing.T) {
-	s := begin(t, "with two nodes gone service stops, nothing is lost, and it comes back by itself")
+func TestBothReplicasDown(t *testing.T) {
+	s := begin(t, "with both replica nodes down, service stops, nothing is lost, and the cluster recovers automatically")
 	peer := s.otherReplica()
 
-	s.powerCut(s.serving)
+	s.powerCut(s.active)
 	s.powerCut(peer)
-	s.nobodyServes(10 * time.Second)
+	s.expectOutage(10 * time.Second)
 
 	back := time.Now()
-	s.powerOn(s.serving, peer)
-	s.comesBack(back)
-	s.healthy()
-	s.nothingLost()
+	s.powerOn(s.active, peer)
+	s.awaitRecovery(back)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// What is left is the node that serves, with a whole replica, and nobody to say that it may.
-func TestServingNodeLeftAlone(t *testing.T) {
-	s := begin(t, "with the witness and the standby gone service stops, nothing is lost, and it comes back by itself")
+// The active node remains, with an up-to-date replica but without a quorum to renew its lease.
+func TestStandbyAndWitnessDown(t *testing.T) {
+	s := begin(t, "with the witness and the standby down, service stops, nothing is lost, and the cluster recovers automatically")
 	peer, witness := s.otherReplica(), s.cluster.Machine("n3")
-	s.moveWorkload(s.serving)
+	s.moveWorkload(s.active)
 
 	s.powerCut(witness)
 	s.powerCut(peer)
-	s.nobodyServes(10 * time.Second)
+	s.expectOutage(10 * time.Second)
 
 	back := time.Now()
 	s.powerOn(peer, witness)
-	s.comesBack(back)
-	s.healthy()
-	s.nothingLost()
+	s.awaitRecovery(back)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// The serving node is alone then, and lives: it has to stop by itself. All are where they
-// were when the network is back, and none may have to be helped.
-func TestNetworkGone(t *testing.T) {
-	s := begin(t, "with the network between all nodes gone service stops, nothing is lost, and it comes back by itself")
-	s.moveWorkload(s.serving) // who else asks is answered by nobody in any case
+// The active node is isolated but still running, so it must self-fence. No node has rebooted when the network returns,
+// and none may need an operator.
+func TestAllNodesIsolated(t *testing.T) {
+	s := begin(t, "with all nodes isolated, service stops, nothing is lost, and the cluster recovers automatically")
+	s.moveWorkload(s.active) // a client on another node could not reach the master anyway
 
-	s.cut(s.serving, s.otherReplica(), s.cluster.Machine("n3"))
+	s.cut(s.active, s.otherReplica(), s.cluster.Machine("n3"))
 	s.cut(s.otherReplica(), s.cluster.Machine("n3"))
-	s.nobodyServes(20 * time.Second)
+	s.expectOutage(20 * time.Second)
 
 	back := time.Now()
 	s.cluster.Switch.HealAll()
-	s.comesBack(back)
-	s.healthy()
-	s.nothingLost()
+	s.awaitRecovery(back)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// Also for who asks another node: a program that has a lock relies on it.
-func TestLocksOutliveAPowerCut(t *testing.T) {
-	s := begin(t, "a client's locks are still its own after a power cut of the serving node, and free once it lets go")
+// The locks must also hold against clients on other nodes, because the program that owns them relies on that.
+func TestLocksSurvivePowerCut(t *testing.T) {
+	s := begin(t, "a client keeps its locks across a power cut of the active node, and they are free once it releases them")
 	holder, peer := s.cluster.Machine("n3"), s.otherReplica()
 	file := fmt.Sprintf("%s/locked-%d", suite.volume, time.Now().UnixNano())
 
-	s.locked(holder, peer, file)
+	s.acquireLocks(holder, peer, file)
 
-	cut := s.powerCut(s.serving)
-	s.goesOn(cut, gapPowerCut)
-	s.answers(peer, lab.Agent+" lock "+file, locksHeld)
+	cut := s.powerCut(s.active)
+	s.awaitService(cut, gapPowerCut)
+	s.expectAnswer(peer, lab.Agent+" lock "+file, locksHeld)
 
-	s.harm(holder, "p=$(cat /run/lock.pid); kill $p; while [ -d /proc/$p ]; do sleep 0.2; done; sleep 1")
-	s.answers(peer, lab.Agent+" lock "+file, locksTaken)
+	s.inject(holder, "p=$(cat /run/lock.pid); kill $p; while [ -d /proc/$p ]; do sleep 0.2; done; sleep 1")
+	s.expectAnswer(peer, lab.Agent+" lock "+file, locksTaken)
 
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }

@@ -12,8 +12,8 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// harm types a command that is the fault on the machine, and returns when.
-func (s *scenario) harm(m *lab.Machine, command string) time.Time {
+// inject runs a command that causes a fault on the machine, and returns the time of the fault.
+func (s *scenario) inject(m *lab.Machine, command string) time.Time {
 	at := time.Now()
 
 	_, err := m.Console().Run(s.ctx, command)
@@ -24,11 +24,11 @@ func (s *scenario) harm(m *lab.Machine, command string) time.Time {
 	return at
 }
 
-// run a command on the machine and return the last line that it printed.
+// run runs a command on the machine and returns the first line of output of its last pipeline.
 func (s *scenario) run(m *lab.Machine, command string) string {
 	s.Helper()
 
-	// antlerd's events come on the same console.
+	// The prefix separates the output from antlerd's events on the same console.
 	const mark = "lab-answer: "
 
 	output, err := m.Console().Run(s.ctx, command+" | sed 's/^/"+mark+"/'")
@@ -36,7 +36,7 @@ func (s *scenario) run(m *lab.Machine, command string) string {
 
 	_, answer, found := strings.Cut(output, mark)
 	if !found {
-		s.must(fmt.Errorf("%s on %s: no answer in %q", command, m.Name, output))
+		s.must(fmt.Errorf("%s on %s: no output in %q", command, m.Name, output))
 	}
 
 	answer, _, _ = strings.Cut(answer, "\n")
@@ -44,35 +44,34 @@ func (s *scenario) run(m *lab.Machine, command string) string {
 	return strings.TrimSpace(answer)
 }
 
-// shutDown asks the machine to power off, waits until it has, and returns when
-// it was asked and when it was off.
+// shutDown shuts the machine down gracefully and waits until it is off. It returns the times of the request and of the
+// power-off.
 func (s *scenario) shutDown(m *lab.Machine) (at, off time.Time) {
-	at = s.askToShutDown(m)
+	at = s.requestShutdown(m)
 
 	return at, s.awaitOff(m)
 }
 
-func (s *scenario) askToShutDown(m *lab.Machine) time.Time {
+func (s *scenario) requestShutdown(m *lab.Machine) time.Time {
 	at := time.Now()
 
-	// Should it not go off it is asked what it waits for, by a sysrq key that Debian has off.
+	// If the shutdown hangs, the lab lists the blocked tasks with a SysRq key that Debian disables by default.
 	_, err := m.Console().Run(s.ctx, "echo 1 > /proc/sys/kernel/sysrq; (sleep 1; systemctl poweroff) >/dev/null 2>&1 &")
 	s.must(err)
 
 	return at
 }
 
-// awaitOff waits until the machine is off, and no longer than somebody who
-// stands next to it would: one that resets instead never is.
+// awaitOff waits at most shutdownTimeout for the machine to power off. A machine that resets instead times out.
 func (s *scenario) awaitOff(m *lab.Machine) time.Time {
-	ctx, cancel := context.WithTimeout(s.ctx, shutDownTime)
+	ctx, cancel := context.WithTimeout(s.ctx, shutdownTimeout)
 	defer cancel()
 
 	began := time.Now()
 	err := m.AwaitOff(ctx)
 	off := time.Now()
 
-	// It may go off a moment later, when nobody looks any more.
+	// After a timeout, the machine could still power off unnoticed.
 	s.cluster.PowerCut(m)
 	s.must(err)
 	s.cluster.Logf("%s: powered off after %.1f s", m.Name, off.Sub(began).Seconds())
@@ -87,7 +86,7 @@ func (s *scenario) powerCut(m *lab.Machine) time.Time {
 	return at
 }
 
-// cut the machine off from others.
+// cut cuts the links between the machine and the others, and returns the time of the fault.
 func (s *scenario) cut(m *lab.Machine, from ...*lab.Machine) time.Time {
 	at := time.Now()
 
@@ -100,29 +99,29 @@ func (s *scenario) cut(m *lab.Machine, from ...*lab.Machine) time.Time {
 	return at
 }
 
-// answers checks what a command on the machine prints last.
-func (s *scenario) answers(m *lab.Machine, command, want string) {
+// expectAnswer checks the output of a command on the machine, as returned by run.
+func (s *scenario) expectAnswer(m *lab.Machine, command, want string) {
 	s.Helper()
 
 	if got := s.run(m, command); got != want {
-		s.Errorf("%s: %s answers %q, want %q", m.Name, command, got, want)
+		s.Errorf("%s: %s printed %q, want %q", m.Name, command, got, want)
 	}
 }
 
-// What the agent says of a file's locks.
+// Output of the agent's lock command: another process holds the locks, or the command acquired them.
 const (
 	locksHeld  = "flock held fcntl held"
 	locksTaken = "flock taken fcntl taken"
 )
 
-// locked has a program on one machine take a file's locks and keep them, and checks that
-// another machine can't have them. The program's number is in /run/lock.pid.
-func (s *scenario) locked(holder, peer *lab.Machine, file string) {
+// acquireLocks starts a process on holder that acquires and keeps the file's locks, and checks that peer cannot
+// acquire them. The process ID is in /run/lock.pid.
+func (s *scenario) acquireLocks(holder, peer *lab.Machine, file string) {
 	s.Helper()
 
 	s.must(peer.MountAgent(s.ctx))
-	// It ends its line when it has asked for both.
-	s.answers(holder, fmt.Sprintf(": > /run/lock.log; (%s lock %s keep >> /run/lock.log 2>&1 & echo $! > /run/lock.pid); "+
+	// The agent finishes its output line once it has requested both locks.
+	s.expectAnswer(holder, fmt.Sprintf(": > /run/lock.log; (%s lock %s keep >> /run/lock.log 2>&1 & echo $! > /run/lock.pid); "+
 		"until read -r line < /run/lock.log; do sleep 0.2; done; cat /run/lock.log", lab.Agent, file), locksTaken)
-	s.answers(peer, lab.Agent+" lock "+file, locksHeld)
+	s.expectAnswer(peer, lab.Agent+" lock "+file, locksHeld)
 }

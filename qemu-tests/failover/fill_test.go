@@ -17,23 +17,22 @@ import (
 )
 
 const (
-	// seedFiles are written one by one; MooseFS's own snapshots make ten of each, and
-	// ten of each again, which is a copy; and then whole copies.
+	// seedFiles are written one by one. Two levels of ten MooseFS snapshots each multiply them to copyFiles, which
+	// make up one copy. After that, whole copies are snapshotted.
 	seedFiles = 100
 	copyFiles = 100 * seedFiles
-	// fillTime is for all of it.
-	fillTime = 40 * time.Minute
+	// fillTimeout limits the whole fill.
+	fillTimeout = 40 * time.Minute
 )
 
-// sizes are the numbers of files that are asked for (FILES, "0"), the least first:
-// files are only ever added.
-func sizes() ([]int, error) {
+// fileCounts returns the file counts in FILES (default "0") in ascending order, because files are only ever added.
+func fileCounts() ([]int, error) {
 	var all []int
 
 	for _, word := range strings.Fields(cmp.Or(os.Getenv("FILES"), "0")) {
 		files, err := strconv.Atoi(word)
 		if err != nil || files < 0 {
-			return nil, fmt.Errorf("FILES is %q: give numbers", os.Getenv("FILES"))
+			return nil, fmt.Errorf("FILES is %q: want non-negative integers", os.Getenv("FILES"))
 		}
 
 		all = append(all, files)
@@ -44,16 +43,16 @@ func sizes() ([]int, error) {
 	return slices.Compact(all), nil
 }
 
-// mostFiles is the largest of them. What isn't a number is refused when it is used.
-func mostFiles() int {
-	all, _ := sizes()
+// maxFileCount returns the largest file count. An invalid FILES is reported later, by the benchmark.
+func maxFileCount() int {
+	all, _ := fileCounts()
 
 	return slices.Max(append(all, 0))
 }
 
-// roomFor many files: in memory a file takes some 250 bytes, on a replica there are up
-// to four copies of all metadata, and a week of changes.
-func roomFor(files int, options *lab.Options) {
+// sizeForFiles sizes the machines for that many files. A file takes about 250 bytes of memory, and a replica holds up
+// to four metadata dumps and a week of changelogs.
+func sizeForFiles(files int, options *lab.Options) {
 	if files < copyFiles {
 		return
 	}
@@ -62,13 +61,13 @@ func roomFor(files int, options *lab.Options) {
 	options.ReplicaSize = lab.ReplicaSize + int64(files)<<10
 }
 
-// filled is where the files are, and how many copies there are.
+// filled records the directory that fill writes to, and the number of copies in it.
 var filled struct {
 	dir    string
 	copies int
 }
 
-// fill sees to it that there are at least as many files in the cluster.
+// fill adds files until the cluster has at least that many.
 func fill(b *testing.B, files int) {
 	b.Helper()
 
@@ -76,7 +75,7 @@ func fill(b *testing.B, files int) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(b.Context(), fillTime)
+	ctx, cancel := context.WithTimeout(b.Context(), fillTimeout)
 	defer cancel()
 
 	run := func(command string) {
@@ -92,7 +91,7 @@ func fill(b *testing.B, files int) {
 			b.Fatal(err)
 		}
 
-		// Its quota counts a block of 64 KiB for each file.
+		// The quota counts a 64 KiB block for each file.
 		filled.dir, err = suite.cluster.CreateVolume(ctx, serving, "many", 1<<40)
 		if err != nil {
 			b.Fatal(err)

@@ -14,9 +14,8 @@ import (
 	"antler/services/platform/appliance/journal"
 )
 
-// idleTime is what the nodes are watched for: long enough to judge writeBudget, or
-// IDLE=20m says how long. What happens less often is not in the figures: mfsmaster saves
-// its metadata each hour.
+// idleTime returns the measurement period: IDLE (such as 20m), or by default long enough to check writeBudget. Less
+// frequent activity, such as mfsmaster's hourly metadata dump, is not included in the figures.
 func idleTime(b *testing.B) time.Duration {
 	b.Helper()
 
@@ -27,23 +26,22 @@ func idleTime(b *testing.B) time.Duration {
 
 	idle, err := time.ParseDuration(text)
 	if err != nil || idle <= 0 {
-		b.Fatalf("IDLE=%s is no time such as 20m", text)
+		b.Fatalf("IDLE=%s is not a positive duration such as 20m", text)
 	}
 
 	return idle
 }
 
-// writeBudget is what an idle node may write in a day, in MB, by the partition of its card.
-// Whatever is missing here is on disks of its own, and may write what it likes. It is judged
-// only where the system's log was copied while the nodes were watched, as it is each
-// journal.Interval: a shorter time says nothing of a day.
+// writeBudget limits what an idle node writes to each partition of its card, in MB per day. Devices that are not
+// listed are separate disks and have no limit. The budget is checked only if the measurement lasts at least
+// journal.Interval, so that it includes a copy of the system journal: a shorter period cannot be extrapolated to a
+// day.
 var writeBudget = map[string]float64{"antler-boot": 0, "antler-root-a": 0, "antler-root-b": 0, "antler-state": 100}
 
-// ticks are those of a processor in a second (USER_HZ).
-const ticks = 100
+// ticksPerSecond is the unit of CPU time in /proc (USER_HZ).
+const ticksPerSecond = 100
 
-// BenchmarkIdle measures what antlerd costs where nothing happens, and who else has
-// the processor there.
+// BenchmarkIdle measures antlerd's resource usage in an idle cluster, and the CPU usage of all other processes.
 func BenchmarkIdle(b *testing.B) {
 	binary, err := os.Stat(root + "bin/arm64/antlerd")
 	if err != nil {
@@ -56,18 +54,18 @@ func BenchmarkIdle(b *testing.B) {
 
 	idle := idleTime(b)
 	passed := true
-	before := map[string]cost{}
+	before := map[string]counters{}
 	for _, m := range suite.cluster.Machines {
-		before[m.Name] = usage(b, m)
+		before[m.Name] = readCounters(b, m)
 	}
 
-	// Time has to pass: that is what is measured.
+	// This is the measurement period.
 	time.Sleep(idle)
 
 	for _, m := range suite.cluster.Machines {
-		after := usage(b, m)
+		after := readCounters(b, m)
 
-		shares := after.since(before[m.Name], idle)
+		shares := after.cpuSince(before[m.Name], idle)
 		for name, percent := range shares {
 			figures[m.Name+"_processor_percent_"+name] = percent
 		}
@@ -76,7 +74,7 @@ func BenchmarkIdle(b *testing.B) {
 			figures[m.Name+"_written_mb_a_day_"+name] = mb
 
 			if budget, bound := writeBudget[name]; bound && idle >= journal.Interval && mb > budget {
-				b.Errorf("%s writes %.1f MB a day to %s, %.0f are budgeted", m.Name, mb, name, budget)
+				b.Errorf("%s writes %.1f MB per day to %s, over the budget of %.0f MB", m.Name, mb, name, budget)
 
 				passed = false
 			}
@@ -88,11 +86,11 @@ func BenchmarkIdle(b *testing.B) {
 	}
 
 	suite.report.Name = "idle"
-	suite.report.Add(lab.Case{Name: "Idle", Promise: "what antlerd costs in an idle cluster", Passed: passed, Figures: figures})
+	suite.report.Add(lab.Case{Name: "Idle", Promise: "resource usage of antlerd in an idle cluster", Passed: passed, Figures: figures})
 }
 
-// awaitIdle waits until DRBD has compared the replicas, which it does once they are connected:
-// no node would be kept from restarting then.
+// awaitIdle waits until every node may be restarted, which implies that the online verify that follows each DRBD
+// connection has finished.
 func awaitIdle(b *testing.B) {
 	b.Helper()
 
@@ -103,16 +101,16 @@ func awaitIdle(b *testing.B) {
 	}
 }
 
-// cost of the processes so far, by their names, antlerd's resident memory, and the bytes
-// written to the partitions and disks.
-type cost struct {
+// counters holds the cumulative CPU time by process name, antlerd's resident memory, and the bytes written to each
+// partition and disk.
+type counters struct {
 	ticks       map[string]int
 	residentKiB int
 	written     map[string]int64
 }
 
-// writtenSince is what went to each partition or disk, in MB a day.
-func (c cost) writtenSince(before cost, idle time.Duration) map[string]float64 {
+// writtenSince returns the write rate of each partition and disk, in MB per day.
+func (c counters) writtenSince(before counters, idle time.Duration) map[string]float64 {
 	written := map[string]float64{}
 
 	for name, bytes := range c.written {
@@ -123,21 +121,21 @@ func (c cost) writtenSince(before cost, idle time.Duration) map[string]float64 {
 	return written
 }
 
-// since is each name's share of a processor in percent, where there is one.
-func (c cost) since(before cost, idle time.Duration) map[string]float64 {
+// cpuSince returns the CPU usage by process name, in percent of one CPU. It omits processes that used none.
+func (c counters) cpuSince(before counters, idle time.Duration) map[string]float64 {
 	shares := map[string]float64{}
 
 	for name, now := range c.ticks {
 		if spent := now - before.ticks[name]; spent > 0 {
-			shares[name] = math.Round(1000*float64(spent)/ticks/idle.Seconds()) / 10
+			shares[name] = math.Round(1000*float64(spent)/ticksPerSecond/idle.Seconds()) / 10
 		}
 	}
 
 	return shares
 }
 
-// usage reads what all processes have had of the processor.
-func usage(b *testing.B, m *lab.Machine) cost {
+// readCounters reads the machine's counters.
+func readCounters(b *testing.B, m *lab.Machine) counters {
 	b.Helper()
 
 	output, err := m.Console().Run(b.Context(),
@@ -146,7 +144,7 @@ func usage(b *testing.B, m *lab.Machine) cost {
 		b.Fatal(err)
 	}
 
-	c := cost{ticks: map[string]int{}}
+	c := counters{ticks: map[string]int{}}
 
 	c.written, err = m.BytesWritten(b.Context())
 	if err != nil {
@@ -160,8 +158,8 @@ func usage(b *testing.B, m *lab.Machine) cost {
 			c.residentKiB, _ = strconv.Atoi(rss)
 		}
 
-		// PID (NAME) STATE ..., and from the name's end on utime and stime are the
-		// 12th and 13th (proc_pid_stat(5)).
+		// The format is "PID (NAME) STATE ...". utime and stime are the 12th and 13th fields after the name
+		// (proc_pid_stat(5)).
 		_, rest, found := strings.Cut(line, " (")
 		name, rest, closed := strings.Cut(rest, ") ")
 		fields := strings.Fields(rest)
@@ -172,14 +170,14 @@ func usage(b *testing.B, m *lab.Machine) cost {
 
 		user, _ := strconv.Atoi(fields[11])
 		system, _ := strconv.Atoi(fields[12])
-		c.ticks[kind(name)] += user + system
+		c.ticks[processName(name)] += user + system
 	}
 
 	return c
 }
 
-// kind is the name without what tells the kernel's workers from each other.
-func kind(name string) string {
+// processName strips the suffix that distinguishes kernel workers from each other.
+func processName(name string) string {
 	name, _, _ = strings.Cut(name, "/")
 
 	return name

@@ -10,31 +10,30 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// locksFree is what a machine that has started gets to say that its last run's locks are
-// nobody's.
-const locksFree = 2 * time.Minute
+// lockReleaseTimeout is the time that a rebooted machine has to release the locks of its previous boot.
+const lockReleaseTimeout = 2 * time.Minute
 
-// Databases open no file that another process has locked. MooseFS by itself keeps the locks
-// of a client that is away for a day, since it may only be cut off.
+// Databases refuse to open a file that another process has locked. By default, MooseFS keeps the locks of an absent
+// client for a day, because the client may only be partitioned.
 func TestPlannedLocksEndWithTheirMachine(t *testing.T) {
-	s := begin(t, "the locks of a client that lost its power are free soon after it is back")
+	s := begin(t, "the locks of a client that lost power are released soon after it reboots")
 	holder, peer := s.cluster.Machine("n3"), s.otherReplica()
 	file := fmt.Sprintf("%s/locked-%d", suite.volume, time.Now().UnixNano())
 
 	s.moveWorkload(peer)
-	s.locked(holder, peer, file)
+	s.acquireLocks(holder, peer, file)
 
 	cut := s.powerCut(holder)
-	s.goesOn(cut, gapPowerCut)
-	s.answers(peer, lab.Agent+" lock "+file, locksHeld) // it may be alive, for all that anybody knows
+	s.awaitService(cut, gapPowerCut)
+	s.expectAnswer(peer, lab.Agent+" lock "+file, locksHeld) // the cluster cannot know that the holder is down
 
 	s.powerOn(holder)
 
 	back := time.Now()
 
 	for s.run(peer, lab.Agent+" lock "+file) != locksTaken {
-		if time.Since(back) > locksFree {
-			s.Errorf("%s still has its locks %s after it was back", holder.Name, locksFree)
+		if time.Since(back) > lockReleaseTimeout {
+			s.Errorf("%s still holds its locks %s after it rebooted", holder.Name, lockReleaseTimeout)
 
 			break
 		}
@@ -43,7 +42,7 @@ func TestPlannedLocksEndWithTheirMachine(t *testing.T) {
 	}
 
 	s.result.Figures["locks_free_ms"] = time.Since(back).Milliseconds()
-	s.saw("sessions.ended")
-	s.healthy()
-	s.nothingLost()
+	s.expectEvent("sessions.ended")
+	s.awaitHealthy()
+	s.checkNoLoss()
 }

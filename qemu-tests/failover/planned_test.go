@@ -20,74 +20,75 @@ import (
 	"antler/services/timing"
 )
 
-// What somebody does on purpose, and what is rare or takes long: `make test-planned`.
+// `make test-planned` runs the tests named TestPlanned*: planned operations, and faults that are rare or slow to test.
+// ONLY= selects them by name, and the names key a report that is merged across runs, so do not rename them.
 
-const gapShutDown = gapPowerCut
+const gapShutdown = gapPowerCut
 
 func TestPlannedRestartOfAntlerd(t *testing.T) {
-	s := begin(t, "a restart of antlerd leaves the master that serves alone")
-	s.outlives("systemctl restart antlerd")
+	s := begin(t, "a restart of antlerd does not restart the active master")
+	s.checkMasterSurvives("systemctl restart antlerd")
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// outlives checks that the master that serves goes on as the same process.
-func (s *scenario) outlives(command string) {
+// checkMasterSurvives runs the command on the active node, and checks that the same mfsmaster process keeps serving.
+func (s *scenario) checkMasterSurvives(command string) {
 	s.Helper()
 
-	master := s.run(s.serving, "pidof mfsmaster")
+	master := s.run(s.active, "pidof mfsmaster")
 
-	s.goesOn(s.harm(s.serving, command), gapSwitchover)
-	s.servedBy(s.serving)
+	s.awaitService(s.inject(s.active, command), gapSwitchover)
+	s.expectActive(s.active)
 
-	if after := s.run(s.serving, "pidof mfsmaster"); after != master {
-		s.Errorf("mfsmaster was process %s and is %s now", master, after)
+	if after := s.run(s.active, "pidof mfsmaster"); after != master {
+		s.Errorf("the process ID of mfsmaster changed from %s to %s", master, after)
 	}
 }
 
 func TestPlannedShutdownOfTheServingNode(t *testing.T) {
-	s := begin(t, "a serving node that is shut down in order hands over first")
+	s := begin(t, "an active node that shuts down gracefully hands over first")
 
-	asked, off := s.shutDown(s.serving)
-	s.servedBy(s.otherReplica())
-	s.goesOn(asked, gapShutDown)
-	s.handedOver(s.serving, off)
-	s.leftNothing(s.serving)
+	asked, off := s.shutDown(s.active)
+	s.expectActive(s.otherReplica())
+	s.awaitService(asked, gapShutdown)
+	s.checkDemotedBefore(s.active, off)
+	s.checkNoLeftoverProcesses(s.active)
 
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// mfsmaster doesn't look whether its changelog is written, and would acknowledge on.
+// mfsmaster ignores errors when it writes its changelog, and would keep acknowledging operations.
 func TestPlannedErrorOfTheReplicasFileSystem(t *testing.T) {
-	s := begin(t, "an error of the replica's file system ends its master before anything is lost, and the other replica serves")
+	s := begin(t, "a file system error on the replica stops the master before anything is lost, and the standby takes over")
 	other := s.otherReplica()
 
-	failed := s.harm(s.serving, "echo lab > /sys/fs/ext4/drbd0/trigger_fs_error")
-	s.goesOn(failed, gapPowerCut)
-	s.servedBy(other)
-	s.killedFor("EXT4-fs error (device drbd0)")
+	failed := s.inject(s.active, "echo lab > /sys/fs/ext4/drbd0/trigger_fs_error")
+	s.awaitService(failed, gapPowerCut)
+	s.expectActive(other)
+	s.checkKilledAfter("EXT4-fs error (device drbd0)")
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// killedFor checks that the master was killed within a second after the kernel logged the message. Both appear on the
-// same console.
-func (s *scenario) killedFor(kernel string) {
+// checkKilledAfter checks that the master was killed within a second after the kernel logged the message. Both appear
+// on the same console.
+func (s *scenario) checkKilledAfter(kernel string) {
 	s.Helper()
 
 	var found time.Time
 
-	for _, line := range s.serving.Console().Lines(s.marks[s.serving.Name]) {
+	for _, line := range s.active.Console().Lines(s.marks[s.active.Name]) {
 		if found.IsZero() && strings.Contains(line.Text, kernel) {
 			found = line.At
 		}
 
-		event, told := lab.ParseEvent(line.Text)
-		if !told || event.Kind != "metadata.master-killed" || found.IsZero() {
+		event, ok := lab.ParseEvent(line.Text)
+		if !ok || event.Kind != "metadata.master-killed" || found.IsZero() {
 			continue
 		}
 
@@ -95,7 +96,7 @@ func (s *scenario) killedFor(kernel string) {
 		s.result.Figures["killed_after_ms"] = took.Milliseconds()
 
 		if took > time.Second {
-			s.Errorf("the kernel told of the error at %s, and mfsmaster was killed at %s", found, line.At)
+			s.Errorf("the kernel logged the error at %s, but mfsmaster was not killed until %s", found, line.At)
 		}
 
 		return
@@ -105,11 +106,11 @@ func (s *scenario) killedFor(kernel string) {
 }
 
 func TestPlannedShutdownOfAll(t *testing.T) {
-	s := begin(t, "nodes that are all shut down at once go off, and come back with everything")
-	s.stop()
+	s := begin(t, "all nodes shut down at the same time, power off, and restart without data loss")
+	s.stopWorkload()
 
 	for _, m := range s.cluster.Machines {
-		s.askToShutDown(m)
+		s.requestShutdown(m)
 	}
 
 	for _, m := range s.cluster.Machines {
@@ -117,17 +118,17 @@ func TestPlannedShutdownOfAll(t *testing.T) {
 	}
 
 	s.powerOn(s.cluster.Machines...)
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// Which one is missing decides who may serve, and what it has to go by.
+// The missing node determines which replica can become active, and what state that decision is based on.
 func TestPlannedColdStarts(t *testing.T) {
-	s := begin(t, "after a power cut of all nodes any two of them serve, and the third joins them")
-	s.stop()
+	s := begin(t, "after a power cut of all nodes, any two resume service, and the third rejoins")
+	s.stopWorkload()
 
 	for _, missing := range s.cluster.Machines {
-		s.cluster.Logf("all lose their power; %s stays off", missing.Name)
+		s.cluster.Logf("cutting power to all nodes; %s stays off", missing.Name)
 
 		var others []*lab.Machine
 
@@ -140,26 +141,26 @@ func TestPlannedColdStarts(t *testing.T) {
 		}
 
 		s.powerOn(others...)
-		s.served()
+		s.awaitActive()
 		s.powerOn(missing)
-		s.healthy()
+		s.awaitHealthy()
 	}
 
-	s.nothingLost()
+	s.checkNoLoss()
 }
 
-// Its own disk knows nothing of what it misses: the quorum does.
+// The replica's own disk does not record that it missed writes. Only the quorum does.
 func TestPlannedReturnOfAnOutdatedReplica(t *testing.T) {
-	s := begin(t, "a replica that misses acknowledged writes doesn't serve, though it is the only one there")
+	s := begin(t, "a replica that lacks acknowledged writes does not become active, even as the only one available")
 	peer := s.otherReplica()
 
 	cut := s.powerCut(peer)
-	s.goesOn(cut, gapPowerCut)
-	s.outdated(peer)
+	s.awaitService(cut, gapPowerCut)
+	s.expectOutdated(peer)
 
-	s.powerCut(s.serving)
+	s.powerCut(s.active)
 	s.powerOn(peer)
-	s.nobodyServes(20 * time.Second)
+	s.expectOutage(20 * time.Second)
 	s.must(s.cluster.AwaitStatus(s.ctx, "an outdated replica that does not serve", func(status *antlerv1.ClusterStatus) bool {
 		node := lab.NodeStatus(status, peer.Name)
 
@@ -167,118 +168,119 @@ func TestPlannedReturnOfAnOutdatedReplica(t *testing.T) {
 	}))
 
 	back := time.Now()
-	s.powerOn(s.serving)
-	s.comesBack(back)
-	s.healthy()
-	s.nothingLost()
+	s.powerOn(s.active)
+	s.awaitRecovery(back)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// No lease is renewed, and the third node hears both.
+// The cut prevents lease renewal, while the third node can still reach both.
 func TestPlannedLinkToTheLeaderCut(t *testing.T) {
-	s := begin(t, "a serving node that doesn't hear the leader of the quorum takes its place, and goes on")
+	s := begin(t, "an active node that cannot reach the Raft leader becomes the leader and keeps serving")
 	s.moveWorkload(s.otherReplica())
 
 	leader := s.cluster.Machine("n3")
-	s.ledBy(leader)
+	s.awaitLeader(leader)
 
-	cut := s.cut(s.serving, leader)
-	s.goesOn(cut, gapPowerCut)
-	// Leadership moves on to who hears all, and not from there to who is not heard.
-	s.ledBy(s.otherReplica())
-	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now().Add(3*timing.Default().TransferDelay), someOps))
-	s.servedBy(s.serving)
-	s.neverSaw("authority.lease-lost")
+	cut := s.cut(s.active, leader)
+	s.awaitService(cut, gapPowerCut)
+	// Leadership moves to the node that reaches all others, and must not move from there to the partitioned node.
+	s.awaitLeader(s.otherReplica())
+	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now().Add(3*timing.Default().TransferDelay), minOps))
+	s.expectActive(s.active)
+	s.expectNoEvent("authority.lease-lost")
 
-	s.cluster.Switch.Heal(s.serving.Name, leader.Name)
-	s.healthy()
-	s.ledBy(leader)
-	s.nothingLost()
+	s.cluster.Switch.Heal(s.active.Name, leader.Name)
+	s.awaitHealthy()
+	s.awaitLeader(leader)
+	s.checkNoLoss()
 }
 
 func TestPlannedAddressOnTwoNodes(t *testing.T) {
-	s := begin(t, "a node that has the floating address as well is named, and clients go on")
+	s := begin(t, "a second node with the floating address is reported by name, and clients are still served")
 	peer := s.otherReplica()
 
-	from := s.serving.Console().Len()
-	claimed := s.harm(peer, "ip address add "+lab.FloatingAddress+"/24 dev enp0s1")
-	s.must(lab.AwaitEvent(s.ctx, s.serving, from, "address.conflict"))
-	s.harm(peer, "ip address del "+lab.FloatingAddress+"/24 dev enp0s1")
+	from := s.active.Console().Len()
+	claimed := s.inject(peer, "ip address add "+lab.FloatingAddress+"/24 dev enp0s1")
+	s.must(lab.AwaitEvent(s.ctx, s.active, from, "address.conflict"))
+	s.inject(peer, "ip address del "+lab.FloatingAddress+"/24 dev enp0s1")
 
-	for _, event := range s.told("address.conflict") {
+	for _, event := range s.events("address.conflict") {
 		// The event names a cluster node by its IP address, and any other machine by its MAC address.
 		if !regexp.MustCompile(`10\.77\.0\.1[1-3]`).MatchString(event.Message) {
-			s.Errorf("%s doesn't know its own peer: %s", event.Node, event.Message)
+			s.Errorf("%s did not identify its peer by IP address: %s", event.Node, event.Message)
 		}
 	}
 
-	s.goesOn(claimed, gapPowerCut)
-	s.healthy()
-	s.nothingLost()
+	s.awaitService(claimed, gapPowerCut)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// Its disk may have forgotten what it said it had written, which nobody knows before.
+// The replica's disk may have lost writes that it acknowledged. Only an online verify detects that.
 func TestPlannedSwitchoverToAReplicaThatHasReturned(t *testing.T) {
-	s := begin(t, "a switchover to a replica that had a power cut waits until it was compared")
-	from, to := s.serving, s.otherReplica()
-	before := len(s.told(compared))
+	s := begin(t, "a switchover to a replica that lost power waits for the online verify")
+	from, to := s.active, s.otherReplica()
+	before := len(s.events(verifyPassed))
 
 	s.powerCut(to)
 	s.powerOn(to)
-	s.healthy()
+	s.awaitHealthy()
 
-	if len(s.told(compared)) > before {
-		s.Errorf("the replicas were compared before the switchover was asked for: this shows nothing")
+	if len(s.events(verifyPassed)) > before {
+		s.Errorf("the online verify finished before the switchover was requested, so the test is inconclusive")
 	}
 
 	s.must(s.cluster.Switchover(s.ctx, from, to.Name))
-	s.servedBy(to)
+	s.expectActive(to)
 
-	found, released := s.told(compared)[before:], s.told("authority.released")
+	found, released := s.events(verifyPassed)[before:], s.events("authority.released")
 	if len(found) != 1 || len(released) != 1 || found[0].Node != from.Name || released[0].Time.Before(found[0].Time) {
-		s.Errorf("%s must compare and then give up: %v, %v", from.Name, found, released)
+		s.Errorf("%s must finish the online verify and then step down: %v, %v", from.Name, found, released)
 	}
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-const compared = "replication.compared"
+const verifyPassed = "replication.compared"
 
 func TestPlannedRestartOfContainerd(t *testing.T) {
-	s := begin(t, "a restart of containerd leaves the master that serves alone")
-	s.outlives("systemctl restart containerd")
+	s := begin(t, "a restart of containerd does not restart the active master")
+	s.checkMasterSurvives("systemctl restart containerd")
 
-	// What antlerd was told of before is not what it hears of from now on.
-	killed := s.harm(s.serving, "kill -KILL $(pidof mfsmaster)")
-	s.goesOn(killed, gapKill)
+	// The restart ended antlerd's subscriptions to containerd. It must still detect that the master exits.
+	killed := s.inject(s.active, "kill -KILL $(pidof mfsmaster)")
+	s.awaitService(killed, gapKill)
 
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 func TestPlannedLossOfADisk(t *testing.T) {
-	s := begin(t, "a serving node that loses its replica's disk gives up, and takes part again with one after a restart")
-	s.losesItsDisk("drbdsetup detach 0 --force")
+	s := begin(t, "an active node that loses its replica disk steps down, and rejoins with the disk after a reboot")
+	s.testDiskLoss("drbdsetup detach 0 --force")
 }
 
-// antlerd finds a primary without a disk, and a master that serves from the peer's.
+// The restarted antlerd finds a diskless primary, and a master that serves from the peer's disk.
 func TestPlannedLossOfADiskMeanwhile(t *testing.T) {
-	s := begin(t, "a serving node that loses its replica's disk while antlerd is restarted gives up as well")
-	s.losesItsDisk("kill -STOP $(pidof antlerd); drbdsetup detach 0 --force; kill -KILL $(pidof antlerd)")
+	s := begin(t, "an active node that loses its replica disk while antlerd restarts also steps down")
+	s.testDiskLoss("kill -STOP $(pidof antlerd); drbdsetup detach 0 --force; kill -KILL $(pidof antlerd)")
 }
 
-// losesItsDisk has DRBD let go of the disk on the serving node, as it does after an error.
-func (s *scenario) losesItsDisk(how string) {
-	lost := s.harm(s.serving, how)
-	s.goesOn(lost, gapPowerCut)
-	s.servedBy(s.otherReplica())
-	s.awaitReplica(s.serving, "I/O errors", func(r replicaStatus) bool { return r.IOErrors > 0 && r.Error != "" })
-	s.outdated(s.serving)
+// testDiskLoss runs a command that detaches the active node's disk, as DRBD does after an I/O error, and checks the
+// failover and the recovery.
+func (s *scenario) testDiskLoss(command string) {
+	lost := s.inject(s.active, command)
+	s.awaitService(lost, gapPowerCut)
+	s.expectActive(s.otherReplica())
+	s.awaitReplica(s.active, "I/O errors", func(r replicaStatus) bool { return r.IOErrors > 0 && r.Error != "" })
+	s.expectOutdated(s.active)
 
-	_, _ = s.shutDown(s.serving)
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	_, _ = s.shutDown(s.active)
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 // replicaStatus is the part of the replica resource that the tests check.
@@ -301,36 +303,36 @@ func (s *scenario) awaitReplica(m *lab.Machine, what string, condition func(repl
 	})
 }
 
-// MooseFS leaves the session of a client that has said goodbye out of what it saves, and
-// notes its end later. It doesn't start from that by itself: files.IdleUnknownSessions.
+// MooseFS omits a session that its client has closed from the metadata dump, and logs the session's removal later.
+// mfsmaster cannot start from these files without a repair: see files.IdleUnknownSessions.
 func TestPlannedGoodbye(t *testing.T) {
-	s := begin(t, "a master that saved its metadata while a client's session was ending starts from it again")
-	s.goesOn(s.harm(s.serving, "kill -KILL $(pidof mfsmaster)"), gapKill)
+	s := begin(t, "a master that dumped its metadata while a client session was closing can restart from that dump")
+	s.awaitService(s.inject(s.active, "kill -KILL $(pidof mfsmaster)"), gapKill)
 
-	serving := s.served()
-	gone := s.run(serving, "cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL")
+	serving := s.awaitActive()
+	deletions := s.run(serving, "cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL")
 
 	for _, m := range s.cluster.Machines {
-		if m != s.on {
-			s.harm(m, "for p in $(pidof mfsmount); do kill -TERM $p; while [ -d /proc/$p ]; do sleep 0.2; done; done")
+		if m != s.clientNode {
+			s.inject(m, "for p in $(pidof mfsmount); do kill -TERM $p; while [ -d /proc/$p ]; do sleep 0.2; done; done")
 		}
 	}
 
 	backup := filepath.Join(t.TempDir(), "backup")
-	s.says("", "metadata", "backup", backup)
+	s.expectOutput("", "metadata", "backup", backup)
 
-	// Two minutes after its start the master looks for what has ended.
-	s.run(serving, "until [ $(cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL) -gt "+gone+" ]; do sleep 1; done; echo noted")
+	// The master first removes closed sessions two minutes after it starts.
+	s.run(serving, "until [ $(cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL) -gt "+deletions+" ]; do sleep 1; done; echo noted")
 
-	s.goesOn(s.harm(serving, "kill -KILL $(pidof mfsmaster)"), gapPowerCut)
-	s.saw("metadata.mended")
-	s.healthy()
-	s.nothingLost()
+	s.awaitService(s.inject(serving, "kill -KILL $(pidof mfsmaster)"), gapPowerCut)
+	s.expectEvent("metadata.mended")
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// The status of the node that has it says which disk, and why.
+// The status of the affected node names the disk and the reason.
 func TestPlannedUsedDisk(t *testing.T) {
-	s := begin(t, "a used disk in the place of a replica's is refused, and not a byte of it changes")
+	s := begin(t, "a used disk that replaces a replica disk is refused and left unmodified")
 	peer := s.otherReplica()
 	path := usedDisk(s, 256<<20)
 	content := checksum(s, path)
@@ -341,21 +343,21 @@ func TestPlannedUsedDisk(t *testing.T) {
 
 	s.awaitReplica(peer, "a refused device", func(r replicaStatus) bool { return r.Phase == "refused" })
 	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_FAILED", peer.Name, "ext4"))
-	s.servedBy(s.serving)
+	s.expectActive(s.active)
 
 	_, _ = s.shutDown(peer)
 	s.must(s.cluster.SwapDisk(peer, "replica", path))
 
 	if checksum(s, path) != content {
-		s.Errorf("the used disk was written to")
+		s.Errorf("the used disk was modified")
 	}
 
 	s.powerOn(peer)
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// usedDisk returns the path of the image of a disk with somebody's file system.
+// usedDisk creates a disk image with a foreign file system, and returns its path.
 func usedDisk(s *scenario, size int64) string {
 	path := filepath.Join(s.cluster.Dir, "used.img")
 	s.Cleanup(func() { _ = os.Remove(path) })

@@ -10,13 +10,13 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// replicaStates are what a hand can leave the two replicas in: a command to drbdadm on either
-// side or both, and what DRBD says there of the state that is meant. Split brain, which needs a
-// person, is below and in `make test-recovery`; a side without power is in most tests.
+// replicaStates are the states in which an operator can leave the two replicas. Each has a drbdadm command for one
+// side or both, and the DRBD event that each side must report. Split brain needs an operator to resolve it, and is
+// tested below and in `make test-recovery`. Most other tests cover a side that is powered off.
 var replicaStates = []struct {
-	name             string
-	serving, standby string
-	told, toldThere  string
+	name                    string
+	active, standby         string
+	wantActive, wantStandby string
 }{
 	{"Primary StandAlone, Secondary WFConnection", "disconnect", "", "connection:StandAlone", "connection:Connecting"},
 	{"Primary WFConnection, Secondary StandAlone", "", "disconnect", "connection:Connecting", "connection:StandAlone"},
@@ -28,13 +28,13 @@ var replicaStates = []struct {
 }
 
 func TestPlannedReplicaStates(t *testing.T) {
-	s := begin(t, "whatever state a hand leaves DRBD in, the replicas find together again, and nothing is lost")
+	s := begin(t, "the replicas reconnect from any state that an operator leaves DRBD in, and nothing is lost")
 
 	for _, state := range replicaStates {
-		s.serving = s.served()
-		sides := []replicaSide{{s.serving, state.serving, state.told}, {s.otherReplica(), state.standby, state.toldThere}}
+		s.active = s.awaitActive()
+		sides := []replicaSide{{s.active, state.active, state.wantActive}, {s.otherReplica(), state.standby, state.wantStandby}}
 
-		s.cluster.Logf("%s (%s serves)", state.name, s.serving.Name)
+		s.cluster.Logf("%s (%s is active)", state.name, s.active.Name)
 
 		for _, side := range sides {
 			s.run(side.machine, "(drbdsetup events2 > /run/drbd.events 2>&1 & echo $! > /run/drbd.pid); echo begun")
@@ -44,19 +44,19 @@ func TestPlannedReplicaStates(t *testing.T) {
 
 		for _, side := range sides {
 			if side.command != "" {
-				s.harm(side.machine, fmt.Sprintf("__DRBD_NODE__=%s drbdadm -c /run/antler/drbd/meta.res %s meta", side.machine.Name, side.command))
+				s.inject(side.machine, fmt.Sprintf("__DRBD_NODE__=%s drbdadm -c /run/antler/drbd/meta.res %s meta", side.machine.Name, side.command))
 			}
 		}
 
-		s.goesOn(from, gapPowerCut)
+		s.awaitService(from, gapPowerCut)
 
 		for _, side := range sides {
-			if s.run(side.machine, fmt.Sprintf("kill $(cat /run/drbd.pid); grep -c '%s' /run/drbd.events", side.told)) == "0" {
-				s.Errorf("%s: DRBD on %s never told of %q", state.name, side.machine.Name, side.told)
+			if s.run(side.machine, fmt.Sprintf("kill $(cat /run/drbd.pid); grep -c '%s' /run/drbd.events", side.want)) == "0" {
+				s.Errorf("%s: DRBD on %s never reported %q", state.name, side.machine.Name, side.want)
 			}
 		}
 
-		// It can't be told from a disk that fails, after which a person is asked to restart the node.
+		// A manual detach is indistinguishable from a disk failure, after which the operator must reboot the node.
 		for _, side := range sides {
 			if side.command == detach {
 				_, _ = s.shutDown(side.machine)
@@ -64,65 +64,65 @@ func TestPlannedReplicaStates(t *testing.T) {
 			}
 		}
 
-		s.healthy()
+		s.awaitHealthy()
 	}
 
 	s.result.Figures["states"] = len(replicaStates)
-	s.nothingLost()
+	s.checkNoLoss()
 }
 
-// Primary/Unknown on both sides, and both StandAlone once they have met again.
+// Both sides become Primary/Unknown, and then StandAlone when they reconnect.
 func TestPlannedForcedPromotion(t *testing.T) {
-	s := begin(t, "a replica that a hand makes primary beside the one that serves never serves, and stays apart until a person decides")
+	s := begin(t, "a manually promoted standby never serves, and stays disconnected until the operator resolves the split brain")
 	other := s.otherReplica()
 
-	cut := s.cut(s.serving, other)
+	cut := s.cut(s.active, other)
 	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_OUTDATED", other.Name))
-	s.harm(other, "drbdsetup primary 0 --force")
+	s.inject(other, "drbdsetup primary 0 --force")
 	s.cluster.Switch.HealAll()
 
 	s.must(s.cluster.AwaitSplitBrain(s.ctx))
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.serving)
-	s.neverSaw("metadata.mounted")
-	s.neverSaw("replication.resync-started")
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.active)
+	s.expectNoEvent("metadata.mounted")
+	s.expectNoEvent("replication.resync-started")
 
-	s.cluster.Logf("%s", s.says("--discard "+other.Name, "replication", "resolve", "--keep", s.serving.Name))
-	s.says("", "replication", "resolve", "--keep", s.serving.Name, "--discard", other.Name, "--reason", "a hand has slipped")
+	s.cluster.Logf("%s", s.expectOutput("--discard "+other.Name, "replication", "resolve", "--keep", s.active.Name))
+	s.expectOutput("", "replication", "resolve", "--keep", s.active.Name, "--discard", other.Name, "--reason", "promoted by mistake")
 	s.must(s.cluster.AwaitSettled(s.ctx))
-	s.says(other.Name+"/backup-replica-", "metadata", "sources")
+	s.expectOutput(other.Name+"/backup-replica-", "metadata", "sources")
 
-	// It has all that was acknowledged without it.
-	s.switchOver()
-	s.servedBy(other)
-	s.nothingLost()
+	// The resynced replica has every write that was acknowledged while it was disconnected.
+	s.switchover()
+	s.expectActive(other)
+	s.checkNoLoss()
 }
 
-// Cut off from both others the serving node freezes, loses its lease, and lets go of its disk
-// to get out of the primary role. The peer may come back in just that moment.
+// An isolated active node suspends I/O, loses its lease, and detaches its disk to leave the primary role. The peer may
+// reconnect at that moment.
 func TestPlannedPeerIsBackWhileTheDiskIsLetGo(t *testing.T) {
-	s := begin(t, "a peer that comes back while the serving node lets go of its disk is no split brain")
+	s := begin(t, "a peer that reconnects while the active node detaches its disk causes no split brain")
 
 	witness := s.cluster.Machine("n3")
-	at := s.cut(s.serving, s.otherReplica(), witness)
+	at := s.cut(s.active, s.otherReplica(), witness)
 	s.cut(s.otherReplica(), witness)
 
-	for len(s.told("replication.broken-off")) == 0 {
+	for len(s.events("replication.broken-off")) == 0 {
 		s.must(s.ctx.Err())
 		time.Sleep(20 * time.Millisecond)
 	}
 
 	s.cluster.Switch.HealAll()
-	s.comesBack(at)
-	s.healthy()
-	s.neverSaw("replication.split-brain")
-	s.nothingLost()
+	s.awaitRecovery(at)
+	s.awaitHealthy()
+	s.expectNoEvent("replication.split-brain")
+	s.checkNoLoss()
 }
 
-// detach has DRBD let go of the disk.
+// detach is the drbdadm command that detaches the disk.
 const detach = "detach --force"
 
 type replicaSide struct {
 	machine       *lab.Machine
-	command, told string
+	command, want string
 }

@@ -15,19 +15,18 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// scenario is one promise on trial: a workload runs on a node that the fault
-// doesn't take away.
+// scenario tests one guarantee. A workload runs on a node that the fault does not take down.
 type scenario struct {
 	testing.TB
 
-	ctx      context.Context
-	cluster  *lab.Cluster
-	serving  *lab.Machine
-	workload *lab.Workload
-	stopped  bool
-	on       *lab.Machine
+	ctx        context.Context
+	cluster    *lab.Cluster
+	active     *lab.Machine
+	workload   *lab.Workload
+	stopped    bool
+	clientNode *lab.Machine
 
-	// faults so far: what was under way then may have failed.
+	// faults are the windows of the faults so far. Operations in flight during one may have failed.
 	faults  []history.Window
 	began   time.Time
 	marks   map[string]int
@@ -35,14 +34,14 @@ type scenario struct {
 	result  lab.Case
 }
 
-// begin starts a workload on the witness and waits until it is well under way.
+// begin starts a scenario with a workload on the witness, and waits until the workload has made progress.
 func begin(t testing.TB, promise string) *scenario {
 	t.Helper()
 
 	return beginWhen(t, suite.cluster.AwaitCopies, promise)
 }
 
-// newScenario is one without a workload.
+// newScenario starts a scenario without a workload.
 func newScenario(t testing.TB, promise string) *scenario {
 	t.Helper()
 
@@ -65,7 +64,7 @@ func newScenario(t testing.TB, promise string) *scenario {
 	return s
 }
 
-// beginWhen waits until the cluster is as ready says.
+// beginWhen is begin with a custom function that waits for the cluster to be ready.
 func beginWhen(t testing.TB, ready func(context.Context) error, promise string) *scenario {
 	t.Helper()
 
@@ -73,13 +72,13 @@ func beginWhen(t testing.TB, ready func(context.Context) error, promise string) 
 	s.must(ready(s.ctx))
 
 	s.marks = s.cluster.Marks()
-	s.start(s.cluster.Machine("n3"))
+	s.startWorkload(s.cluster.Machine("n3"))
 
-	// Only now: what the fault is for is the node that serves when it comes.
+	// Look up the active node last: the fault must hit the node that is active when it is injected.
 	s.must(ready(s.ctx))
 
-	s.serving = s.served()
-	s.cluster.Logf("--- %s: %s (%s serves)", t.Name(), promise, s.serving.Name)
+	s.active = s.awaitActive()
+	s.cluster.Logf("--- %s: %s (%s is active)", t.Name(), promise, s.active.Name)
 
 	return s
 }
@@ -93,7 +92,7 @@ func (s *scenario) must(err error) {
 	}
 }
 
-// Errorf fails the test and puts the reason into the report as well.
+// Errorf fails the test and records the failure in the report.
 func (s *scenario) Errorf(format string, args ...any) {
 	s.Helper()
 
@@ -101,22 +100,22 @@ func (s *scenario) Errorf(format string, args ...any) {
 	s.TB.Errorf(format, args...)
 }
 
-// someOps show that clients are served; and of what was acknowledged before a fault, that
-// there is something to lose.
-const someOps = 20
+// minOps is the number of acknowledged operations that shows that clients are served and, before a fault, that there
+// is data to lose.
+const minOps = 20
 
-func (s *scenario) start(on *lab.Machine) {
+func (s *scenario) startWorkload(on *lab.Machine) {
 	dir := fmt.Sprintf("%s/%s-%d", suite.volume, s.Name(), time.Now().UnixNano())
 
 	workload, err := on.StartWorkload(s.ctx, dir, suite.seed, lab.LightLoad())
 	s.must(err)
 
-	s.workload, s.on, s.stopped = workload, on, false
-	s.must(workload.AwaitAcknowledged(s.ctx, s.began, someOps))
+	s.workload, s.clientNode, s.stopped = workload, on, false
+	s.must(workload.AwaitAcknowledged(s.ctx, s.began, minOps))
 }
 
-// stop the workload, if it hasn't been.
-func (s *scenario) stop() {
+// stopWorkload stops the workload. It is idempotent.
+func (s *scenario) stopWorkload() {
 	if !s.stopped {
 		s.must(s.workload.Stop(s.ctx))
 	}
@@ -124,15 +123,15 @@ func (s *scenario) stop() {
 	s.stopped = true
 }
 
-// moveWorkload starts it anew on another node, where the fault will be on this.
+// moveWorkload restarts the workload on another node, for tests whose fault hits the current one.
 func (s *scenario) moveWorkload(on *lab.Machine) {
-	s.stop()
-	s.start(on)
+	s.stopWorkload()
+	s.startWorkload(on)
 }
 
 func (s *scenario) otherReplica() *lab.Machine {
 	for _, name := range []string{"n1", "n2"} {
-		if name != s.serving.Name {
+		if name != s.active.Name {
 			return s.cluster.Machine(name)
 		}
 	}
@@ -140,20 +139,20 @@ func (s *scenario) otherReplica() *lab.Machine {
 	return nil
 }
 
-// leftNothing checks that antlerd had ended all that it had started: what is left holds
-// file systems, and systemd waits for it.
-func (s *scenario) leftNothing(m *lab.Machine) {
+// checkNoLeftoverProcesses checks that antlerd stopped all its processes during shutdown. A leftover process keeps
+// file systems busy, and systemd waits for it.
+func (s *scenario) checkNoLeftoverProcesses(m *lab.Machine) {
 	s.Helper()
 
 	for _, line := range m.Console().Lines(s.marks[m.Name]) {
 		if strings.Contains(line.Text, "Waiting for process") {
-			s.Errorf("%s was kept from going off: %s", m.Name, line.Text)
+			s.Errorf("a process delayed the shutdown of %s: %s", m.Name, line.Text)
 		}
 	}
 }
 
-// handedOver checks that the machine gave up its role by itself before it was off.
-func (s *scenario) handedOver(m *lab.Machine, off time.Time) {
+// checkDemotedBefore checks that the machine demoted its replica before it powered off.
+func (s *scenario) checkDemotedBefore(m *lab.Machine, off time.Time) {
 	s.Helper()
 
 	for _, event := range s.cluster.EventsSince(s.marks, s.began) {
@@ -162,85 +161,85 @@ func (s *scenario) handedOver(m *lab.Machine, off time.Time) {
 		}
 	}
 
-	s.Errorf("%s went down without handing over", m.Name)
+	s.Errorf("%s powered off without handing over", m.Name)
 }
 
-// goesOn waits until the workload is served again after the fault, and prints where
-// the time went and the client's longest gap.
-func (s *scenario) goesOn(fault time.Time, promised time.Duration) {
+// awaitService waits until the workload is served again after the fault. It prints the timeline, and checks the
+// longest gap in client service against the limit.
+func (s *scenario) awaitService(fault time.Time, limit time.Duration) {
 	s.Helper()
 
 	s.faultAt = fault
 
-	// Answered calls only: one that was under way all along would hide the gap.
-	since := fault.Add(promised)
+	// Count completed calls only: a call that was in flight throughout would hide the gap.
+	since := fault.Add(limit)
 	if now := time.Now(); now.After(since) {
 		since = now
 	}
 
-	s.must(s.workload.AwaitAcknowledged(s.ctx, since, someOps))
+	s.must(s.workload.AwaitAcknowledged(s.ctx, since, minOps))
 
 	ops := s.workload.Ops()
 	gap := history.GapAround(ops, fault, time.Now())
-	s.timeline(ops)
+	s.printTimeline(ops)
 
-	// A test of what may be lost must not fail because its machine is slow, so `make bench-failover`
-	// judges times.
-	if lab.GapTooLong(gap, promised) {
-		s.Errorf("a client got nothing for %s, where %s are promised", gap.Round(time.Second), promised)
+	// A data loss test must not fail because the host is slow, so this check is lenient. `make bench-failover`
+	// enforces the limits.
+	if lab.GapTooLong(gap, limit) {
+		s.Errorf("clients were not served for %s; the limit is %s", gap.Round(time.Second), limit)
 	}
 
-	s.result.Figures["gap_ms"], s.result.Figures["gap_target_ms"] = gap.Milliseconds(), promised.Milliseconds()
-	s.cluster.Logf("client's longest gap: %.1f s", gap.Seconds())
+	s.result.Figures["gap_ms"], s.result.Figures["gap_target_ms"] = gap.Milliseconds(), limit.Milliseconds()
+	s.cluster.Logf("longest client gap: %.1f s", gap.Seconds())
 }
 
-// wentOn checks that clients were served all along, whatever was changed meanwhile.
-func (s *scenario) wentOn() {
+// checkNoOutage checks that clients have been served throughout the scenario, during any reconfiguration.
+func (s *scenario) checkNoOutage() {
 	s.Helper()
 
 	gap := history.GapAround(s.workload.Ops(), s.began, time.Now())
 	if lab.GapTooLong(gap, gapSwitchover) {
-		s.Errorf("a client got nothing for %s while it was changed, where %s are promised", gap.Round(time.Second), gapSwitchover)
+		s.Errorf("clients were not served for %s during the change; the limit is %s", gap.Round(time.Second), gapSwitchover)
 	}
 
 	s.result.Figures["gap_while_changed_ms"] = gap.Milliseconds()
-	s.cluster.Logf("client's longest gap while it was changed: %.1f s", gap.Seconds())
+	s.cluster.Logf("longest client gap during the change: %.1f s", gap.Seconds())
 }
 
-func (s *scenario) timeline(ops []history.Op) {
+func (s *scenario) printTimeline(ops []history.Op) {
 	events := s.cluster.EventsSince(s.marks, s.began)
 
 	if first := history.FirstAcknowledged(ops, s.faultAt); !first.IsZero() {
-		events = append(events, lab.Event{Time: first, Node: s.on.Name, Kind: "client: first operation begun after the fault is acknowledged"})
+		events = append(events, lab.Event{Time: first, Node: s.clientNode.Name, Kind: "client: first operation begun after the fault is acknowledged"})
 	}
 
 	lab.PrintTimeline(os.Stdout, lab.Timeline(s.faultAt, events))
 }
 
-// saw checks that a node told of it.
-func (s *scenario) saw(kind string) {
+// expectEvent checks that a node emitted an event of that kind during the scenario.
+func (s *scenario) expectEvent(kind string) {
 	s.Helper()
 
-	if len(s.told(kind)) == 0 {
-		s.Errorf("no node told of %s", kind)
+	if len(s.events(kind)) == 0 {
+		s.Errorf("no node emitted %s", kind)
 	}
 }
 
-// neverSaw is saw's opposite.
-func (s *scenario) neverSaw(kind string) {
+// expectNoEvent checks that no node emitted an event of that kind during the scenario.
+func (s *scenario) expectNoEvent(kind string) {
 	s.Helper()
 
-	for _, event := range s.told(kind) {
-		s.Errorf("%s told of %s: %s", event.Node, kind, event.Message)
+	for _, event := range s.events(kind) {
+		s.Errorf("%s emitted %s: %s", event.Node, kind, event.Message)
 	}
 }
 
-func (s *scenario) told(kind string) []lab.Event {
+func (s *scenario) events(kind string) []lab.Event {
 	return slices.DeleteFunc(s.cluster.EventsSince(s.marks, s.began), func(e lab.Event) bool { return e.Kind != kind })
 }
 
-// served waits until somebody serves, and returns who.
-func (s *scenario) served() *lab.Machine {
+// awaitActive waits for an active node and returns it.
+func (s *scenario) awaitActive() *lab.Machine {
 	s.Helper()
 
 	serving, err := s.cluster.AwaitServing(s.ctx, "")
@@ -249,34 +248,34 @@ func (s *scenario) served() *lab.Machine {
 	return serving
 }
 
-func (s *scenario) servedBy(m *lab.Machine) {
+func (s *scenario) expectActive(m *lab.Machine) {
 	s.Helper()
 
-	if serving := s.served(); serving != m {
-		s.Errorf("%s serves, want %s", serving.Name, m.Name)
+	if serving := s.awaitActive(); serving != m {
+		s.Errorf("%s is active, want %s", serving.Name, m.Name)
 	}
 }
 
-// tookTurns checks that both machines have served, and that the first one had stopped when the second began.
-func (s *scenario) tookTurns(first, second *lab.Machine) {
+// checkNoOverlap checks that both machines have been active, and that the first stopped before the second started.
+func (s *scenario) checkNoOverlap(first, second *lab.Machine) {
 	s.Helper()
 
-	before, was := s.cluster.LastServed(first)
-	after, is := s.cluster.LastServed(second)
+	before, firstServed := s.cluster.LastServed(first)
+	after, secondServed := s.cluster.LastServed(second)
 
-	if !was || !is || before.To.IsZero() || before.To.After(after.From) {
-		s.Errorf("%s served from %s to %s, %s from %s", first.Name, before.From, before.To, second.Name, after.From)
+	if !firstServed || !secondServed || before.To.IsZero() || before.To.After(after.From) {
+		s.Errorf("%s was active from %s to %s, %s from %s", first.Name, before.From, before.To, second.Name, after.From)
 	}
 }
 
-// ledBy waits until the machine leads the quorum.
-func (s *scenario) ledBy(m *lab.Machine) {
+// awaitLeader waits until the machine is the Raft leader.
+func (s *scenario) awaitLeader(m *lab.Machine) {
 	s.Helper()
 	s.must(s.cluster.AwaitLeader(s.ctx, m.Name))
 }
 
-// outdated checks that the quorum won't let the machine serve.
-func (s *scenario) outdated(m *lab.Machine) {
+// expectOutdated checks that the quorum records the machine's replica as outdated, so that it cannot become active.
+func (s *scenario) expectOutdated(m *lab.Machine) {
 	s.Helper()
 
 	status, err := s.cluster.Status(s.ctx)
@@ -284,13 +283,13 @@ func (s *scenario) outdated(m *lab.Machine) {
 
 	for _, name := range status.GetAuthority().GetUpToDate() {
 		if name == m.Name {
-			s.Errorf("%s may still serve though it misses what was acknowledged", m.Name)
+			s.Errorf("%s is still recorded as up to date although it lacks acknowledged writes", m.Name)
 		}
 	}
 }
 
-// nobodyServes checks that for a while nothing is acknowledged.
-func (s *scenario) nobodyServes(duration time.Duration) {
+// expectOutage checks that no operation is acknowledged for the duration.
+func (s *scenario) expectOutage(duration time.Duration) {
 	s.Helper()
 
 	ctx, cancel := context.WithTimeout(s.ctx, duration)
@@ -299,28 +298,28 @@ func (s *scenario) nobodyServes(duration time.Duration) {
 	s.faultAt = time.Now()
 
 	if s.workload.AwaitAcknowledged(ctx, s.faultAt, 1) == nil {
-		s.Errorf("an operation was acknowledged though nobody may serve")
+		s.Errorf("an operation was acknowledged although no node may be active")
 	}
 }
 
-func (s *scenario) comesBack(since time.Time) {
-	s.must(s.workload.AwaitAcknowledged(s.ctx, since, someOps))
-	s.timeline(s.workload.Ops())
+func (s *scenario) awaitRecovery(since time.Time) {
+	s.must(s.workload.AwaitAcknowledged(s.ctx, since, minOps))
+	s.printTimeline(s.workload.Ops())
 }
 
 func (s *scenario) powerOn(machines ...*lab.Machine) {
 	s.must(s.cluster.PowerOn(s.ctx, machines...))
 }
 
-func (s *scenario) healthy() {
+func (s *scenario) awaitHealthy() {
 	s.must(s.cluster.AwaitCopies(s.ctx))
 	s.cluster.Logf("the cluster is healthy again")
 }
 
-// nothingLost stops the workload and checks every acknowledged operation, and
-// that at no time two masters accepted writes.
-func (s *scenario) nothingLost() {
-	s.stop()
+// checkNoLoss stops the workload and verifies every acknowledged operation. It also checks that two masters never
+// accepted writes at the same time.
+func (s *scenario) checkNoLoss() {
+	s.stopWorkload()
 
 	died := s.cluster.MasterExits(s.marks)
 
@@ -338,20 +337,20 @@ func (s *scenario) nothingLost() {
 	s.result.Figures["errors"] = result.Errors
 	s.result.Figures["interrupted"] = result.Interrupted
 	s.result.Figures["lost"] = len(result.Lost) + len(result.Altered) + len(result.Undone)
-	s.cluster.Logf("%d acknowledged, the longest after %.1f s, %d errors, %d interrupted, %d never answered; lost %d, altered %d, undone %d",
+	s.cluster.Logf("%d acknowledged (longest %.1f s), %d errors, %d interrupted, %d pending; lost %d, altered %d, undone %d",
 		result.Acknowledged, longest.Seconds(), result.Errors, result.Interrupted, result.Pending, len(result.Lost), len(result.Altered), len(result.Undone))
 
-	// So long waits one client alone for a chunk's lock to run out.
+	// Detect a single client that waited for a chunk lock to expire.
 	if gap := history.GapAround(s.workload.Ops(), s.began, time.Now()); lab.GapTooLong(longest-gap, 0) {
-		s.Errorf("one operation took %s, though others were answered after %s", longest.Round(time.Second), gap.Round(time.Second))
+		s.Errorf("one operation took %s, although the longest gap for all clients was %s", longest.Round(time.Second), gap.Round(time.Second))
 	}
 
 	for _, op := range result.Failed {
-		s.Errorf("the client was told %q of its %s of %s, from %s to %s", op.Err, op.Kind, op.Path, s.since(op.Start), s.since(op.End))
+		s.Errorf("the client got error %q for %s of %s, from %s to %s", op.Err, op.Kind, op.Path, s.offset(op.Start), s.offset(op.End))
 	}
 
 	for _, op := range result.Unexpected {
-		s.Errorf("the client was told %q of its %s of %s, which was under way during the fault", op.Err, op.Kind, op.Path)
+		s.Errorf("the client got error %q for %s of %s, which was in flight during the fault", op.Err, op.Kind, op.Path)
 	}
 
 	if !result.OK() {
@@ -359,42 +358,41 @@ func (s *scenario) nothingLost() {
 	}
 
 	for _, problem := range slices.Concat(s.cluster.MasterOverlaps(), s.cluster.OwnerOverlaps()) {
-		s.once("two at the same time: " + problem)
+		s.failOnce("mutual exclusion violated: " + problem)
 	}
 
 	for _, fault := range s.cluster.KernelFaults() {
-		s.once("a kernel died: " + fault)
+		s.failOnce("kernel fault: " + fault)
 	}
 }
 
-// once fails the test, unless an earlier one has failed for that.
-func (s *scenario) once(failure string) {
+// failOnce fails the test, unless an earlier test has already reported this failure.
+func (s *scenario) failOnce(failure string) {
 	s.Helper()
 
-	if !slices.Contains(suite.known, failure) {
-		suite.known = append(suite.known, failure)
+	if !slices.Contains(suite.reported, failure) {
+		suite.reported = append(suite.reported, failure)
 		s.Errorf("%s", failure)
 	}
 }
 
-// reader is a machine that has not written what is read: nothing of it is in its page
-// cache.
+// reader returns a running machine other than the workload's, so that reads do not come from the writer's page cache.
 func (s *scenario) reader() *lab.Machine {
 	for _, m := range s.cluster.Machines {
-		if m != s.on && m.On() {
+		if m != s.clientNode && m.On() {
 			return m
 		}
 	}
 
-	return s.on
+	return s.clientNode
 }
 
-// since is a time of the record as the timeline has it.
-func (s *scenario) since(at int64) string {
+// offset formats a timestamp of the history relative to the fault, as in the timeline.
+func (s *scenario) offset(at int64) string {
 	return fmt.Sprintf("%+.3f s", time.Unix(0, at).Sub(s.faultAt).Seconds())
 }
 
-// end puts the case into the report and says everything about a failure.
+// end adds the case to the report. After a failure, it prints diagnostics and recovers the cluster.
 func (s *scenario) end() {
 	s.result.Passed = !s.Failed() && len(s.result.Failures) == 0
 	suite.report.Add(s.result)
@@ -411,14 +409,14 @@ func (s *scenario) end() {
 			s.faultAt = s.began
 		}
 
-		s.timeline(s.workload.Ops())
+		s.printTimeline(s.workload.Ops())
 		s.workload.Kill()
 	}
 
 	fmt.Print(s.cluster.ConsoleTails(), s.cluster.Logs(context.Background()))
-	s.recover()
+	s.recoverCluster()
 
-	// Once more, where whoever reads the end of a log finds it.
+	// Repeat the failures at the end of the log, where they are easy to find.
 	s.printFailures()
 }
 
@@ -428,10 +426,10 @@ func (s *scenario) printFailures() {
 	}
 }
 
-// recover ends all faults, so that the next test says something of its own. A
-// cluster that doesn't come back fails the rest at once.
-func (s *scenario) recover() {
-	ctx, cancel := context.WithTimeout(context.Background(), recoverTime)
+// recoverCluster heals all faults, so that the next test is independent of this failure. If the cluster does not
+// recover, the remaining tests fail immediately.
+func (s *scenario) recoverCluster() {
+	ctx, cancel := context.WithTimeout(context.Background(), recoverTimeout)
 	defer cancel()
 
 	s.cluster.Switch.HealAll()

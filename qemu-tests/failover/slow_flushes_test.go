@@ -9,36 +9,36 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// flushTimes are those of cards that tidy up: a flush of a good one takes some ms.
+// flushTimes are flush latencies of SD cards during garbage collection. A good card normally takes a few milliseconds.
 var flushTimes = []time.Duration{
 	100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond, 400 * time.Millisecond,
 	500 * time.Millisecond, 600 * time.Millisecond, 800 * time.Millisecond, time.Second,
 }
 
-// DRBD begins a new generation of the data when it goes on alone, and writes that to its disk. Whoever
-// ends the freeze meanwhile begins another one, which is a split brain, though the peer has written nothing.
+// When DRBD continues without its peer, it starts a new data generation and writes that to its disk. Resuming I/O
+// during that write starts a second generation, which causes a split brain although the peer has written nothing.
 func TestSlowFlushes(t *testing.T) {
-	s := begin(t, "the replicas find together again after their link was cut, however slow the disk was meanwhile")
+	s := begin(t, "the replicas reconnect after a link cut, however slow the disk was during the cut")
 	peer := s.otherReplica()
 
 	if !s.cluster.Caches {
-		s.Errorf("only disks with a cache have flushes: CACHES=1")
+		s.Errorf("slow flushes need disks with a write cache: set CACHES=1")
 	}
 
-	for _, each := range flushTimes {
-		s.ledBy(s.cluster.Machine("n3"))
+	for _, delay := range flushTimes {
+		s.awaitLeader(s.cluster.Machine("n3"))
 
-		from := s.serving.Console().Len()
-		cut := s.cut(s.serving, peer)
-		s.serving.SlowFlushes(each)
-		s.must(lab.AwaitEvent(s.ctx, s.serving, from, "replication.resumed"))
-		s.serving.SlowFlushes(0)
-		s.goesOn(cut, gapPowerCut)
-		s.servedBy(s.serving)
+		from := s.active.Console().Len()
+		cut := s.cut(s.active, peer)
+		s.active.SlowFlushes(delay)
+		s.must(lab.AwaitEvent(s.ctx, s.active, from, "replication.resumed"))
+		s.active.SlowFlushes(0)
+		s.awaitService(cut, gapPowerCut)
+		s.expectActive(s.active)
 
-		s.cluster.Switch.Heal(s.serving.Name, peer.Name)
-		s.healthy()
+		s.cluster.Switch.Heal(s.active.Name, peer.Name)
+		s.awaitHealthy()
 	}
 
-	s.nothingLost()
+	s.checkNoLoss()
 }

@@ -1,7 +1,7 @@
 //go:build vm
 
-// Package failover holds the promises about failover, each as a test that fits
-// on a screen. All share one cluster, which each test must leave healthy.
+// Package failover tests the failover guarantees, each in one short test. All tests share one cluster, and each must
+// leave it healthy.
 package failover
 
 import (
@@ -18,26 +18,26 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// suite is the one cluster and what was found with it.
+// suite holds the shared cluster and the results.
 var suite struct {
 	cluster *lab.Cluster
 	volume  string
 	report  lab.Report
 	seed    uint64
-	// broken is the test that left a cluster which doesn't recover, or "".
+	// broken is the name of the test after which the cluster did not recover, or "".
 	broken string
-	// known are the failures that consoles tell of for as long as the cluster lives: each fails one test.
-	known []string
+	// reported are the failures found on the consoles, which persist for the cluster's lifetime. Each fails one test.
+	reported []string
 }
 
 const (
 	root = "../../build/"
-	// timeout ends a test that waits for what never comes; it judges no time.
+	// timeout stops a test that hangs. It is not a performance limit.
 	timeout = 12 * time.Minute
-	// recoverTime is what the cluster gets to become healthy after a failed test.
-	recoverTime = 3 * time.Minute
-	// shutDownTime is what a machine gets to go off in order.
-	shutDownTime = 2 * time.Minute
+	// recoverTimeout is the time that the cluster has to become healthy after a failed test.
+	recoverTimeout = 3 * time.Minute
+	// shutdownTimeout is the time that a machine has to shut down gracefully.
+	shutdownTimeout = 2 * time.Minute
 )
 
 func TestMain(m *testing.M) {
@@ -50,8 +50,7 @@ func TestMain(m *testing.M) {
 
 func exit(code int) { os.Exit(code) }
 
-// runSuite boots the cluster, runs the tests and writes the report. Ctrl-C ends
-// the machines as well.
+// runSuite boots the cluster, runs the tests and writes the report. Ctrl-C also stops the machines.
 func runSuite(ctx context.Context, m *testing.M) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -80,7 +79,7 @@ func runSuite(ctx context.Context, m *testing.M) int {
 	}()
 
 	interrupted := context.AfterFunc(ctx, func() {
-		fmt.Println("interrupted: ending the machines")
+		fmt.Println("interrupted: stopping the machines")
 
 		if suite.cluster != nil {
 			suite.cluster.Close()
@@ -124,7 +123,7 @@ func boot(ctx context.Context) error {
 	options := lab.Options{
 		Dir: root + "lab/failover", Image: image, Agent: root + "lab/agent", Seed: suite.seed, Progress: os.Stdout,
 	}
-	roomFor(mostFiles(), &options)
+	sizeForFiles(maxFileCount(), &options)
 
 	booted, err := lab.Boot(ctx, options)
 	if booted == nil {
@@ -137,7 +136,7 @@ func boot(ctx context.Context) error {
 	}
 
 	suite.report.Add(lab.Case{
-		Name: "FirstBoot", Promise: "blank disks become a serving cluster with no hand on it", Passed: true,
+		Name: "FirstBoot", Promise: "blank disks become a serving cluster without operator action", Passed: true,
 		Figures: map[string]any{"boot_to_serving_s": booted.ToServing.Round(100 * time.Millisecond).Seconds()},
 	})
 

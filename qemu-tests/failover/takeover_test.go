@@ -20,90 +20,88 @@ import (
 	"antler/services/metadata"
 )
 
-// A kind of failover, with the steps that it takes.
+// takeover is a kind of failover and its steps.
 type takeover struct {
 	name, promise string
-	// target of the client's longest gap, in the median: what is aimed at. No round may take
-	// longer than what is promised.
-	target, promised time.Duration
-	fault            func(*scenario) time.Time
-	steps            []lab.Step
+	// target is the goal for the median of the longest client gap. No round may exceed limit.
+	target, limit time.Duration
+	fault         func(*scenario) time.Time
+	steps         []lab.Step
 	// heal ends the fault.
 	heal func(*scenario)
-	// inPlace: mfsmaster is started again on the same node.
+	// inPlace is set if mfsmaster restarts on the same node.
 	inPlace bool
 }
 
 const (
 	defaultRounds = 20
-	// roundTime ends a round that waits for what never comes, checkTime the check
-	// after the last one.
-	roundTime, checkTime = 15 * time.Minute, 30 * time.Minute
-	// restTime is for the processors, which have just made the container of the next start.
-	restTime = 3 * time.Second
-	// answeredOps of the workload after a failover show that it goes on.
-	answeredOps = 5
+	// roundTimeout stops a round that hangs, and checkTimeout the check after the last round.
+	roundTimeout, checkTimeout = 15 * time.Minute, 30 * time.Minute
+	// restPeriod lets the CPUs become idle after the standby containers have been created.
+	restPeriod = 3 * time.Second
+	// minRoundOps is the number of acknowledged operations that shows that the workload continues after a failover.
+	minRoundOps = 5
 )
 
 var (
 	granted    = lab.Step{Name: "granted", Kinds: []string{"authority.granted"}}
 	onDisk     = []lab.Step{{Name: "promoted", Kinds: []string{"replication.promoted"}}, {Name: "mounted", Kinds: []string{"metadata.mounted"}}}
 	started    = lab.Step{Name: "started", Kinds: []string{"metadata.master-started"}}
-	answering  = lab.Step{Name: "answers", Kinds: []string{answers}}
+	answering  = lab.Step{Name: "answers", Kinds: []string{masterAnswering}}
 	announced  = lab.Step{Name: "announced", Kinds: []string{"address.announced"}}
 	admitted   = lab.Step{Name: "admitted", Kinds: []string{"metadata.clients-admitted"}}
 	clientStep = lab.Step{Name: "client", Kinds: []string{clientServed}}
 )
 
 const (
-	answers = "metadata.master-answering"
-	// clientServed is the first acknowledgement after the new master's first answer.
+	masterAnswering = "metadata.master-answering"
+	// clientServed is the first acknowledgement after the new master first responds.
 	clientServed = "client.served"
 )
 
-// takeovers in the order in which they are tried: a switchover saves the metadata,
-// so that the others start from that and not from an hour of changes.
+// takeovers are measured in this order. A switchover dumps the metadata, so the other kinds start from that dump
+// instead of replaying an hour of changelogs. ONLY= selects them by name, and the names key the report.
 var takeovers = []takeover{
 	{
-		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, promised: gapSwitchover,
-		fault: (*scenario).switchOver,
+		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, limit: gapSwitchover,
+		fault: (*scenario).switchover,
 		steps: slices.Concat([]lab.Step{{Name: "saved", Kinds: []string{"metadata.saved"}, Optional: true}, {Name: "released", Kinds: []string{"authority.released"}}, granted},
 			onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 	},
 	{
-		name: "PowerCut", promise: "a power cut of the serving node", target: 4 * time.Second, promised: gapPowerCut,
-		fault: func(s *scenario) time.Time { return s.powerCut(s.serving) },
+		name: "PowerCut", promise: "a power cut of the active node", target: 4 * time.Second, limit: gapPowerCut,
+		fault: func(s *scenario) time.Time { return s.powerCut(s.active) },
 		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
-		heal:  func(s *scenario) { s.powerOn(s.serving) },
+		heal:  func(s *scenario) { s.powerOn(s.active) },
 	},
 	{
-		name: "CutOff", promise: "a serving node that is cut off", target: 4 * time.Second, promised: gapPowerCut,
-		fault: func(s *scenario) time.Time { return s.cut(s.serving, s.otherReplica(), s.cluster.Machine("n3")) },
+		name: "CutOff", promise: "isolation of the active node", target: 4 * time.Second, limit: gapPowerCut,
+		fault: func(s *scenario) time.Time { return s.cut(s.active, s.otherReplica(), s.cluster.Machine("n3")) },
 		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 		heal:  func(s *scenario) { s.cluster.Switch.HealAll() },
 	},
 	{
-		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, promised: gapKill, inPlace: true,
+		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, limit: gapKill, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("KILL") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-stopped"}}, started, answering, admitted, clientStep},
 	},
 	{
-		name: "MasterSilent", promise: "an mfsmaster that doesn't answer", target: 4 * time.Second, promised: gapPowerCut, inPlace: true,
+		name: "MasterSilent", promise: "an unresponsive mfsmaster", target: 4 * time.Second, limit: gapPowerCut, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("STOP") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-killed"}}, started, answering, admitted, clientStep},
 	},
 }
 
-// BenchmarkTakeover repeats each kind of failover (ROUNDS, 20) with each number of
-// files (FILES, "0"), and says how long each step took. It fails where the client's
-// longest gap is over its target in the median, or once over what is promised.
+// BenchmarkTakeover repeats each kind of failover ROUNDS times (default 20) for each file count in FILES (default
+// "0"), and reports the duration of each step. It fails if the median of the longest client gap exceeds the target, or
+// if any round exceeds the limit.
 func BenchmarkTakeover(b *testing.B) {
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), strconv.Itoa(defaultRounds)))
 	if err != nil || rounds < 1 {
-		b.Fatalf("ROUNDS is %q: give a number from 1 on", os.Getenv("ROUNDS"))
+		b.Fatalf("ROUNDS is %q: want a positive integer", os.Getenv("ROUNDS"))
 	}
 
-	all, err := sizes()
+	all, err := fileCounts()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -125,70 +123,69 @@ func BenchmarkTakeover(b *testing.B) {
 	}
 }
 
-// measure the rounds of one kind under one workload, and return what missed its
-// target.
+// measure runs the rounds of one kind under one workload, and returns the failures, including missed targets.
 func (k takeover) measure(b *testing.B, files, rounds int) []string {
 	b.Helper()
 
-	s := beginWhen(b, suite.cluster.AwaitSettled, k.promise+" loses nothing, and clients wait no longer than aimed at")
+	s := beginWhen(b, suite.cluster.AwaitSettled, k.promise+" loses nothing, and the client gap meets its target")
 
-	// It comes once with each connection of the replicas, takes minutes of both machines' time, and has nothing to do with
-	// what is measured. Where the other machine is lost there is none.
+	// An online verify runs once per DRBD connection, loads both machines for minutes, and is unrelated to the
+	// measurement. It does not run while the peer is lost, so kinds that lose a node do not wait for it.
 	if k.heal == nil {
-		s.compared()
+		s.awaitVerified()
 	}
 
-	var all []measured
+	var all []roundResult
 
 	for i := range rounds {
 		r := k.round(s)
 		all = append(all, r)
 
-		s.cluster.Logf("%s, round %d of %d: client's longest gap %.1f s, its longest operation %.1f s",
+		s.cluster.Logf("%s, round %d of %d: longest client gap %.1f s, longest operation %.1f s",
 			k.name, i+1, rounds, r.gap.Seconds(), r.longest.Seconds())
 	}
 
-	ctx, cancel := context.WithTimeout(b.Context(), checkTime)
+	ctx, cancel := context.WithTimeout(b.Context(), checkTimeout)
 	defer cancel()
 
 	s.ctx = ctx
-	s.nothingLost()
+	s.checkNoLoss()
 
 	s.result.Figures["rounds"], s.result.Figures["files"] = rounds, files
 	s.result.Figures["gap_target_ms"] = k.target.Milliseconds()
 
-	gap, worst := k.tell(s, fmt.Sprintf("%s, %d files, %d rounds", k.promise, files, rounds), all)
+	gap, worst := k.report(s, fmt.Sprintf("%s, %d files, %d rounds", k.promise, files, rounds), all)
 	b.ReportMetric(gap.Seconds(), "s-gap-median")
 
 	if gap > k.target {
-		s.result.Failures = append(s.result.Failures, fmt.Sprintf("%s with %d files: the client's longest gap is %s in the median, aimed at are %s",
+		s.result.Failures = append(s.result.Failures, fmt.Sprintf("%s with %d files: the median of the longest client gap is %s; the target is %s",
 			k.promise, files, gap.Round(time.Millisecond), k.target))
 	}
 
-	if worst > k.promised {
-		s.result.Failures = append(s.result.Failures, fmt.Sprintf("%s with %d files: the client's longest gap was %s once, promised are %s",
-			k.promise, files, worst.Round(time.Millisecond), k.promised))
+	if worst > k.limit {
+		s.result.Failures = append(s.result.Failures, fmt.Sprintf("%s with %d files: the worst client gap was %s; the limit is %s",
+			k.promise, files, worst.Round(time.Millisecond), k.limit))
 	}
 
 	return s.result.Failures
 }
 
-// compared waits until DRBD has nothing left to compare.
-func (s *scenario) compared() {
-	ctx, cancel := context.WithTimeout(s.Context(), roundTime)
+// awaitVerified waits until the online verify has finished.
+func (s *scenario) awaitVerified() {
+	ctx, cancel := context.WithTimeout(s.Context(), roundTimeout)
 	defer cancel()
 
-	s.must(s.cluster.AwaitVerified(ctx, s.served()))
+	s.must(s.cluster.AwaitVerified(ctx, s.awaitActive()))
 }
 
-// tell prints what the rounds took and puts it into the report. It returns the gap.
-func (k takeover) tell(s *scenario, title string, all []measured) (median, worst time.Duration) {
+// report prints the durations of the rounds and adds them to the report. It returns the median and worst client gap.
+func (k takeover) report(s *scenario, title string, all []roundResult) (median, worst time.Duration) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	defer table.Flush()
 
 	fmt.Fprintf(table, "%s\tmedian s\tworst s\t\n", title)
 
-	row := func(figure, title string, of func(measured) time.Duration) (median, worst time.Duration) {
+	row := func(figure, title string, of func(roundResult) time.Duration) (median, worst time.Duration) {
 		var times []time.Duration
 		for _, m := range all {
 			times = append(times, of(m))
@@ -202,58 +199,58 @@ func (k takeover) tell(s *scenario, title string, all []measured) (median, worst
 	}
 
 	for i, step := range k.steps {
-		row(step.Name, step.Name, func(m measured) time.Duration { return m.steps[i] })
+		row(step.Name, step.Name, func(m roundResult) time.Duration { return m.steps[i] })
 	}
 
-	row("operation", "client's longest operation", func(m measured) time.Duration { return m.longest })
+	row("operation", "longest client operation", func(m roundResult) time.Duration { return m.longest })
 
-	return row("gap", "client's longest gap", func(m measured) time.Duration { return m.gap })
+	return row("gap", "longest client gap", func(m roundResult) time.Duration { return m.gap })
 }
 
-// measured is what one failover took.
-type measured struct {
+// roundResult holds the durations of one failover.
+type roundResult struct {
 	steps []time.Duration
-	// gap is the longest time without an answer to any client, longest the longest
-	// operation of one.
+	// gap is the longest time in which no client got a response, and longest is the longest single operation.
 	gap, longest time.Duration
 }
 
-// round is one failover, after which the cluster is whole again and every operation
-// that was under way is answered.
-func (k takeover) round(s *scenario) measured {
-	ctx, cancel := context.WithTimeout(s.Context(), roundTime)
+// round runs one failover. When it returns, the cluster is healthy and every operation that was in flight has
+// completed.
+func (k takeover) round(s *scenario) roundResult {
+	ctx, cancel := context.WithTimeout(s.Context(), roundTimeout)
 	defer cancel()
 
 	s.ctx = ctx
 
 	if k.inPlace {
-		s.restartLeft()
+		s.ensureRestartBudget()
 	}
 
-	s.serving, s.began = s.served(), time.Now()
+	s.active, s.began = s.awaitActive(), time.Now()
 	marks := s.cluster.Marks()
 
-	s.must(s.workload.AwaitAcknowledged(ctx, s.began, answeredOps))
+	s.must(s.workload.AwaitAcknowledged(ctx, s.began, minRoundOps))
 
 	s.faultAt = k.fault(s)
-	m := measured{steps: k.await(s, marks)}
+	m := roundResult{steps: k.awaitSteps(s, marks)}
 
 	if k.heal != nil {
 		k.heal(s)
 	}
 
-	over := s.rested()
+	over := s.awaitQuiet()
 	during := history.Since(s.workload.Ops(), s.faultAt)
 	m.gap, m.longest = history.GapAround(s.workload.Ops(), s.faultAt, over), history.LongestOp(during)
 
 	return m
 }
 
-// rested waits until a failover is over, and all that was under way then is answered. It returns when it was over.
-func (s *scenario) rested() time.Time {
+// awaitQuiet waits until a failover has finished and all operations that were in flight then have completed. It
+// returns the time at which the failover finished.
+func (s *scenario) awaitQuiet() time.Time {
 	s.must(s.cluster.AwaitSettled(s.ctx))
 	s.awaitSpares()
-	time.Sleep(restTime)
+	time.Sleep(restPeriod)
 
 	over := time.Now()
 	for history.HasPending(s.workload.Ops(), over) {
@@ -263,54 +260,54 @@ func (s *scenario) rested() time.Time {
 	return over
 }
 
-// restartLeft has the other node serve where this one would rather give up than restart mfsmaster once more: that is
-// another kind of failover.
-func (s *scenario) restartLeft() {
+// ensureRestartBudget switches over if the active node has used up its mfsmaster restarts. It would step down instead
+// of restarting mfsmaster, which is a different kind of failover.
+func (s *scenario) ensureRestartBudget() {
 	status, err := s.cluster.Status(s.ctx)
 	s.must(err)
 
 	if status.GetServing().GetRestarts() >= metadata.MaxRestarts {
-		s.serving = s.served()
-		s.switchOver()
-		s.rested()
+		s.active = s.awaitActive()
+		s.switchover()
+		s.awaitQuiet()
 	}
 }
 
-// awaitSpares waits until each replica has the container in which mfsmaster would start next. It is made
-// some seconds after a failover, and one that is needed meanwhile would be waited for.
+// awaitSpares waits until each replica node has the standby container for the next start of mfsmaster. It is created a
+// few seconds after a failover, and an earlier failover would have to wait for it.
 func (s *scenario) awaitSpares() {
 	s.Helper()
 
-	for _, m := range []*lab.Machine{s.serving, s.otherReplica()} {
-		// The shell in it reads from that pipe. The brackets keep grep from finding itself.
+	for _, m := range []*lab.Machine{s.active, s.otherReplica()} {
+		// The container's shell reads from this pipe. The brackets keep grep from matching itself.
 		_, err := m.Console().Run(s.ctx, "until grep -qs '[/]etc/start' /proc/[0-9]*/cmdline; do sleep 1; done")
 		s.must(err)
 	}
 }
 
-// await the end of every step, and return what each took.
-func (k takeover) await(s *scenario, marks map[string]int) []time.Duration {
+// awaitSteps waits until every step has finished, and returns their durations.
+func (k takeover) awaitSteps(s *scenario, marks map[string]int) []time.Duration {
 	for {
-		// Each of these waits is for what has yet to begin.
-		waited := s.workload.AwaitAcknowledged(s.ctx, time.Now(), answeredOps)
+		// Each iteration waits for operations that have not started yet.
+		waitErr := s.workload.AwaitAcknowledged(s.ctx, time.Now(), minRoundOps)
 
-		times, err := lab.StepTimes(s.faultAt, served(s.cluster.EventsSince(marks, s.began), s.workload.Ops(), s.faultAt), k.steps)
+		times, err := lab.StepTimes(s.faultAt, withClientEvent(s.cluster.EventsSince(marks, s.began), s.workload.Ops(), s.faultAt), k.steps)
 		if err == nil {
 			return times
 		}
 
-		if waited != nil {
-			s.must(errors.Join(waited, err))
+		if waitErr != nil {
+			s.must(errors.Join(waitErr, err))
 		}
 	}
 }
 
-// served adds the client's own event, if there is one yet.
-func served(events []lab.Event, ops []history.Op, fault time.Time) []lab.Event {
+// withClientEvent appends the clientServed event, if it has occurred.
+func withClientEvent(events []lab.Event, ops []history.Op, fault time.Time) []lab.Event {
 	var answered time.Time
 
 	for _, event := range events {
-		if event.Kind == answers && event.Time.After(fault) && (answered.IsZero() || event.Time.Before(answered)) {
+		if event.Kind == masterAnswering && event.Time.After(fault) && (answered.IsZero() || event.Time.Before(answered)) {
 			answered = event.Time
 		}
 	}
@@ -322,12 +319,12 @@ func served(events []lab.Event, ops []history.Op, fault time.Time) []lab.Event {
 	return events
 }
 
-// signalMaster sends mfsmaster a signal, and returns when the machine began to.
+// signalMaster sends a signal to mfsmaster, and returns the time at which the machine started the command.
 func (s *scenario) signalMaster(signal string) time.Time {
-	command := "kill -" + signal + " " + s.run(s.serving, "pidof mfsmaster")
-	console := s.serving.Console()
+	command := "kill -" + signal + " " + s.run(s.active, "pidof mfsmaster")
+	console := s.active.Console()
 	before := console.Len()
-	typed := s.harm(s.serving, command)
+	typed := s.inject(s.active, command)
 
 	for _, line := range console.Lines(before) {
 		if strings.Contains(line.Text, lab.CommandBeginMarker) {
@@ -338,13 +335,13 @@ func (s *scenario) signalMaster(signal string) time.Time {
 	return typed
 }
 
-// switchOver asks for a switchover to the other replica, and returns when.
-func (s *scenario) switchOver() time.Time {
+// switchover requests a switchover to the standby, and returns the time of the request.
+func (s *scenario) switchover() time.Time {
 	to := s.otherReplica()
 	asked := time.Now()
 
-	// A round may begin while the replicas are compared.
-	s.must(s.cluster.SwitchoverNow(s.ctx, s.serving, to.Name))
+	// A round may start during an online verify.
+	s.must(s.cluster.SwitchoverNow(s.ctx, s.active, to.Name))
 
 	return asked
 }

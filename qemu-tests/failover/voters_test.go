@@ -15,73 +15,73 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// These change who belongs to the cluster, and where. So they come after all tests that
-// count on three machines.
+// These tests change the cluster's membership and addresses, so they must run after all tests that expect three
+// machines. go test runs files in the order of their names.
 
 func TestPlannedVotersMore(t *testing.T) {
-	s := begin(t, "three voters become five, of which any two may go, while service goes on")
-	defer s.takeTime()()
+	s := begin(t, "three voters become five without an outage, and any two of them may then fail")
+	defer s.doubleTimeout()()
 
-	s.fiveVoters()
-	s.wentOn()
+	s.ensureFiveVoters()
+	s.checkNoOutage()
 
-	// Of three voters none could go on alone.
+	// With three voters, losing two nodes would lose the quorum.
 	witness := s.cluster.Machine("n4")
 	s.powerCut(s.otherReplica())
 	cut := s.powerCut(witness)
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.serving)
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.active)
 	s.powerOn(s.otherReplica(), witness)
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 func TestPlannedVotersFewer(t *testing.T) {
-	s := begin(t, "five voters become three, of which one may go together with those that were two more, while service goes on")
-	defer s.takeTime()()
+	s := begin(t, "five voters become three without an outage, and one of them may then fail along with both former voters")
+	defer s.doubleTimeout()()
 
-	s.fiveVoters()
+	s.ensureFiveVoters()
 
 	stay, first, second := s.cluster.Machines[:3], s.cluster.Machine("n4"), s.cluster.Machine("n5")
 	s.must(s.cluster.RemoveVotes(first, second))
-	s.configures(stay...)
+	s.applyConfig(stay...)
 	s.changeVoters(nil, []string{"n4", "n5"})
-	s.configures(first, second)
-	s.healthy()
-	s.wentOn()
+	s.applyConfig(first, second)
+	s.awaitHealthy()
+	s.checkNoOutage()
 
-	// Of five voters the other two could not go on.
+	// With five voters, the two remaining nodes would have no quorum.
 	s.powerCut(first)
 	s.powerCut(second)
 	cut := s.powerCut(s.otherReplica())
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(s.serving)
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(s.active)
 	s.powerOn(first, second, s.otherReplica())
-	s.healthy()
-	s.nothingLost()
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
 func TestPlannedAddressChanges(t *testing.T) {
-	s := begin(t, "a node gets another address while service goes on, and serves there")
-	defer s.takeTime()()
+	s := begin(t, "a node changes its address without an outage, and can become active at the new address")
+	defer s.doubleTimeout()()
 
 	m := s.otherReplica()
 	old, other := netip.MustParsePrefix("10.77.0.1"+m.Name[1:]+"/24"), netip.MustParsePrefix("10.77.0.20/24")
-	six := netip.MustParsePrefix("fd77::1" + m.Name[1:] + "/64")
+	ipv6 := netip.MustParsePrefix("fd77::1" + m.Name[1:] + "/64")
 
-	// It has both until all others know.
-	s.must(s.cluster.SetAddress(m, old, old, other, six))
-	s.configures(m)
-	s.must(s.cluster.SetAddress(m, other, old, other, six))
-	s.configures(s.cluster.Machines...)
-	s.must(s.cluster.SetAddress(m, other, other, six))
-	s.configures(m)
-	s.changedAndServes(m)
+	// The node keeps both addresses until all other nodes know the new one.
+	s.must(s.cluster.SetAddress(m, old, old, other, ipv6))
+	s.applyConfig(m)
+	s.must(s.cluster.SetAddress(m, other, old, other, ipv6))
+	s.applyConfig(s.cluster.Machines...)
+	s.must(s.cluster.SetAddress(m, other, other, ipv6))
+	s.applyConfig(m)
+	s.checkFailoverAfterChange(m)
 }
 
 func TestPlannedReplicaDiskReplaced(t *testing.T) {
-	s := begin(t, "a replica gets another disk, which has another name, while service goes on, and serves from it")
-	defer s.takeTime()()
+	s := begin(t, "a replica disk is replaced by one with a different device name without an outage, and the node can serve from it")
+	defer s.doubleTimeout()()
 
 	m := s.otherReplica()
 
@@ -91,22 +91,22 @@ func TestPlannedReplicaDiskReplaced(t *testing.T) {
 	s.awaitReplica(m, "a missing device", func(r replicaStatus) bool { return r.Phase == "missing" })
 	s.must(s.cluster.AwaitProblem(s.ctx, "REPLICA_FAILED", m.Name))
 	s.configure(m, "node", "configure", "--force", s.cluster.ConfigFile(m.Name))
-	s.changedAndServes(m)
+	s.checkFailoverAfterChange(m)
 }
 
 func TestPlannedReplicaMoves(t *testing.T) {
-	s := begin(t, "a replica moves to another node, which serves when its peer loses its power")
-	defer s.takeTime()()
+	s := begin(t, "a replica moves to another node, which takes over when its peer loses power")
+	defer s.doubleTimeout()()
 
 	from, to := s.otherReplica(), s.cluster.Machine("n3")
 
-	s.moveWorkload(s.serving)
+	s.moveWorkload(s.active)
 	s.shutDown(to)
 	s.must(s.cluster.MoveReplica(from, to))
 	s.powerOn(to)
 	s.must(s.cluster.AwaitNodeHealthy(s.ctx, to.Name))
 
-	s.configures(to, s.serving)
+	s.applyConfig(to, s.active)
 
 	for _, args := range [][]string{{"replication", "move"}, {"replication", "move", "--apply", "--reason", from.Name + " is retired"}} {
 		var move antlerv1.MoveReplicaResponse
@@ -118,29 +118,29 @@ func TestPlannedReplicaMoves(t *testing.T) {
 		}
 	}
 
-	s.configures(from)
-	s.healthy()
-	s.wentOn()
-	s.nothingLost()
+	s.applyConfig(from)
+	s.awaitHealthy()
+	s.checkNoOutage()
+	s.checkNoLoss()
 
-	s.start(from)
+	s.startWorkload(from)
 
-	cut := s.powerCut(s.serving)
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(to)
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	cut := s.powerCut(s.active)
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(to)
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// The last of all: it doesn't go back.
+// This test must run last, because it does not restore the original address.
 func TestPlannedFloatingAddressChanges(t *testing.T) {
-	s := begin(t, "the floating address is changed only by force, loses nothing, and goes with the master afterwards")
-	defer s.takeTime()()
+	s := begin(t, "changing the floating address requires --force and loses nothing, and the new address follows the master")
+	defer s.doubleTimeout()()
 
 	const other = "10.77.0.9/24"
 
-	s.stop()
+	s.stopWorkload()
 	s.must(s.cluster.SetFloatingAddress(netip.MustParsePrefix(other)))
 
 	args := []string{"node", "configure"}
@@ -152,41 +152,42 @@ func TestPlannedFloatingAddressChanges(t *testing.T) {
 		s.must(fmt.Errorf("without --force: want the reason FLOATING_ADDRESS_CHANGES, got: %s", fmt.Sprint(err)))
 	}
 
-	s.configure(s.serving, append(args, "--force")...)
-	s.healthy()
-	s.nothingLost()
+	s.configure(s.active, append(args, "--force")...)
+	s.awaitHealthy()
+	s.checkNoLoss()
 
-	s.serving = s.served()
-	s.start(s.cluster.Machine("n3"))
-	s.goesOn(s.switchOver(), gapSwitchover)
-	s.servedBy(s.otherReplica())
+	s.active = s.awaitActive()
+	s.startWorkload(s.cluster.Machine("n3"))
+	s.awaitService(s.switchover(), gapSwitchover)
+	s.expectActive(s.otherReplica())
 	s.run(s.otherReplica(), "ip -4 -o address | grep -F ' "+other+" '")
-	s.nothingLost()
+	s.checkNoLoss()
 }
 
-// changedAndServes: service went on while the machine was changed, and it serves when the other replica loses its power.
-func (s *scenario) changedAndServes(m *lab.Machine) {
+// checkFailoverAfterChange checks that reconfiguring the machine caused no outage, and that the machine takes over
+// when the active node loses power.
+func (s *scenario) checkFailoverAfterChange(m *lab.Machine) {
 	s.Helper()
-	s.healthy()
-	s.wentOn()
+	s.awaitHealthy()
+	s.checkNoOutage()
 
-	cut := s.powerCut(s.serving)
-	s.goesOn(cut, gapPowerCut)
-	s.servedBy(m)
-	s.powerOn(s.serving)
-	s.healthy()
-	s.nothingLost()
+	cut := s.powerCut(s.active)
+	s.awaitService(cut, gapPowerCut)
+	s.expectActive(m)
+	s.powerOn(s.active)
+	s.awaitHealthy()
+	s.checkNoLoss()
 }
 
-// takeTime gives the scenario twice the usual.
-func (s *scenario) takeTime() (end context.CancelFunc) {
+// doubleTimeout gives the scenario twice the usual timeout.
+func (s *scenario) doubleTimeout() (end context.CancelFunc) {
 	s.ctx, end = context.WithTimeout(s.Context(), 2*timeout)
 
 	return end
 }
 
-// fiveVoters has the cluster have them.
-func (s *scenario) fiveVoters() {
+// ensureFiveVoters grows the cluster to five voters, unless it already has five machines.
+func (s *scenario) ensureFiveVoters() {
 	if len(s.cluster.Machines) == 5 {
 		return
 	}
@@ -194,12 +195,12 @@ func (s *scenario) fiveVoters() {
 	three := s.cluster.Machines
 
 	s.must(s.cluster.AddWitnesses(s.ctx, "n4", "n5"))
-	s.configures(three...)
+	s.applyConfig(three...)
 	s.powerOn(s.cluster.Machine("n4"), s.cluster.Machine("n5"))
 	s.must(s.cluster.AwaitProblem(s.ctx, "AUTHORITY_FAILED", lab.AnyNode, "antlerctl voters"))
 
 	s.changeVoters([]string{"n4", "n5"}, nil)
-	s.healthy()
+	s.awaitHealthy()
 }
 
 // changeVoters previews and then applies a change of voters, in which exactly these nodes must join and leave.
@@ -240,8 +241,8 @@ func (s *scenario) configure(m *lab.Machine, args ...string) {
 	s.Errorf("antlerctl %v did not change the configuration of %s: %s", args, m.Name, output)
 }
 
-// configures gives the machines their configuration, which was made anew.
-func (s *scenario) configures(machines ...*lab.Machine) {
+// applyConfig applies the regenerated configuration to the machines.
+func (s *scenario) applyConfig(machines ...*lab.Machine) {
 	s.Helper()
 
 	args := []string{"node", "configure"}
@@ -250,7 +251,7 @@ func (s *scenario) configures(machines ...*lab.Machine) {
 	}
 
 	for _, m := range machines {
-		s.cluster.Logf("%s is given its new configuration", m.Name)
+		s.cluster.Logf("%s: applying the new configuration", m.Name)
 	}
 
 	s.configure(machines[len(machines)-1], args...)
