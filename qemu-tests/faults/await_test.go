@@ -12,9 +12,9 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// awaitServed waits until somebody serves.
-func (r *run) awaitServed() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+// awaitActive waits for an active node.
+func (r *run) awaitActive() {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	serving, err := r.cluster.AwaitServing(ctx, "")
@@ -22,44 +22,44 @@ func (r *run) awaitServed() {
 		r.Fatalf("%v", err)
 	}
 
-	r.cluster.Logf("%s serves", serving.Name)
+	r.cluster.Logf("%s is active", serving.Name)
 }
 
-// awaitCompared waits until the replicas were found to be the same: see lab.Cluster.AwaitVerified.
-func (r *run) awaitCompared() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+// awaitVerified waits until an online verify has passed: see lab.Cluster.AwaitVerified.
+func (r *run) awaitVerified() {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
-	if err := r.cluster.AwaitVerified(ctx, r.roles()[Serving]); err != nil {
+	if err := r.cluster.AwaitVerified(ctx, r.roles()[Active]); err != nil {
 		r.Fatalf("%v", err)
 	}
 }
 
-// hurry the comparison of the replicas: see lab.FastVerifyCommand.
-func (r *run) hurry() {
-	ctx, cancel := context.WithTimeout(r.ctx, commandTime)
+// speedUpVerify speeds up a running online verify: see lab.FastVerifyCommand.
+func (r *run) speedUpVerify() {
+	ctx, cancel := context.WithTimeout(r.ctx, commandTimeout)
 	defer cancel()
 
-	_, _ = r.roles()[Serving].Console().Run(ctx, lab.FastVerifyCommand)
+	_, _ = r.roles()[Active].Console().Run(ctx, lab.FastVerifyCommand)
 }
 
-// awaitDiffered waits until they are found not to be.
-func (r *run) awaitDiffered() {
-	serving, marks := r.roles()[Serving], r.cluster.Marks()
+// awaitMismatch waits until an online verify finds a mismatch.
+func (r *run) awaitMismatch() {
+	serving, marks := r.roles()[Active], r.cluster.Marks()
 
-	r.await("a difference", func() bool {
-		r.hurry()
+	r.await("a verify mismatch", func() bool {
+		r.speedUpVerify()
 
-		return r.told("replication.differed", marks, serving)
+		return r.hasEvent("replication.differed", marks, serving)
 	})
 }
 
-// writtenOps fill two blocks of 4 KiB of the changelog, at 70 bytes each.
+// writtenOps changes of 70 bytes each fill two 4 KiB blocks of the changelog.
 const writtenOps = 120
 
-// awaitWritten waits until so much was written to the replica that a disk which forgets it lacks whole blocks: one that is written
-// to again while it is away it gets anyhow.
-func (r *run) awaitWritten() {
+// awaitWrites waits for enough changes that a disk which loses them lacks whole blocks. A block that is written again
+// while the replica is disconnected is resynced anyway.
+func (r *run) awaitWrites() {
 	since := time.Now()
 
 	r.await("enough changes", func() bool {
@@ -75,26 +75,26 @@ func (r *run) awaitWritten() {
 	})
 }
 
-// awaitComparing waits until DRBD compares the replicas, and some of them was.
-func (r *run) awaitComparing() {
-	console := r.roles()[Serving].Console()
+// awaitVerifying waits until an online verify is running and has covered part of the replica.
+func (r *run) awaitVerifying() {
+	console := r.roles()[Active].Console()
 
-	r.await("a comparison", func() bool {
+	r.await("an online verify", func() bool {
 		state, err := console.Run(r.ctx, "drbdsetup events2 --now meta")
 
 		return err == nil && strings.Contains(state, "replication:Verify")
 	})
-	r.hurry()
-	r.pass(comparingTime)
+	r.speedUpVerify()
+	r.sleep(partialVerifyTime)
 }
 
-// comparingTime is for a part of the replica.
-const comparingTime = 10 * time.Second
+// partialVerifyTime is long enough to verify part of the replica.
+const partialVerifyTime = 10 * time.Second
 
-func (r *run) await(what string, there func() bool) {
-	for deadline := time.Now().Add(settleTime); !there(); r.pass(time.Second) {
+func (r *run) await(what string, condition func() bool) {
+	for deadline := time.Now().Add(settleTimeout); !condition(); r.sleep(time.Second) {
 		if time.Now().After(deadline) {
-			r.Fatalf("there was no sign of %s in %s", what, settleTime)
+			r.Fatalf("timed out waiting for %s after %s", what, settleTimeout)
 		}
 	}
 }

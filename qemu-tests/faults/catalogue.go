@@ -5,34 +5,34 @@ import (
 	"time"
 )
 
-// The catalogue is every fault alone, on each machine that it makes sense for, power cuts
-// in each step of what goes on in several, and faults whose order counts: `make
-// test-faults` makes one pass over it.
+// The catalogue contains every single fault on each machine that it applies to, a power cut in each step of the
+// multi-step operations, and sequences of faults whose order matters. `make test-faults` makes one pass over it. FROM=
+// and the report refer to rounds by their position.
 
-// Catalogue is all of it, what takes long at the end.
-func Catalogue() []Round { return slices.Concat(Singles(), Steps(), Orders(), Absences()) }
+// Catalogue returns all rounds, with the slow ones last.
+func Catalogue() []Round { return slices.Concat(Singles(), Steps(), Sequences(), Absences()) }
 
 var (
-	anyOne   = [][]Role{{Serving}, {Standby}, {Witness}}
-	anyPair  = [][]Role{{Serving, Standby}, {Serving, Witness}, {Standby, Witness}}
-	replicas = [][]Role{{Serving}, {Standby}}
-	serving  = [][]Role{{Serving}}
-	// ways are the directions between them.
-	ways = append(slices.Clone(anyPair), []Role{Standby, Serving}, []Role{Witness, Serving}, []Role{Witness, Standby})
+	anyOne     = [][]Role{{Active}, {Standby}, {Witness}}
+	anyPair    = [][]Role{{Active, Standby}, {Active, Witness}, {Standby, Witness}}
+	replicas   = [][]Role{{Active}, {Standby}}
+	activeOnly = [][]Role{{Active}}
+	// directions are the ordered pairs of machines.
+	directions = append(slices.Clone(anyPair), []Role{Standby, Active}, []Role{Witness, Active}, []Role{Witness, Standby})
 )
 
-// entry is a fault, the machines that it is tried on, and how long it lasts.
+// entry is a fault, the machines that it is injected on, and its duration.
 type entry struct {
 	kind Kind
 	on   [][]Role
 	hold time.Duration
 }
 
-// signs are the events of a machine by which antlerd tells that it has met the fault. In a
-// cluster that was whole before, it must.
-var signs = map[Kind]string{
+// expectedEvents are the events by which antlerd on the affected machine shows that it handled a fault. The event is
+// required if the cluster was healthy before the fault.
+var expectedEvents = map[Kind]string{
 	MasterKilled: "metadata.master-stopped",
-	// Of its end the kernel tells on the same console, perhaps in the middle of antlerd's line.
+	// The kernel logs the OOM kill on the same console, and may corrupt antlerd's line about the exit.
 	MasterOOM:     "metadata.master-answering",
 	MasterStopped: "metadata.master-silent",
 	AntlerdKilled: "node.started",
@@ -44,46 +44,46 @@ var signs = map[Kind]string{
 	ClockLost:     "clock.set",
 }
 
-// Longer than a failover takes, so that what follows from a fault has followed.
-const long = 12 * time.Second
+// longHold is longer than a failover, so that all consequences of a fault occur.
+const longHold = 12 * time.Second
 
-// Longer than the watchdog waits, which resets the machine.
-const untilReset = 20 * time.Second
+// watchdogHold is longer than the timeout after which the watchdog resets the machine.
+const watchdogHold = 20 * time.Second
 
 var singles = []entry{
-	{PowerCut, slices.Concat(anyOne, anyPair, [][]Role{{Serving, Standby, Witness}}), long},
-	{LinkCut, anyPair, long},
-	{OneWay, ways, long},
-	{Isolated, anyOne, long},
-	{Delay, anyPair, long},
-	{Loss, anyPair, long},
-	{HeavyLoss, anyPair, long},
-	{Disorder, anyPair, long},
-	{MasterKilled, serving, long},
-	{MasterStopped, serving, long},
-	{MasterOOM, serving, long},
-	{ChunkserverKilled, anyOne, long},
-	{ChunkserverStopped, anyOne, long},
-	{AntlerdKilled, anyOne, long},
-	{AntlerdStopped, anyOne, untilReset},
-	{ContainerdKilled, anyOne, long},
-	{ContainerdStopped, anyOne, long},
+	{PowerCut, slices.Concat(anyOne, anyPair, [][]Role{{Active, Standby, Witness}}), longHold},
+	{LinkCut, anyPair, longHold},
+	{OneWay, directions, longHold},
+	{Isolated, anyOne, longHold},
+	{Delay, anyPair, longHold},
+	{Loss, anyPair, longHold},
+	{HeavyLoss, anyPair, longHold},
+	{Reorder, anyPair, longHold},
+	{MasterKilled, activeOnly, longHold},
+	{MasterStopped, activeOnly, longHold},
+	{MasterOOM, activeOnly, longHold},
+	{ChunkserverKilled, anyOne, longHold},
+	{ChunkserverStopped, anyOne, longHold},
+	{AntlerdKilled, anyOne, longHold},
+	{AntlerdStopped, anyOne, watchdogHold},
+	{ContainerdKilled, anyOne, longHold},
+	{ContainerdStopped, anyOne, longHold},
 	{Paused, anyOne, time.Second},
 	{PausedLong, anyOne, time.Second},
 	{PausedMinute, anyOne, time.Second},
 	{DiskStalled, replicas, 5 * time.Second},
 	{DiskStalled, replicas, time.Minute},
-	{WriteErrors, replicas, long},
-	{ReadErrors, replicas, long},
-	{DiskReplaced, replicas, long},
-	{DiskFull, serving, long},
-	// Nobody follows another node that is ahead, nor puts it back: status warns of it.
-	{ClockAhead, serving, long},
-	{ClockBehind, anyOne, long},
-	{ClockLost, anyOne, long},
+	{WriteErrors, replicas, longHold},
+	{ReadErrors, replicas, longHold},
+	{DiskReplaced, replicas, longHold},
+	{DiskFull, activeOnly, longHold},
+	// If another node's clock is ahead, the cluster neither follows nor corrects it. The status shows a warning.
+	{ClockAhead, activeOnly, longHold},
+	{ClockBehind, anyOne, longHold},
+	{ClockLost, anyOne, longHold},
 }
 
-// Singles are rounds of one fault.
+// Singles returns the rounds with one fault.
 func Singles() []Round {
 	var rounds []Round
 
@@ -96,7 +96,7 @@ func Singles() []Round {
 	return rounds
 }
 
-// Absences are a client that is away for longer than MooseFS's own patience with it.
+// Absences returns the rounds in which a client is disconnected for longer than MooseFS's own timeouts.
 func Absences() []Round {
 	away := func(hold time.Duration) Round {
 		return Round{Faults: []Fault{on(Isolated, Witness)}, Hold: hold, Settle: true}
@@ -116,17 +116,17 @@ var (
 	}
 )
 
-// Steps are power cuts in the steps of a takeover, of a switchover on both sides and of a
-// resync. What is off has its power back only when all that is to happen has.
+// Steps returns the rounds that cut the power in each step of a takeover, of a switchover (on either side) and of a
+// resync. Nodes stay powered off until every fault of the round has been injected.
 func Steps() []Round {
 	var rounds []Round
 
 	for _, step := range takeoverSteps {
-		rounds = append(rounds, sequence(on(PowerCut, Serving), at(step, PowerCut, Standby)), sequence(on(Switchover, Standby), at(step, PowerCut, Standby)))
+		rounds = append(rounds, sequence(on(PowerCut, Active), at(step, PowerCut, Standby)), sequence(on(Switchover, Standby), at(step, PowerCut, Standby)))
 	}
 
 	for _, step := range handoverSteps {
-		cut := at(step, PowerCut, Serving)
+		cut := at(step, PowerCut, Active)
 		if step == "metadata.saving" {
 			cut.Before = "metadata.saved"
 		}
@@ -134,71 +134,70 @@ func Steps() []Round {
 		rounds = append(rounds, sequence(on(Switchover, Standby), cut))
 	}
 
-	// Whom it is for is lost in the middle of it: then the switchover is called off, and who served goes on.
+	// The target becomes unreachable during the switchover, which is aborted. The active node keeps serving.
 	for _, step := range handoverSteps[:2] {
-		rounds = append(rounds, lasting(on(Switchover, Standby), at(step, LinkCut, Serving, Standby)))
+		rounds = append(rounds, longSequence(on(Switchover, Standby), at(step, LinkCut, Active, Standby)))
 	}
 
-	// A blank disk takes as long as it has to be in the middle of it.
+	// The resync of a blank disk takes long enough to inject a fault during it.
 	blank := []Fault{on(DiskReplaced, Standby), on(PowerOn, Standby)}
 	resync := func(faults ...Fault) Round { return sequence(slices.Concat(blank, faults)...) }
 
 	return append(rounds,
-		resync(amid(PowerCut, Serving)),
-		resync(amid(PowerCut, Standby)),
-		resync(amid(PowerCut, Standby, Serving), on(PowerOn, Standby, Serving), unfinished(on(PowerCut, Standby, Serving))),
-		// What was half copied is all there is, and no metadata.
-		resync(amid(PowerCut, Standby, Serving), on(PowerOn, Standby), on(Unserved)),
+		resync(duringResync(PowerCut, Active)),
+		resync(duringResync(PowerCut, Standby)),
+		resync(duringResync(PowerCut, Standby, Active), on(PowerOn, Standby, Active), beforeResyncEnd(on(PowerCut, Standby, Active))),
+		// Only the half-synced replica is available, and it holds no usable metadata.
+		resync(duringResync(PowerCut, Standby, Active), on(PowerOn, Standby), on(ExpectOutage)),
 	)
 }
 
-// Orders are faults whose order counts.
-func Orders() []Round {
+// Sequences returns the rounds in which the order of the faults matters.
+func Sequences() []Round {
 	var rounds []Round
 
-	all := []Role{Serving, Standby, Witness}
+	all := []Role{Active, Standby, Witness}
 
-	// All come back after another, and the last one late.
+	// The nodes return one after another, the last one only after service has resumed.
 	for _, first := range all {
 		for _, second := range all {
 			if first != second {
-				rounds = append(rounds, sequence(on(PowerCut, all...), on(PowerOn, first), on(PowerOn, second), on(Served)))
+				rounds = append(rounds, sequence(on(PowerCut, all...), on(PowerOn, first), on(PowerOn, second), on(AwaitActive)))
 			}
 		}
 	}
 
 	return append(rounds,
-		// What a disk has forgotten it must have again before it is served from. The serving
-		// node's gets all that it had written to lately from DRBD; the other's nothing, if
-		// not by being compared. What a comparison finds before it is cut off DRBD copies, and
-		// the next one has to begin anew.
-		sequence(on(Compared), on(DiskLies, Serving), on(PowerCut, Serving), on(PowerOn, Serving), on(Compared), on(PowerCut, Standby), on(Served)),
-		sequence(on(Compared), on(DiskLies, Standby), on(Written), on(PowerCut, Standby), on(PowerOn, Standby), on(Differed), on(Compared), on(PowerCut, Serving), on(Served)),
-		sequence(on(Compared), on(DiskLies, Standby), on(Written), on(PowerCut, Standby), on(PowerOn, Standby), on(Comparing),
-			on(PowerCut, Standby), on(PowerOn, Standby), on(Compared), on(PowerCut, Serving), on(Served)),
-		// One that is ahead serves next, and is followed then.
-		sequence(on(ClockAhead, Standby), on(PowerCut, Serving), on(Served)),
-		// A board without a clock serves next, or all are such boards.
-		sequence(on(ClockLost, Standby), on(PowerOn, Standby), on(Whole), on(PowerCut, Serving), on(Served)),
-		sequence(on(ClockLost, Serving), on(ClockLost, Standby), on(ClockLost, Witness)),
-		lasting(on(LinkCut, Serving, Standby), on(PowerCut, Witness)),
-		lasting(on(LinkCut, Serving, Standby), on(Isolated, Witness)),
-		// One that has been away serves only once it has caught up.
-		lasting(on(Isolated, Standby), on(Heal), on(Whole), on(Isolated, Serving), on(Served), on(Heal), on(Isolated, Standby)),
-		// The witness changes sides, to a replica that lacks what was acknowledged without it.
-		lasting(on(LinkCut, Serving, Standby), on(LinkCut, Standby, Witness), on(Heal, Standby, Witness), on(LinkCut, Serving, Witness), on(Unserved)),
+		// A disk that lost writes must be repaired before it serves. On the active node, DRBD resyncs all recently
+		// written blocks. On the standby, only an online verify finds the loss. If a verify is interrupted, DRBD
+		// resyncs the mismatches found so far, and the next verify must start from the beginning.
+		sequence(on(AwaitVerified), on(DiskLies, Active), on(PowerCut, Active), on(PowerOn, Active), on(AwaitVerified), on(PowerCut, Standby), on(AwaitActive)),
+		sequence(on(AwaitVerified), on(DiskLies, Standby), on(AwaitWrites), on(PowerCut, Standby), on(PowerOn, Standby), on(AwaitMismatch), on(AwaitVerified), on(PowerCut, Active), on(AwaitActive)),
+		sequence(on(AwaitVerified), on(DiskLies, Standby), on(AwaitWrites), on(PowerCut, Standby), on(PowerOn, Standby), on(AwaitVerifying),
+			on(PowerCut, Standby), on(PowerOn, Standby), on(AwaitVerified), on(PowerCut, Active), on(AwaitActive)),
+		// A node whose clock is ahead becomes active, and the others then follow its clock.
+		sequence(on(ClockAhead, Standby), on(PowerCut, Active), on(AwaitActive)),
+		// A board without a real-time clock becomes active, or no board has one.
+		sequence(on(ClockLost, Standby), on(PowerOn, Standby), on(AwaitHealthy), on(PowerCut, Active), on(AwaitActive)),
+		sequence(on(ClockLost, Active), on(ClockLost, Standby), on(ClockLost, Witness)),
+		longSequence(on(LinkCut, Active, Standby), on(PowerCut, Witness)),
+		longSequence(on(LinkCut, Active, Standby), on(Isolated, Witness)),
+		// A node that was isolated becomes active only after it has caught up.
+		longSequence(on(Isolated, Standby), on(Heal), on(AwaitHealthy), on(Isolated, Active), on(AwaitActive), on(Heal), on(Isolated, Standby)),
+		// The witness switches sides, to a replica that lacks the writes acknowledged without it.
+		longSequence(on(LinkCut, Active, Standby), on(LinkCut, Standby, Witness), on(Heal, Standby, Witness), on(LinkCut, Active, Witness), on(ExpectOutage)),
 	)
 }
 
-// sequence of faults, some seconds apart.
+// sequence returns a round whose faults are a few seconds apart.
 func sequence(faults ...Fault) Round {
 	return Round{Faults: faults, Gap: 3 * time.Second, Hold: 3 * time.Second, Settle: true}
 }
 
-// lasting is a sequence that goes on for as long as a failover would take.
-func lasting(faults ...Fault) Round {
+// longSequence returns a sequence that is held long enough for a failover.
+func longSequence(faults ...Fault) Round {
 	round := sequence(faults...)
-	round.Hold = long
+	round.Hold = longHold
 
 	return round
 }
@@ -207,13 +206,13 @@ func on(kind Kind, roles ...Role) Fault { return Fault{Kind: kind, On: roles} }
 
 func at(event string, kind Kind, roles ...Role) Fault { return Fault{Kind: kind, On: roles, At: event} }
 
-// amid a resync.
-func amid(kind Kind, roles ...Role) Fault {
-	return unfinished(at("replication.resync-started", kind, roles...))
+// duringResync returns a fault that is injected during a resync.
+func duringResync(kind Kind, roles ...Role) Fault {
+	return beforeResyncEnd(at("replication.resync-started", kind, roles...))
 }
 
-// unfinished: the resync must not be over by then.
-func unfinished(f Fault) Fault {
+// beforeResyncEnd requires that the fault is injected before the resync finishes.
+func beforeResyncEnd(f Fault) Fault {
 	f.Before = "replication.resync-finished"
 
 	return f

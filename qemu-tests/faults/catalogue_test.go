@@ -17,34 +17,33 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestEveryFault makes one pass over the catalogue, or as many as TIMES says over what
-// ONLY matches of it. FROM is the round to begin with, where a run before this one has ended; after
-// DURATION no more are begun. A round from which the cluster doesn't come back fails, and the next one
-// gets a new cluster.
+// TestEveryFault makes TIMES passes (default 1) over the rounds of the catalogue that ONLY matches. FROM is the first
+// round, to resume an earlier run. No round starts after DURATION. If the cluster does not recover from a round, that
+// round fails and the next one gets a new cluster.
 func TestEveryFault(t *testing.T) {
 	p := newPass(t)
 
-	for !p.abandoned && !p.over() {
-		// Where go test leaves it out, or not even a new cluster gets to work, nothing says otherwise.
+	for !p.abandoned && !p.finished() {
+		// Stays set if go test filters out the subtest, or if the new cluster fails to start.
 		p.abandoned = true
-		t.Run(fmt.Sprint("from-", p.done+1), p.onOneCluster)
+		t.Run(fmt.Sprint("from-", p.done+1), p.runOnNewCluster)
 	}
 
 	if left := len(p.rounds) - p.done; left > 0 {
-		fmt.Printf("%d of %d rounds were not run: FROM=%d goes on with them\n", left, len(p.rounds), p.done+1)
+		fmt.Printf("%d of %d rounds were not run: resume with FROM=%d\n", left, len(p.rounds), p.done+1)
 	}
 }
 
-// pass over rounds of the catalogue.
+// pass is the progress through the selected rounds of the catalogue.
 type pass struct {
 	rounds []Round
 	seed   uint64
 	report *lab.Report
-	// done is how many rounds were begun, or left out by FROM.
+	// done is the number of rounds that were started, or skipped by FROM.
 	done int
-	// until is when no more are begun; zero for never.
-	until time.Time
-	// abandoned: no other cluster is to be tried.
+	// deadline is the time after which no round starts, or zero for none.
+	deadline time.Time
+	// abandoned is set if no further cluster should be started.
 	abandoned bool
 }
 
@@ -67,7 +66,7 @@ func newPass(t *testing.T) *pass {
 	require.NoError(t, err, "FROM")
 	require.True(t, 0 < from && from <= len(rounds), "FROM: there are rounds 1 to %d", len(rounds))
 
-	// One that goes on keeps what the report has of the rounds before.
+	// A resumed run keeps the earlier rounds in the report.
 	p := &pass{rounds: rounds, seed: seed(t), report: &lab.Report{Name: "faults", Partial: from > 1}, done: from - 1}
 
 	if given := os.Getenv("DURATION"); given != "" {
@@ -75,32 +74,32 @@ func newPass(t *testing.T) *pass {
 		require.NoError(t, err, "DURATION")
 		require.Positive(t, duration, "DURATION")
 
-		p.until = time.Now().Add(duration)
+		p.deadline = time.Now().Add(duration)
 	}
 
 	return p
 }
 
-// over reports whether no more rounds are to be begun.
-func (p *pass) over() bool {
-	return p.done == len(p.rounds) || !p.until.IsZero() && time.Now().After(p.until)
+// finished reports whether no more rounds should start.
+func (p *pass) finished() bool {
+	return p.done == len(p.rounds) || !p.deadline.IsZero() && time.Now().After(p.deadline)
 }
 
-// onOneCluster makes rounds, at least one, until the pass is over or one of them fails for good.
-func (p *pass) onOneCluster(t *testing.T) {
+// runOnNewCluster boots a cluster and runs at least one round, until the pass is finished or a round fails fatally.
+func (p *pass) runOnNewCluster(t *testing.T) {
 	r, stop := newRun(t, "", p.seed)
 	defer stop()
 
-	r.report, r.before = p.report, p.done
+	r.report, r.earlierRounds = p.report, p.done
 
 	defer r.end()
-	defer p.leave(r)
+	defer p.finishCluster(r)
 
 	r.boot()
 
-	for r.rounds == 0 || !p.over() {
-		if r.rounds > 0 && r.rounds%chapter == 0 {
-			r.endChapter()
+	for r.rounds == 0 || !p.finished() {
+		if r.rounds > 0 && r.rounds%checkpointRounds == 0 {
+			r.checkpoint()
 		}
 
 		p.done++
@@ -111,18 +110,19 @@ func (p *pass) onOneCluster(t *testing.T) {
 	r.check(fmt.Sprint("After", p.done), nothingLost)
 }
 
-// leave a cluster. Of rounds that can't be read back any more all is checked that needs no machine.
-func (p *pass) leave(r *run) {
+// finishCluster ends the use of a cluster. For rounds that can no longer be read back, it runs the checks that need no
+// machine.
+func (p *pass) finishCluster(r *run) {
 	interrupted := r.ctx.Err() != nil
 	p.abandoned = interrupted || r.rounds == 0
 
 	if r.checked < r.rounds {
-		r.shared(map[string]any{})
-		r.neverTwo(map[string]any{})
-		r.Errorf("what was acknowledged in rounds %d to %d was not read back", r.before+r.checked+1, r.before+r.rounds)
+		r.checkSharedState(map[string]any{})
+		r.checkInvariants(map[string]any{})
+		r.Errorf("the operations acknowledged in rounds %d to %d were not read back", r.earlierRounds+r.checked+1, r.earlierRounds+r.rounds)
 	}
 
 	if interrupted {
-		p.done = r.before + r.checked
+		p.done = r.earlierRounds + r.checked
 	}
 }

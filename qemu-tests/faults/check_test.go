@@ -12,18 +12,18 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// compareTime is for reading both replicas twice: antlerd may be at it already.
-const compareTime = 8 * time.Minute
+// verifyTimeout allows for reading both replicas twice, because antlerd may already be running an online verify.
+const verifyTimeout = 8 * time.Minute
 
-// copiesTime is for MooseFS to make the copies that are missing: it begins five
-// minutes after a chunkserver was lost (services/metadata/settings.go).
-const copiesTime = 8 * time.Minute
+// copiesTimeout is the time that MooseFS has to replicate missing chunk copies. It starts five minutes after a
+// chunkserver is lost (docs/limits.md).
+const copiesTimeout = 8 * time.Minute
 
-// check is what counts in the end: the cluster healed, nothing that a client was
-// told is untrue, never two masters, and both replicas hold the same and can be served from.
+// check is the final check: the cluster has recovered, every response to a client was correct, there were never two
+// masters, and both replicas are identical and can serve.
 func (r *run) check(name, promise string) {
-	r.doing = promise
-	r.settle("everything")
+	r.activity = promise
+	r.settle("all rounds")
 
 	result := lab.Case{Name: name, Promise: promise, Figures: map[string]any{
 		"seed": r.seed, "rounds": r.rounds, "duration_s": int(time.Since(r.began).Seconds()), "meta_version": r.version,
@@ -31,69 +31,70 @@ func (r *run) check(name, promise string) {
 
 	r.stopClients()
 	suspects := r.readBack(result.Figures)
-	r.neverTwo(result.Figures)
-	r.promptly(result.Figures)
+	r.checkInvariants(result.Figures)
+	r.checkTypicalGaps(result.Figures)
 
 	if err := r.verify(result.Figures); err != nil {
 		r.Errorf("%v", err)
 	}
 
-	r.fullGoals(result.Figures)
+	r.awaitCopies(result.Figures)
 	r.readAgain(suspects)
-	r.otherSide()
+	r.checkOnStandby()
 
 	r.add(result)
 }
 
-// neverTwo masters, mounts of the metadata or owners of the address, and no dead kernels.
-func (r *run) neverTwo(figures map[string]any) {
+// checkInvariants checks that there were never two masters, two mounts of the metadata or two owners of the floating
+// address, and that no kernel crashed.
+func (r *run) checkInvariants(figures map[string]any) {
 	for _, problem := range slices.Concat(r.cluster.MasterOverlaps(), r.cluster.OwnerOverlaps()) {
-		r.once("two at the same time: " + problem)
+		r.failOnce("mutual exclusion violated: " + problem)
 	}
 
 	for _, fault := range r.cluster.KernelFaults() {
-		r.once("a kernel died: " + fault)
+		r.failOnce("kernel fault: " + fault)
 	}
 
-	// No failure: with antlerd killed nobody is there to stop the master in time.
+	// A late stop is not a failure: a killed antlerd cannot stop the master in time.
 	late := r.cluster.LateStops()
 	figures["late_stops"] = len(late)
 
 	for _, stop := range late {
-		r.cluster.Logf("late: %s", stop)
+		r.cluster.Logf("late stop: %s", stop)
 	}
 }
 
-// once tells a failure that is found again at each check from then on.
-func (r *run) once(failure string) {
-	if !slices.Contains(r.known, failure) {
-		r.known = append(r.known, failure)
+// failOnce reports a failure only once, although every later check finds it again.
+func (r *run) failOnce(failure string) {
+	if !slices.Contains(r.reported, failure) {
+		r.reported = append(r.reported, failure)
 		r.Errorf("%s", failure)
 	}
 }
 
-// otherSide has the other replica serve, and reads all back from what it has.
-func (r *run) otherSide() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+// checkOnStandby switches over to the standby and reads everything back from its replica.
+func (r *run) checkOnStandby() {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	target := r.roles()[Standby]
 
-	// Not after another comparison: what is read tells.
+	// Do not wait for another online verify: the read-back checks the replica.
 	err := r.cluster.SwitchoverNow(ctx, r.cluster.Machine("n3"), target.Name)
 	if err != nil {
-		r.Errorf("at last: %v", err)
+		r.Errorf("final switchover: %v", err)
 
 		return
 	}
 
-	r.cluster.Logf("%s serves: all is read again", target.Name)
+	r.cluster.Logf("%s is active: reading everything back again", target.Name)
 	r.readAgain(r.clients())
 }
 
-// fullGoals waits until MooseFS has made all copies again, with no hand.
-func (r *run) fullGoals(figures map[string]any) {
-	ctx, cancel := context.WithTimeout(r.ctx, copiesTime)
+// awaitCopies waits until MooseFS has restored all chunk copies without operator action.
+func (r *run) awaitCopies(figures map[string]any) {
+	ctx, cancel := context.WithTimeout(r.ctx, copiesTimeout)
 	defer cancel()
 
 	began := time.Now()
@@ -105,27 +106,27 @@ func (r *run) fullGoals(figures map[string]any) {
 	figures["copies_whole_after_s"] = int(time.Since(began).Seconds())
 }
 
-// verify has DRBD compare the replicas block by block, whatever antlerd has found.
+// verify runs a DRBD online verify of both replicas, regardless of antlerd's own results.
 func (r *run) verify(figures map[string]any) error {
-	ctx, cancel := context.WithTimeout(r.ctx, compareTime)
+	ctx, cancel := context.WithTimeout(r.ctx, verifyTimeout)
 	defer cancel()
 
-	console := r.roles()[Serving].Console()
+	console := r.roles()[Active].Console()
 
-	// Antlerd may be at it, and takes its time.
-	_, err := console.Run(ctx, "until "+compare(r.serving)+"; do "+lab.FastVerifyCommand+"; sleep 5; done; "+lab.FastVerifyCommand)
+	// antlerd may be running its own, slow verify. Speed it up, and retry until this one starts.
+	_, err := console.Run(ctx, "until "+verifyCommand(r.active)+"; do "+lab.FastVerifyCommand+"; sleep 5; done; "+lab.FastVerifyCommand)
 	if err != nil {
-		return fmt.Errorf("compare the replicas: %w", err)
+		return fmt.Errorf("online verify: %w", err)
 	}
 
 	state := "replication:Verify"
 
 	for strings.Contains(state, "replication:Verify") {
-		r.pass(2 * time.Second)
+		r.sleep(2 * time.Second)
 
 		state, err = console.Run(ctx, "drbdsetup events2 --now --statistics meta")
 		if err != nil {
-			return fmt.Errorf("compare the replicas: %w", err)
+			return fmt.Errorf("online verify: %w", err)
 		}
 	}
 
@@ -133,30 +134,31 @@ func (r *run) verify(figures map[string]any) error {
 		return fmt.Errorf("the replicas differ: %s", state)
 	}
 
-	// One that was broken off leaves the same state.
-	r.awaitCompared()
+	// An aborted verify leaves the same state as one that passed.
+	r.awaitVerified()
 
-	return r.differed(figures)
+	return r.checkMismatches(figures)
 }
 
-// differed holds what antlerd has found against how often a disk forgot something.
-func (r *run) differed(figures map[string]any) error {
-	differed := 0
+// checkMismatches compares the number of mismatches that antlerd found with the number of times that a disk lost
+// writes.
+func (r *run) checkMismatches(figures map[string]any) error {
+	mismatches := 0
 
 	for _, event := range r.cluster.EventsSince(nil, r.began) {
-		// Consoles tell from their beginning on.
-		if event.Kind == "replication.differed" && !event.Time.Before(r.liesFrom) {
+		// The consoles contain all events since they were opened.
+		if event.Kind == "replication.differed" && !event.Time.Before(r.mismatchesSince) {
 			r.cluster.Logf("%s: %s", event.Node, event.Message)
 
-			differed++
+			mismatches++
 		}
 	}
 
-	figures["replicas"], figures["replicas_differed"] = "equal", differed
+	figures["replicas"], figures["replicas_differed"] = "equal", mismatches
 
-	if differed < r.lies || differed > r.lies+r.mayLie {
-		return fmt.Errorf("the replicas were found to differ %d times, and a disk had forgotten something %d times, and may have %d times",
-			differed, r.lies, r.mayLie)
+	if mismatches < r.requiredMismatches || mismatches > r.requiredMismatches+r.optionalMismatches {
+		return fmt.Errorf("online verify found %d mismatches, want %d for disks that lost writes, and up to %d more",
+			mismatches, r.requiredMismatches, r.optionalMismatches)
 	}
 
 	return nil

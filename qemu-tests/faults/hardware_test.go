@@ -20,40 +20,39 @@ import (
 	"antler/qemu-tests/lab/history"
 )
 
-// TestHardwareLost takes hardware away for good, and goes the ways that
-// docs/runbooks/README.md describes.
+// TestHardwareLost removes hardware permanently, and recovers by following the runbooks in docs/runbooks/README.md.
+// The subtest names are part of the report file names.
 func TestHardwareLost(t *testing.T) {
 	backup := config.Backup{Every: time.Minute, Keep: 1}
 
-	for name, way := range map[string]struct {
+	for name, scenario := range map[string]struct {
 		backup config.Backup
-		goes   func(*run)
+		run    func(*run)
 	}{
-		"node":     {goes: (*run).nodeReplaced},
-		"replicas": {goes: (*run).bothReplicasLost},
-		"backup":   {backup, (*run).backToABackup},
-		"anew":     {goes: (*run).formedAnew},
-		"apart":    {goes: (*run).splitBrain},
-		"forced":   {goes: (*run).failoverForced},
+		"node":     {run: (*run).nodeReplaced},
+		"replicas": {run: (*run).bothReplicasLost},
+		"backup":   {backup, (*run).restoreFromBackup},
+		"anew":     {run: (*run).restoreOntoNewCluster},
+		"apart":    {run: (*run).splitBrain},
+		"forced":   {run: (*run).failoverForced},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &run{T: t, ctx: t.Context(), seed: 1, backup: way.backup, report: &lab.Report{Name: "recovery-" + name}}
+			r := &run{T: t, ctx: t.Context(), seed: 1, backup: scenario.backup, report: &lab.Report{Name: "recovery-" + name}}
 			defer r.end()
 
 			r.boot()
-			r.doing = "the way back: " + name
-			way.goes(r)
+			r.activity = "recovery: " + name
+			scenario.run(r)
 		})
 	}
 }
 
-// part adds what was shown to the report.
-func (r *run) part(name, promise string, figures map[string]any) {
+// addCase adds a case to the report.
+func (r *run) addCase(name, promise string, figures map[string]any) {
 	r.add(lab.Case{Name: name, Promise: promise, Figures: figures})
 }
 
-// nodeReplaced: a new machine takes the place of a node with a replica and with
-// chunks, while service goes on.
+// nodeReplaced replaces a node that has a replica and chunks with a new machine, without an outage.
 func (r *run) nodeReplaced() {
 	m := r.roles()[Standby]
 	from := time.Now()
@@ -66,7 +65,7 @@ func (r *run) nodeReplaced() {
 	witness := r.roles()[Witness]
 
 	// A preview changes nothing, and prints the flag that confirms the replacement.
-	preview := r.do(witness, "antlerctl node replace "+m.Name)
+	preview := r.mustRun(witness, "antlerctl node replace "+m.Name)
 
 	plan, err := antlerv1.NewClusterServiceClient(r.dial()).ReplaceNode(r.ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name})
 	require.NoError(r, err)
@@ -75,41 +74,41 @@ func (r *run) nodeReplaced() {
 
 	confirm := "antlerctl node replace " + m.Name + " --forget " + plan.GetOldStore()
 	require.Contains(r, preview, confirm)
-	r.do(witness, confirm+" --reason 'a test'")
+	r.mustRun(witness, confirm+" --reason 'a test'")
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 	r.settle("the replacement of " + m.Name)
-	r.inTime(on(PowerCut, Standby), history.GapAround(r.ops(), from, time.Now()), true)
-	r.check("NodeReplaced", "a new machine takes a dead node's place while service goes on, and nothing is lost")
+	r.checkGap(on(PowerCut, Standby), history.GapAround(r.ops(), from, time.Now()), true)
+	r.check("NodeReplaced", "a new machine replaces a dead node without an outage, and nothing is lost")
 }
 
-// bothReplicasLost: both disks with the metadata are gone; a metalogger is left.
+// bothReplicasLost loses both metadata disks, and restores from a metalogger.
 func (r *run) bothReplicasLost() {
-	// The last changes are in the replicas alone.
+	// Stop the metaloggers, so that only the replicas have the latest changes.
 	for _, m := range r.cluster.Machines {
-		r.harm(m, "kill -STOP $(pidof mfsmetalogger)")
+		r.runFault(m, "kill -STOP $(pidof mfsmetalogger)")
 	}
 
 	r.finishWork()
 
 	before := r.loseReplicas()
-	// What it was sent and hasn't read goes with it.
-	r.harm(r.cluster.Machine("n3"), "kill -KILL $(pidof mfsmetalogger)")
+	// Killing the metalogger discards the changes that it was sent but has not read.
+	r.runFault(r.cluster.Machine("n3"), "kill -KILL $(pidof mfsmetalogger)")
 
 	source := r.bestSource()
 	r.requireLossReported(r.restoreFrom(source))
 
-	// The status may be a moment older than the source.
+	// The status may be slightly older than the source.
 	missing := max(before, source.GetVersion()) - source.GetVersion()
 	lost := r.lostAfterRestore()
-	require.NotZero(r, lost, "with so much done since a metalogger heard of it")
-	require.LessOrEqual(r, uint64(lost), missing, "more was lost than it said")
-	r.restored("BothReplicasLost", "the cluster comes back with what a metalogger had, and says what is missing", map[string]any{
+	require.NotZero(r, lost, "the operations after the metaloggers stopped must be lost")
+	require.LessOrEqual(r, uint64(lost), missing, "more was lost than reported")
+	r.checkAfterRestore("BothReplicasLost", "the cluster is restored from a metalogger, and reports the lost changes", map[string]any{
 		"served": before, "restored": source.GetVersion(), "said_missing": missing, "lost_operations": lost,
 	})
 }
 
-// finishWork has each client do some more, and end.
+// finishWork lets each client complete some more operations, and stops it.
 func (r *run) finishWork() {
 	for _, w := range r.working {
 		r.awaitAcknowledged(w, 20)
@@ -117,8 +116,7 @@ func (r *run) finishWork() {
 	}
 }
 
-// loseReplicas puts blank disks in the place of both replicas, and returns the
-// version that was served at last.
+// loseReplicas replaces both replica disks with blank ones, and returns the last metadata version that was served.
 func (r *run) loseReplicas() uint64 {
 	status, err := r.cluster.Status(r.ctx)
 	require.NoError(r, err)
@@ -134,21 +132,21 @@ func (r *run) loseReplicas() uint64 {
 	return status.GetServing().GetMetaVersion()
 }
 
-// backToABackup: the serving node has backed its metadata up on schedule, and both
-// replicas are lost a while later.
-func (r *run) backToABackup() {
-	serving := r.roles()[Serving]
+// restoreFromBackup lets the active node make scheduled backups, loses both replicas some time later, and restores the
+// latest backup.
+func (r *run) restoreFromBackup() {
+	serving := r.roles()[Active]
 
 	first := r.awaitBackup(serving, 0)
-	// A directory that can't be written to is a problem, until it can.
-	r.harm(serving, "mount -t tmpfs -o ro none "+config.DefaultBackupDir)
+	// A read-only backup directory is reported as a problem until it is writable again.
+	r.runFault(serving, "mount -t tmpfs -o ro none "+config.DefaultBackupDir)
 	r.awaitProblem("BACKUP_FAILED", serving.Name)
-	r.harm(serving, "umount "+config.DefaultBackupDir)
+	r.runFault(serving, "umount "+config.DefaultBackupDir)
 	r.awaitSettled()
 
 	second := r.awaitBackup(serving, first.GetVersion())
 	require.NotEqual(r, first.GetName(), second.GetName())
-	r.cluster.Logf("%s reaches %d, %s reaches %d", first.GetName(), first.GetVersion(), second.GetName(), second.GetVersion())
+	r.cluster.Logf("%s is at version %d, %s at version %d", first.GetName(), first.GetVersion(), second.GetName(), second.GetVersion())
 
 	r.finishWork()
 
@@ -160,17 +158,17 @@ func (r *run) backToABackup() {
 	r.requireLossReported(r.restoreFrom(kept[0]))
 
 	missing, lost := before-kept[0].GetVersion(), r.lostAfterRestore()
-	require.NotZero(r, lost, "with so much done since the backup")
-	require.LessOrEqual(r, uint64(lost), missing, "more was lost than it said")
-	r.restored("BackToABackup", "the cluster comes back with what the last scheduled backup had, and says what is missing", map[string]any{
+	require.NotZero(r, lost, "the operations after the backup must be lost")
+	require.LessOrEqual(r, uint64(lost), missing, "more was lost than reported")
+	r.checkAfterRestore("RestoreFromBackup", "the cluster is restored from the latest scheduled backup, and reports the lost changes", map[string]any{
 		"served": before, "restored": kept[0].GetVersion(), "said_missing": missing, "lost_operations": lost,
 	})
 }
 
-// failoverForced: the only replica that has every acknowledged write is lost for good, and a person has the
-// other one serve with what it has.
+// failoverForced permanently loses the only replica that has every acknowledged write, and forces a failover to the
+// outdated one.
 func (r *run) failoverForced() {
-	first, second := r.roles()[Serving], r.roles()[Standby]
+	first, second := r.roles()[Active], r.roles()[Standby]
 
 	r.finishWork()
 
@@ -183,16 +181,16 @@ func (r *run) failoverForced() {
 	r.start([]*lab.Machine{second})
 	r.awaitNoCandidate()
 
-	// What is lacking are changes of the master's own, of clients that went.
+	// The outdated replica lacks only the master's own changes for clients that disconnected.
 	r.failover(second.Name)
 	r.powerOn()
 	r.awaitSettled()
-	require.Equal(r, second, r.roles()[Serving])
-	require.Zero(r, r.lostAfterRestore(), "nothing was done while the second one was away")
-	r.restored("FailoverForced", "by a person's word a replica serves that the cluster itself must not let serve", map[string]any{"serving": second.Name})
+	require.Equal(r, second, r.roles()[Active])
+	require.Zero(r, r.lostAfterRestore(), "no client operation ran while the second node was down")
+	r.checkAfterRestore("FailoverForced", "the operator forces a failover to a replica that the cluster must not activate automatically", map[string]any{"serving": second.Name})
 }
 
-// failover to the node by a person's word.
+// failover forces a failover to the node.
 func (r *run) failover(node string) {
 	client := antlerv1.NewClusterServiceClient(r.dial())
 
@@ -210,18 +208,18 @@ func (r *run) failover(node string) {
 	}
 }
 
-// formedAnew: of the whole cluster a backup and the disks with chunks are left. A new
-// one is formed and goes on from them.
-func (r *run) formedAnew() {
-	serving := r.roles()[Serving]
+// restoreOntoNewCluster loses everything except a backup and the chunk disks, forms a new cluster, and restores from
+// them.
+func (r *run) restoreOntoNewCluster() {
+	serving := r.roles()[Active]
 
 	r.finishWork()
 
-	// Somebody carries it elsewhere, and later onto a new machine: here the way is
-	// short.
-	const carried = constants.StateDir + "/chunks/0/carried"
+	// An operator would copy the backup off the cluster, and later to a new machine. The test keeps it on a chunk
+	// disk.
+	const backupCopy = constants.StateDir + "/chunks/0/carried"
 
-	r.do(serving, "antlerctl metadata backup "+carried+" && sync")
+	r.mustRun(serving, "antlerctl metadata backup "+backupCopy+" && sync")
 
 	status, err := r.cluster.Status(r.ctx)
 	require.NoError(r, err)
@@ -230,35 +228,35 @@ func (r *run) formedAnew() {
 		r.cluster.PowerCut(m)
 	}
 
-	r.neverTwo(map[string]any{})
+	r.checkInvariants(map[string]any{})
 	require.NoError(r, r.cluster.Reinstall(r.ctx))
 	r.powerOn()
 	r.awaitProblem("NOT_SERVING", lab.AnyNode, "metadata.awaitRestore")
-	r.do(serving, fmt.Sprintf("until [ -d %s ]; do sleep 1; done; mkdir -p %s && cp -r %s %s/carried", carried, config.DefaultBackupDir, carried, config.DefaultBackupDir))
+	r.mustRun(serving, fmt.Sprintf("until [ -d %s ]; do sleep 1; done; mkdir -p %s && cp -r %s %s/carried", backupCopy, config.DefaultBackupDir, backupCopy, config.DefaultBackupDir))
 
-	source := r.sourceCalled(serving.Name + "/backup-carried")
+	source := r.sourceNamed(serving.Name + "/backup-carried")
 	require.GreaterOrEqual(r, source.GetVersion(), status.GetServing().GetMetaVersion())
 	r.restoreFrom(source)
 
 	require.Zero(r, r.lostAfterRestore(), "everything was in the backup")
-	r.restored("FormedAnew", "a new cluster goes on from a backup and the disks with chunks of one that is gone", map[string]any{
+	r.checkAfterRestore("RestoreOntoNewCluster", "a new cluster is restored from the backup and the chunk disks of a lost one", map[string]any{
 		"restored": source.GetVersion(),
 	})
 }
 
-// do types a command that must succeed, and returns what it said.
-func (r *run) do(m *lab.Machine, command string) string {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+// mustRun runs a command that must succeed, and returns its output.
+func (r *run) mustRun(m *lab.Machine, command string) string {
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
-	said, err := m.Console().Run(ctx, command)
+	output, err := m.Console().Run(ctx, command)
 	require.NoError(r, err, m.Name)
 
-	return said
+	return output
 }
 
 func (r *run) awaitSettled() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	require.NoError(r, r.cluster.AwaitSettled(ctx))
@@ -266,14 +264,14 @@ func (r *run) awaitSettled() {
 
 // awaitProblem waits for a problem: see lab.Cluster.AwaitProblem.
 func (r *run) awaitProblem(reason, node string, terms ...string) {
-	r.within(bootTime, func(ctx context.Context) error { return r.cluster.AwaitProblem(ctx, reason, node, terms...) })
+	r.within(bootTimeout, func(ctx context.Context) error { return r.cluster.AwaitProblem(ctx, reason, node, terms...) })
 }
 
 // awaitNoCandidate waits until no replica is eligible to serve.
-func (r *run) awaitNoCandidate() { r.within(bootTime, r.cluster.AwaitNoCandidate) }
+func (r *run) awaitNoCandidate() { r.within(bootTimeout, r.cluster.AwaitNoCandidate) }
 
 // awaitSplitBrain waits until every node knows of a split brain.
-func (r *run) awaitSplitBrain() { r.within(bootTime, r.cluster.AwaitSplitBrain) }
+func (r *run) awaitSplitBrain() { r.within(bootTimeout, r.cluster.AwaitSplitBrain) }
 
 // within fails the test unless wait succeeds before the timeout.
 func (r *run) within(timeout time.Duration, wait func(context.Context) error) {
@@ -283,15 +281,15 @@ func (r *run) within(timeout time.Duration, wait func(context.Context) error) {
 	require.NoError(r, wait(ctx))
 }
 
-// awaitHeard waits until the others hear of the machine.
-func (r *run) awaitHeard(m *lab.Machine) {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+// awaitAlive waits until the cluster reports the machine as alive.
+func (r *run) awaitAlive(m *lab.Machine) {
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
 	require.NoError(r, r.cluster.AwaitAlive(ctx, m.Name))
 }
 
-// dial connects to the witness, which passes on what others must carry out.
+// dial connects to the witness, which forwards requests that other nodes must handle.
 func (r *run) dial() *grpc.ClientConn {
 	conn, err := r.cluster.Dial(r.cluster.Machine("n3"))
 	require.NoError(r, err)

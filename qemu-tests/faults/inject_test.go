@@ -12,25 +12,25 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// commandTime is what a command typed at a console gets; a machine that is off or
-// hangs has no answer.
-const commandTime = 20 * time.Second
+// commandTimeout limits a console command. A machine that is off or hung never responds.
+const commandTimeout = 20 * time.Second
 
-// harms: it is for machines that are on. The others end a fault, wait, or are for a link.
-func (f Fault) harms() bool {
+// needsRunningNode reports whether the fault affects only machines that are powered on. The other kinds end a fault,
+// wait, or apply to a link.
+func (f Fault) needsRunningNode() bool {
 	return !slices.Contains([]Kind{
-		Switchover, PowerOn, Heal, Served, Unserved, Whole, Compared, Differed, Comparing, Written, LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Disorder,
+		Switchover, PowerOn, Heal, AwaitActive, ExpectOutage, AwaitHealthy, AwaitVerified, AwaitMismatch, AwaitVerifying, AwaitWrites, LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Reorder,
 	}, f.Kind)
 }
 
-// inject makes the fault and returns what heals it.
+// inject injects the fault and returns a function that heals it.
 func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 	on := make([]*lab.Machine, len(f.On))
 	for i, role := range f.On {
 		on[i] = roles[role]
 	}
 
-	nothing := func() {}
+	noop := func() {}
 
 	switch f.Kind {
 	case PowerCut:
@@ -47,7 +47,7 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 		return r.link(on, true, lab.Rule{Drop: 0.2})
 	case HeavyLoss:
 		return r.link(on, true, lab.Rule{Drop: 0.5})
-	case Disorder:
+	case Reorder:
 		return r.link(on, true, lab.Rule{Jitter: 20 * time.Millisecond, Duplicate: 0.1})
 	case Isolated:
 		others := r.cluster.Others(on[0])
@@ -55,27 +55,27 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 
 		return func() { r.cluster.Switch.Heal(on[0].Name, others...) }
 	case MasterKilled:
-		r.harm(on[0], "kill -KILL $(pidof mfsmaster)")
+		r.runFault(on[0], "kill -KILL $(pidof mfsmaster)")
 	case MasterStopped:
-		// Nobody lets it go on: antlerd replaces it.
-		r.harm(on[0], "kill -STOP $(pidof mfsmaster)")
+		// The test never resumes the process: antlerd replaces it.
+		r.runFault(on[0], "kill -STOP $(pidof mfsmaster)")
 	case MasterOOM:
-		r.harm(on[0], "all=$(pidof mfsmaster) && for p in $all; do echo 1000 > /proc/$p/oom_score_adj; done && echo f > /proc/sysrq-trigger")
+		r.runFault(on[0], "all=$(pidof mfsmaster) && for p in $all; do echo 1000 > /proc/$p/oom_score_adj; done && echo f > /proc/sysrq-trigger")
 	case ChunkserverKilled:
-		r.harm(on[0], "kill -KILL $(pidof mfschunkserver)")
+		r.runFault(on[0], "kill -KILL $(pidof mfschunkserver)")
 	case AntlerdKilled:
-		r.harm(on[0], "kill -KILL $(pidof antlerd)")
+		r.runFault(on[0], "kill -KILL $(pidof antlerd)")
 	case ContainerdKilled:
-		r.harm(on[0], "kill -KILL $(pidof containerd)")
+		r.runFault(on[0], "kill -KILL $(pidof containerd)")
 	case ChunkserverStopped:
-		return r.stop(on[0], "mfschunkserver")
+		return r.stopProcess(on[0], "mfschunkserver")
 	case AntlerdStopped:
-		heal = r.stop(on[0], "antlerd")
-		r.endsItself(on[0])
+		heal = r.stopProcess(on[0], "antlerd")
+		r.awaitSelfFence(on[0])
 
 		return heal
 	case ContainerdStopped:
-		return r.stop(on[0], "containerd")
+		return r.stopProcess(on[0], "containerd")
 	case Paused:
 		r.pause(on[0], time.Second)
 	case PausedLong:
@@ -85,14 +85,14 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 	case Switchover:
 		go r.switchover(on[0].Name)
 	default:
-		return r.injectMore(f.Kind, on)
+		return r.injectStep(f.Kind, on)
 	}
 
-	return nothing
+	return noop
 }
 
-// injectMore has what is no fault by itself.
-func (r *run) injectMore(kind Kind, on []*lab.Machine) (heal func()) {
+// injectStep handles the kinds that are steps of a sequence rather than faults, and passes the rest to injectDisk.
+func (r *run) injectStep(kind Kind, on []*lab.Machine) (heal func()) {
 	switch kind {
 	case PowerOn:
 		r.start(on)
@@ -102,21 +102,21 @@ func (r *run) injectMore(kind Kind, on []*lab.Machine) (heal func()) {
 		} else {
 			r.link(on, true, lab.Rule{})
 		}
-	case Served:
-		r.awaitServed()
-	case Unserved:
-		r.neverServed()
-	case Whole:
-		r.settle("what was before")
-	case Compared:
-		r.awaitCompared()
-	case Differed:
-		r.lies, r.mayLie = r.lies+1, r.mayLie-1
-		r.awaitDiffered()
-	case Comparing:
-		r.awaitComparing()
-	case Written:
-		r.awaitWritten()
+	case AwaitActive:
+		r.awaitActive()
+	case ExpectOutage:
+		r.expectOutage()
+	case AwaitHealthy:
+		r.settle("the earlier faults")
+	case AwaitVerified:
+		r.awaitVerified()
+	case AwaitMismatch:
+		r.requiredMismatches, r.optionalMismatches = r.requiredMismatches+1, r.optionalMismatches-1
+		r.awaitMismatch()
+	case AwaitVerifying:
+		r.awaitVerifying()
+	case AwaitWrites:
+		r.awaitWrites()
 	default:
 		return r.injectDisk(kind, on[0])
 	}
@@ -124,7 +124,7 @@ func (r *run) injectMore(kind Kind, on []*lab.Machine) (heal func()) {
 	return func() {}
 }
 
-// injectDisk makes the faults of disks and clocks.
+// injectDisk injects disk and clock faults.
 func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 	switch kind {
 	case DiskStalled:
@@ -134,12 +134,12 @@ func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 	case ReadErrors:
 		return r.breakDisk(m, "read")
 	case DiskLies:
-		// What was found until now no other disk explains.
-		if err := r.differed(map[string]any{}); err != nil {
+		// Check the earlier mismatches now, so that this disk does not excuse them.
+		if err := r.checkMismatches(map[string]any{}); err != nil {
 			r.Errorf("%v", err)
 		}
 
-		r.lies, r.mayLie, r.liesFrom = 0, 1, time.Now()
+		r.requiredMismatches, r.optionalMismatches, r.mismatchesSince = 0, 1, time.Now()
 
 		if err := m.LieAboutFlushes("replica"); err != nil {
 			r.Fatalf("%v", err)
@@ -157,68 +157,68 @@ func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 	case DiskFull:
 		return r.fill(m)
 	case ClockAhead:
-		r.step(m, 36*time.Hour)
+		r.stepClock(m, 36*time.Hour)
 	case ClockBehind:
-		r.step(m, -36*time.Hour)
+		r.stepClock(m, -36*time.Hour)
 	default:
-		r.Fatalf("nobody knows how to make the fault %q", kind)
+		r.Fatalf("unknown fault kind %q", kind)
 	}
 
 	return func() {}
 }
 
-// switchover is asked for, and may fail: its machines lose their power. It comes whether the
-// replicas are just being compared or not.
+// switchover requests a switchover without waiting for an online verify. It may fail, because the round cuts the power
+// of its machines.
 func (r *run) switchover(target string) {
 	err := r.cluster.SwitchoverNow(r.ctx, r.cluster.Machine("n3"), target)
 	if err != nil {
-		r.cluster.Logf("the switchover to %s is told to have failed: %v", target, err)
+		r.cluster.Logf("the switchover to %s returned an error: %v", target, err)
 	}
 }
 
-// breakDisk has the replica's disk answer requests of the kind with an error until the
-// machine is started again, which is what somebody does who trusts the disk.
+// breakDisk makes the replica disk fail all requests of that kind until the machine is rebooted, which is what an
+// operator who trusts the disk would do.
 func (r *run) breakDisk(m *lab.Machine, requests string) (heal func()) {
 	if err := m.BreakDisk("replica", requests); err != nil {
 		r.Fatalf("%v", err)
 	}
 
 	if requests == "read" {
-		// What mfsmaster needs it has in memory, and a standby reads nothing: DRBD compares
-		// the replicas, which antlerd may have it do already.
-		r.harm(m, "for i in 1 2 3 4 5; do "+compare(m)+" && break; sleep 1; done; true")
+		// mfsmaster has its data in memory and a standby reads nothing, so start an online verify to cause reads.
+		// antlerd may already be running one.
+		r.runFault(m, "for i in 1 2 3 4 5; do "+verifyCommand(m)+" && break; sleep 1; done; true")
 	}
 
 	return func() { r.powerCut(m) }
 }
 
-// fill leaves nothing of the replica's file system. Who makes room needs it mounted.
+// fill uses up all free space in the replica's file system. Freeing the space requires it to be mounted.
 func (r *run) fill(m *lab.Machine) (heal func()) {
 	const meta = constants.MetadataPath
 
-	// What the first can't have, for what it needs itself, the second takes.
-	r.harm(m, "fallocate -l $(( $(stat -f -c '%a * %S' "+meta+") - 1048576 )) "+meta+"/fill; ! cat /dev/zero >> "+meta+"/fill")
+	// fallocate leaves 1 MiB for its own overhead, and cat fills the rest.
+	r.runFault(m, "fallocate -l $(( $(stat -f -c '%a * %S' "+meta+") - 1048576 )) "+meta+"/fill; ! cat /dev/zero >> "+meta+"/fill")
 
 	return func() {
 		for _, m := range r.cluster.Machines {
-			r.harm(m, "rm -f "+meta+"/fill")
+			r.runFault(m, "rm -f "+meta+"/fill")
 		}
 	}
 }
 
-// step the machine's clock. Whether it is put right nobody but the cluster sees to.
-func (r *run) step(m *lab.Machine, by time.Duration) {
-	r.harm(m, fmt.Sprintf("date -u -s @$(( $(date +%%s) + %d ))", int(by.Seconds())))
+// stepClock steps the machine's clock. The test never corrects it: that is left to the cluster.
+func (r *run) stepClock(m *lab.Machine, by time.Duration) {
+	r.runFault(m, fmt.Sprintf("date -u -s @$(( $(date +%%s) + %d ))", int(by.Seconds())))
 }
 
-// powerCut of a machine also ends the client that is at work there.
+// powerCut cuts the machine's power, and retires the client that ran on it.
 func (r *run) powerCut(m *lab.Machine) {
 	if !m.On() {
 		return
 	}
 
 	r.cluster.PowerCut(m)
-	r.over(m)
+	r.retireClient(m)
 }
 
 func (r *run) link(ends []*lab.Machine, both bool, rule lab.Rule) (heal func()) {
@@ -235,45 +235,45 @@ func (r *run) link(ends []*lab.Machine, both bool, rule lab.Rule) (heal func()) 
 	return func() { set(lab.Rule{}) }
 }
 
-// compare is the command that has DRBD compare all of both replicas.
-func compare(m *lab.Machine) string {
+// verifyCommand returns the command that starts an online verify of the whole replica.
+func verifyCommand(m *lab.Machine) string {
 	return "__DRBD_NODE__=" + m.Name + " drbdadm -c /run/antler/drbd/meta.res -- --start=0 verify meta"
 }
 
-// harm types a command that is a fault. After another there may be nothing to harm: the
-// machine is off, or the process is just being started.
-func (r *run) harm(m *lab.Machine, command string) {
+// runFault runs a command that causes a fault. After an earlier fault it may have no target, because the machine is
+// off or the process is still starting.
+func (r *run) runFault(m *lab.Machine, command string) {
 	if !m.On() {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(r.ctx, commandTime)
+	ctx, cancel := context.WithTimeout(r.ctx, commandTimeout)
 	defer cancel()
 
 	_, err := m.Console().Run(ctx, command)
 
 	switch {
-	case err != nil && r.whole:
-		r.Fatalf("%s: not done: %v", m.Name, err)
+	case err != nil && r.healthy:
+		r.Fatalf("%s: fault not injected: %v", m.Name, err)
 	case err != nil:
-		r.cluster.Logf("%s: not done: %v", m.Name, err)
+		r.cluster.Logf("%s: fault not injected: %v", m.Name, err)
 		r.missed++
 	}
 }
 
-// stop has the processes of a program stand still. Until they go on they may be replaced,
-// or the machine reset.
-func (r *run) stop(m *lab.Machine, program string) (heal func()) {
-	r.harm(m, "kill -STOP $(pidof "+program+")")
+// stopProcess sends SIGSTOP to the program's processes. They may be replaced, or the machine reset, before they are
+// resumed.
+func (r *run) stopProcess(m *lab.Machine, program string) (heal func()) {
+	r.runFault(m, "kill -STOP $(pidof "+program+")")
 
-	return func() { r.harm(m, "kill -CONT $(pidof "+program+") || true") }
+	return func() { r.runFault(m, "kill -CONT $(pidof "+program+") || true") }
 }
 
-// endsItself waits until nothing is left on the machine that another node may have next, though antlerd
-// stands still there: it must be gone by itself before that.
-func (r *run) endsItself(m *lab.Machine) {
+// awaitSelfFence waits until mfsmaster and the floating address are gone from a machine whose antlerd is stopped. Both
+// must expire without antlerd's help before another node takes over.
+func (r *run) awaitSelfFence(m *lab.Machine) {
 	r.cluster.MarkAntlerdStopped(m)
-	r.harm(m, "while pidof mfsmaster || ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
+	r.runFault(m, "while pidof mfsmaster || ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
 	r.cluster.MarkSuspended(m)
 }
 
@@ -282,8 +282,7 @@ func (r *run) pause(m *lab.Machine, d time.Duration) {
 		return
 	}
 
-	// No time passes in the machine: what its master answers when it goes on is as old as its
-	// lease.
+	// The clock of a paused machine stops, so after it resumes, its master's responses are as stale as its lease.
 	if d > time.Second {
 		r.cluster.MarkSuspended(m)
 	}
@@ -292,7 +291,7 @@ func (r *run) pause(m *lab.Machine, d time.Duration) {
 		r.Fatalf("%v", err)
 	}
 
-	r.pass(d)
+	r.sleep(d)
 
 	if err := m.Resume(); err != nil {
 		r.Fatalf("%v", err)
@@ -309,7 +308,7 @@ func (r *run) stall(m *lab.Machine) (heal func()) {
 	}
 
 	return func() {
-		// With its power it has lost the limit.
+		// A power cut has already removed the I/O limit.
 		if !m.On() {
 			return
 		}

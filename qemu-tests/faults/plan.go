@@ -1,7 +1,6 @@
-// Package faults tries what the promises about failover are worth: seeded random
-// sequences of faults on a cluster of virtual machines that is at work. A plan is
-// data, made from the seed alone; the runner carries it out, and holds what every
-// client was told against what is there in the end.
+// Package faults tests the failover guarantees by injecting faults into a cluster of virtual machines under load, from
+// a catalogue or in seeded random sequences. A plan is data, and depends only on the seed. The runner executes it, and
+// checks the responses that every client received against the final state.
 package faults
 
 import (
@@ -13,97 +12,100 @@ import (
 	"time"
 )
 
-// Role of the machine that a fault is for, at the time of the fault.
+// Role identifies a machine by its role at the time of the fault.
 type Role string
 
-// The roles of the three machines.
+// The roles of the three machines. ONLY= is matched against these values.
 const (
-	Serving Role = "serving"
+	Active  Role = "serving"
 	Standby Role = "standby"
 	Witness Role = "witness"
 )
 
-// Kind of fault.
+// Kind is a kind of fault. ONLY= is matched against its value.
 type Kind string
 
-// The faults that the lab can make.
+// The faults that the lab can inject.
 const (
-	// PowerCut of all machines of the fault at once.
+	// PowerCut cuts the power of all the fault's machines at once.
 	PowerCut Kind = "power cut"
-	// LinkCut between the two machines, OneWay from the first to the second,
-	// Isolated from all others.
+	// LinkCut cuts the link between two machines, OneWay only from the first to the second, and Isolated cuts all
+	// links of one machine.
 	LinkCut  Kind = "link cut"
 	OneWay   Kind = "one-way cut"
 	Isolated Kind = "isolated"
-	// Delay and Loss on the link between the two, both ways.
+	// Delay, Loss and HeavyLoss apply to the link between two machines, in both directions.
 	Delay     Kind = "200 ms delay"
 	Loss      Kind = "20 % loss"
 	HeavyLoss Kind = "50 % loss"
-	// Killed is SIGKILL for a process; Stopped is SIGSTOP, for as long as the round holds.
-	// Nobody lets mfsmaster go on: it is replaced.
+	// The Killed kinds send SIGKILL. The Stopped kinds send SIGSTOP, and resume the process at the end of the round,
+	// except for mfsmaster, which antlerd replaces.
 	MasterKilled       Kind = "mfsmaster killed"
 	MasterStopped      Kind = "mfsmaster stopped"
-	MasterOOM          Kind = "mfsmaster killed for want of memory"
+	MasterOOM          Kind = "mfsmaster killed when out of memory"
 	ChunkserverKilled  Kind = "mfschunkserver killed"
 	ChunkserverStopped Kind = "mfschunkserver stopped"
 	AntlerdKilled      Kind = "antlerd killed"
 	AntlerdStopped     Kind = "antlerd stopped"
 	ContainerdKilled   Kind = "containerd killed"
 	ContainerdStopped  Kind = "containerd stopped"
-	// Disorder is on the link as well: a tenth of the frames comes twice, and all come in
-	// another order.
-	Disorder Kind = "frames out of order and twice"
-	// Paused is the whole machine, for a second; the others for longer than any lease.
+	// Reorder also applies to a link. It reorders all frames and duplicates a tenth of them.
+	Reorder Kind = "frames out of order and duplicated"
+	// Paused pauses the whole machine for a second. The other two pause it for longer than any lease.
 	Paused       Kind = "paused for 1 s"
 	PausedLong   Kind = "paused for 10 s"
 	PausedMinute Kind = "paused for 60 s"
-	// DiskStalled: the replica's disk answers nothing. WriteErrors and
-	// ReadErrors are what it answers all requests of the kind with, until the machine
-	// is started again; DiskReplaced: it has lost its power, and a blank disk is there.
+	// DiskStalled makes the replica disk stop responding. WriteErrors and ReadErrors make it fail all requests of that
+	// kind until the machine reboots. DiskReplaced cuts the power and installs a blank disk.
 	DiskStalled  Kind = "replica disk stalled"
 	WriteErrors  Kind = "replica disk fails to write"
 	ReadErrors   Kind = "replica disk fails to read"
 	DiskReplaced Kind = "replica disk replaced by a blank one"
-	// DiskLies: it forgets in a power cut, the next, what it says it has written.
+	// DiskLies makes the disk lose acknowledged writes in the next power cut.
 	DiskLies Kind = "replica disk lies"
-	// DiskFull: the file system on the replica has no room left.
+	// DiskFull fills the replica's file system.
 	DiskFull Kind = "replica full"
 	// ClockAhead and ClockBehind step the wall clock by a day and a half.
 	ClockAhead  Kind = "clock steps ahead"
 	ClockBehind Kind = "clock steps behind"
-	// ClockLost: it loses its power, and its clock begins in the past from then on.
+	// ClockLost cuts the power, and from then on the machine boots with its clock in the past.
 	ClockLost Kind = "power cut of a board without a clock"
-	// Switchover is no fault, PowerOn and Heal (of the link between the two, or of all) end
-	// one: something is to happen meanwhile. Served waits until somebody serves, on whatever is
-	// there, Unserved fails if anybody does, once the last lease is over, Whole
-	// until all is as it should be, Compared until the replicas were since they
-	// were connected, Comparing until that is under way, and Differed until it finds that
-	// they are not the same. Written waits until clients were told of so many changes that whole blocks of the replica
-	// hold nothing else.
-	Switchover Kind = "switchover"
-	PowerOn    Kind = "power on"
-	Heal       Kind = "links healed"
-	Served     Kind = "served"
-	Unserved   Kind = "nobody may serve"
-	Whole      Kind = "whole"
-	Compared   Kind = "compared"
-	Differed   Kind = "differed"
-	Comparing  Kind = "being compared"
-	Written    Kind = "written to"
+	// The remaining kinds are steps of a sequence rather than faults:
+	//
+	//   - Switchover requests a switchover.
+	//   - PowerOn and Heal end a fault within the round. Heal applies to the link between two machines, or to all
+	//     links.
+	//   - AwaitActive waits until any available node is active.
+	//   - ExpectOutage fails if a node is active after the last lease has expired.
+	//   - AwaitHealthy waits until the cluster is healthy.
+	//   - AwaitVerified waits until an online verify has passed since the replicas connected.
+	//   - AwaitMismatch waits until an online verify finds a mismatch.
+	//   - AwaitVerifying waits until an online verify is running.
+	//   - AwaitWrites waits for enough acknowledged changes to fill whole blocks of the replica.
+	Switchover     Kind = "switchover"
+	PowerOn        Kind = "power on"
+	Heal           Kind = "links healed"
+	AwaitActive    Kind = "await active node"
+	ExpectOutage   Kind = "expect outage"
+	AwaitHealthy   Kind = "await healthy"
+	AwaitVerified  Kind = "await verify passed"
+	AwaitMismatch  Kind = "await verify mismatch"
+	AwaitVerifying Kind = "await verify running"
+	AwaitWrites    Kind = "await writes"
 )
 
-// Fault is one of a round.
+// Fault is one fault of a round.
 type Fault struct {
 	Kind Kind
-	// On are the machines that it is for: for a link the two ends.
+	// On are the affected machines. For a link, they are its two ends.
 	On []Role
-	// At is the event of the first of them at which it begins; empty for none.
+	// At is the event on the first machine that triggers the fault, or empty.
 	At string
-	// Before is an event of any machine that would mean that it came too late.
+	// Before is an event that, on any machine, means that the fault was injected too late.
 	Before string
 }
 
-// String is for people.
+// String describes the fault.
 func (f Fault) String() string {
 	on := make([]string, len(f.On))
 	for i, role := range f.On {
@@ -122,19 +124,18 @@ func (f Fault) String() string {
 	return text
 }
 
-// Round is faults at the same time, and what follows.
+// Round is a set of overlapping faults, and the recovery from them.
 type Round struct {
 	Faults []Fault
-	// Gap between the faults' beginnings, Hold from the last one until all are
-	// healed.
+	// Gap is the time between the starts of the faults. Hold is the time from the last one until all are healed.
 	Gap, Hold time.Duration
-	// Settle waits until the cluster is healthy again; else the next round begins
-	// after a Pause, in the middle of the recovery.
+	// Settle waits until the cluster is healthy again. Otherwise the next round starts after Pause, during the
+	// recovery.
 	Settle bool
 	Pause  time.Duration
 }
 
-// String is for people, and what ONLY= is matched with.
+// String describes the round. ONLY= is matched against it.
 func (r Round) String() string {
 	faults := make([]string, len(r.Faults))
 	for i, f := range r.Faults {
@@ -144,7 +145,7 @@ func (r Round) String() string {
 	return strings.Join(faults, " + ")
 }
 
-// Planner makes rounds. The same seed gives the same ones.
+// Planner generates rounds. The same seed yields the same rounds.
 type Planner struct{ random *rand.Rand }
 
 // NewPlanner returns a planner at its first round.
@@ -152,21 +153,21 @@ func NewPlanner(seed uint64) *Planner {
 	return &Planner{random: rand.New(rand.NewPCG(seed, planStream))}
 }
 
-// planStream keeps the plan apart from what else the seed is used for.
+// planStream makes the plan independent of other uses of the seed.
 const planStream = 0xfa017
 
-// NextOf are the next rounds up to one that only matches, or none of very many.
-func (p *Planner) NextOf(only *regexp.Regexp) (Round, error) {
+// NextMatching returns the next round that matches only. It returns an error if none of 10,000 rounds does.
+func (p *Planner) NextMatching(only *regexp.Regexp) (Round, error) {
 	for range 10_000 {
 		if round := p.Next(); only.MatchString(round.String()) {
 			return round, nil
 		}
 	}
 
-	return Round{}, fmt.Errorf("no round is to be expected that matches %s", only)
+	return Round{}, fmt.Errorf("no generated round matches %s", only)
 }
 
-// Next round: one fault or two, held for up to 15 s, or a power cut in a step of something.
+// Next returns the next round: one or two faults held for up to 15 s, or one of Steps.
 func (p *Planner) Next() Round {
 	round := Round{
 		Gap:    p.upTo(3 * time.Second),
@@ -177,7 +178,7 @@ func (p *Planner) Next() Round {
 
 	switch p.random.IntN(12) {
 	case 0, 1:
-		round.Faults = []Fault{p.lone()}
+		round.Faults = []Fault{p.exclusiveFault()}
 		round.Settle = true
 
 		return round
@@ -194,46 +195,48 @@ func (p *Planner) Next() Round {
 	return round
 }
 
-// Lone reports whether the round needs a cluster that is whole, and is to leave one. With
-// one replica's disk gone, the other one's must not be lost as well; who is put ahead in
-// time must go on serving, or it stays ahead: status warns of it; and a step comes only where there is
-// somebody to take it.
-func (r Round) Lone() bool {
-	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.At != "" || slices.Contains(lone, f.Kind) })
+// Exclusive reports whether the round must start and end with a healthy cluster:
+//
+//   - While one replica disk is lost, the other must not be lost as well.
+//   - A node whose clock steps ahead must stay active. Otherwise its clock stays ahead, and the status shows a
+//     warning.
+//   - A step that triggers a fault occurs only if a node is available to take it.
+func (r Round) Exclusive() bool {
+	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.At != "" || slices.Contains(exclusiveKinds, f.Kind) })
 }
 
-var lone = []Kind{DiskReplaced, WriteErrors, ReadErrors, DiskFull, ClockAhead}
+var exclusiveKinds = []Kind{DiskReplaced, WriteErrors, ReadErrors, DiskFull, ClockAhead}
 
-func (p *Planner) lone() Fault {
-	kind := lone[p.random.IntN(len(lone))]
+func (p *Planner) exclusiveFault() Fault {
+	kind := exclusiveKinds[p.random.IntN(len(exclusiveKinds))]
 	if kind == DiskFull || kind == ClockAhead {
-		return Fault{Kind: kind, On: []Role{Serving}}
+		return Fault{Kind: kind, On: []Role{Active}}
 	}
 
-	return Fault{Kind: kind, On: []Role{[]Role{Serving, Standby}[p.random.IntN(2)]}}
+	return Fault{Kind: kind, On: []Role{[]Role{Active, Standby}[p.random.IntN(2)]}}
 }
 
 func (p *Planner) upTo(d time.Duration) time.Duration {
 	return time.Duration(p.random.Int64N(int64(d))).Round(10 * time.Millisecond)
 }
 
-// fault: power cuts and cut links make up more than half.
+// fault returns a random fault. More than half are power cuts and link faults.
 func (p *Planner) fault() Fault {
-	roles := p.shuffled()
-	replica := []Role{Serving, Standby}[p.random.IntN(2)]
+	roles := p.shuffledRoles()
+	replica := []Role{Active, Standby}[p.random.IntN(2)]
 
 	switch n := p.random.IntN(20); {
 	case n < 6:
-		return Fault{Kind: PowerCut, On: roles[:p.several()]}
+		return Fault{Kind: PowerCut, On: roles[:p.powerCutCount()]}
 	case n < 12:
-		kind := []Kind{LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Disorder}[p.random.IntN(7)]
+		kind := []Kind{LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Reorder}[p.random.IntN(7)]
 		if kind == Isolated {
 			return Fault{Kind: kind, On: roles[:1]}
 		}
 
 		return Fault{Kind: kind, On: roles[:2]}
 	case n < 15:
-		return Fault{Kind: []Kind{MasterKilled, MasterStopped, MasterOOM}[p.random.IntN(3)], On: []Role{Serving}}
+		return Fault{Kind: []Kind{MasterKilled, MasterStopped, MasterOOM}[p.random.IntN(3)], On: []Role{Active}}
 	case n < 16:
 		return Fault{Kind: DiskStalled, On: []Role{replica}}
 	default:
@@ -247,8 +250,8 @@ func (p *Planner) fault() Fault {
 	}
 }
 
-// several machines lose their power: mostly one.
-func (p *Planner) several() int {
+// powerCutCount returns how many machines lose power, usually one.
+func (p *Planner) powerCutCount() int {
 	switch n := p.random.IntN(10); {
 	case n < 6:
 		return 1
@@ -259,14 +262,14 @@ func (p *Planner) several() int {
 	}
 }
 
-// shuffled: the serving machine comes first half of the time.
-func (p *Planner) shuffled() []Role {
-	roles := []Role{Serving, Standby, Witness}
+// shuffledRoles returns the roles in random order, with the active node first half of the time.
+func (p *Planner) shuffledRoles() []Role {
+	roles := []Role{Active, Standby, Witness}
 	p.random.Shuffle(len(roles), func(i, j int) { roles[i], roles[j] = roles[j], roles[i] })
 
 	if i := p.random.IntN(4); i == 0 {
 		for j, role := range roles {
-			if role == Serving {
+			if role == Active {
 				roles[0], roles[j] = roles[j], roles[0]
 			}
 		}

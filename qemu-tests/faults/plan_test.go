@@ -12,7 +12,7 @@ import (
 	"antler/api/events"
 )
 
-func TestTheSeedIsThePlan(t *testing.T) {
+func TestPlanIsDeterministic(t *testing.T) {
 	a, b, other := NewPlanner(7), NewPlanner(7), NewPlanner(8)
 
 	different := false
@@ -27,9 +27,8 @@ func TestTheSeedIsThePlan(t *testing.T) {
 	require.True(t, different)
 }
 
-// Every kind comes up, on every machine that it makes sense for, and none
-// without machines.
-func TestPlansHoldEveryFault(t *testing.T) {
+// Every kind occurs on every machine that it applies to, and no fault has an empty list of machines.
+func TestPlansCoverEveryFault(t *testing.T) {
 	seen, cuts, steps := map[Kind]map[Role]bool{}, map[int]bool{}, map[string]bool{}
 
 	for seed := range uint64(200) {
@@ -41,7 +40,7 @@ func TestPlansHoldEveryFault(t *testing.T) {
 			require.Positive(t, round.Hold)
 			require.Less(t, round.Hold+round.Gap+round.Pause, time.Minute)
 
-			if round.Lone() {
+			if round.Exclusive() {
 				require.True(t, round.Settle)
 			}
 
@@ -51,7 +50,7 @@ func TestPlansHoldEveryFault(t *testing.T) {
 				continue
 			}
 
-			if round.Lone() {
+			if round.Exclusive() {
 				require.Len(t, round.Faults, 1)
 			}
 
@@ -73,7 +72,7 @@ func TestPlansHoldEveryFault(t *testing.T) {
 		}
 	}
 
-	// All that the catalogue has alone, on the same machines.
+	// The plans cover every single fault of the catalogue, on the same machines.
 	for _, e := range singles {
 		for _, role := range slices.Concat(e.on...) {
 			require.True(t, seen[e.kind][role], "%s of %s", e.kind, role)
@@ -84,21 +83,21 @@ func TestPlansHoldEveryFault(t *testing.T) {
 	require.Len(t, steps, len(Steps()))
 }
 
-func TestPlansOfSomeFaults(t *testing.T) {
+func TestNextMatchingFiltersRounds(t *testing.T) {
 	p := NewPlanner(7)
 
 	for range 20 {
-		round, err := p.NextOf(regexp.MustCompile("killed"))
+		round, err := p.NextMatching(regexp.MustCompile("killed"))
 		require.NoError(t, err)
 		require.Contains(t, round.String(), "killed")
 	}
 
-	_, err := p.NextOf(regexp.MustCompile("nothing of the kind"))
+	_, err := p.NextMatching(regexp.MustCompile("nothing of the kind"))
 	require.Error(t, err)
 }
 
-// The catalogue tries every fault on every machine that it makes sense for.
-func TestTheCatalogueHoldsEveryFault(t *testing.T) {
+// The catalogue has every fault on every machine that it applies to.
+func TestCatalogueCoversEveryFault(t *testing.T) {
 	alone := map[Kind]map[Role]bool{}
 
 	for _, round := range Singles() {
@@ -132,14 +131,14 @@ func TestTheCatalogueHoldsEveryFault(t *testing.T) {
 
 	for _, round := range Catalogue() {
 		name := round.String() + ", for " + round.Hold.String()
-		require.False(t, names[name], "%s is there twice", name)
+		require.False(t, names[name], "duplicate round: %s", name)
 		names[name] = true
 	}
 }
 
-// What faults wait for, and are seen by, are events that antlerd has.
-func TestTheCatalogueKnowsTheEvents(t *testing.T) {
-	kinds := slices.Collect(maps.Values(signs))
+// The events that trigger or confirm faults must be kinds that antlerd emits.
+func TestCatalogueUsesKnownEvents(t *testing.T) {
+	kinds := slices.Collect(maps.Values(expectedEvents))
 
 	for _, round := range Catalogue() {
 		for _, f := range round.Faults {

@@ -11,7 +11,7 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// Errorf also keeps what has failed for the report, and so do all others that come here.
+// Errorf fails the test and records the failure for the report. Fatalf and the require functions call it too.
 func (r *run) Errorf(format string, args ...any) {
 	r.Helper()
 
@@ -19,29 +19,29 @@ func (r *run) Errorf(format string, args ...any) {
 	r.T.Errorf(format, args...)
 }
 
-// Fatalf is Errorf, and the end of the test.
+// Fatalf calls Errorf and stops the test.
 func (r *run) Fatalf(format string, args ...any) {
 	r.Helper()
 	r.Errorf(format, args...)
 	r.FailNow()
 }
 
-// add a case, with all that has failed since the last one.
+// add adds a case to the report, with all failures since the previous case.
 func (r *run) add(result lab.Case) {
 	result.Failures, r.failures = r.failures, nil
 	result.Passed = len(result.Failures) == 0
 	r.report.Add(result)
 }
 
-// end writes the report, whatever happened, and keeps everything about a failure.
+// end writes the report regardless of the outcome, and saves the artifacts.
 func (r *run) end() {
 	if r.cluster != nil {
 		defer r.cluster.Close()
 	}
 
-	// Something has failed for good, in the middle of a case.
+	// A fatal failure interrupted a case.
 	if len(r.failures) > 0 {
-		r.add(lab.Case{Name: filepath.Base(r.Name()), Promise: r.doing, Figures: map[string]any{"seed": r.seed, "rounds": r.rounds}})
+		r.add(lab.Case{Name: filepath.Base(r.Name()), Promise: r.activity, Figures: map[string]any{"seed": r.seed, "rounds": r.rounds}})
 	}
 
 	err := r.report.Write(root+"reports", os.Stdout)
@@ -53,15 +53,15 @@ func (r *run) end() {
 		return
 	}
 
-	err = r.keep()
+	err = r.saveArtifacts()
 	if err != nil {
 		r.Errorf("%v", err)
 	}
 }
 
-// keep what every node told, and all there is of a failure, below reports/.
-func (r *run) keep() error {
-	// Each part of a suite has a cluster of its own.
+// saveArtifacts saves the timeline of all nodes below reports/, and after a failure also the consoles and histories.
+func (r *run) saveArtifacts() error {
+	// Each subtest has its own cluster.
 	dir := filepath.Join(root+"reports", r.report.Name, filepath.Base(r.Name()))
 
 	err := os.RemoveAll(dir)
@@ -80,14 +80,14 @@ func (r *run) keep() error {
 	defer file.Close()
 
 	lab.PrintTimeline(file, lab.Timeline(r.began, r.cluster.EventsSince(map[string]int{}, r.began)))
-	fmt.Println("timeline of all nodes, from when the cluster was up:", file.Name())
+	fmt.Println("timeline of all nodes since the cluster started:", file.Name())
 
 	if !r.Failed() {
 		return nil
 	}
 
-	// The run's own context may have ended.
-	fmt.Printf("failed: seed %d; consoles and records are kept in %s\n", r.seed, dir)
+	// The run's own context may be canceled.
+	fmt.Printf("failed: seed %d; consoles and histories are saved in %s\n", r.seed, dir)
 	fmt.Print(r.cluster.ConsoleTails(), r.cluster.Logs(context.Background()))
 
 	return r.cluster.SaveArtifacts(dir)

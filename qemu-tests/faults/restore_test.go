@@ -17,7 +17,7 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// restoreFrom goes the way of a person who has picked a source, and returns the plan.
+// restoreFrom previews and then runs a restore from the source, as an operator would, and returns the plan.
 func (r *run) restoreFrom(source *antlerv1.MetadataSource) *antlerv1.RestorePlan {
 	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName()})
 	require.Equal(r, source.GetVersion(), last.GetPlan().GetSource().GetVersion())
@@ -54,19 +54,19 @@ func (r *run) restore(request *antlerv1.RestoreRequest) (last *antlerv1.RestoreR
 
 		last = reply
 		for _, line := range reply.GetPlan().GetGivenUp() {
-			r.cluster.Logf("given up: %s", line)
+			r.cluster.Logf("data lost: %s", line)
 		}
 	}
 }
 
-// lostAfterRestore is how many of the acknowledged operations aren't true any more. No client may have been told of an error.
+// lostAfterRestore returns the number of acknowledged operations that are lost. It fails if a client got an error.
 func (r *run) lostAfterRestore() int {
 	lost := 0
 
 	for _, w := range r.clients() {
-		result, err := r.checkOf(w)
+		result, err := r.checkClient(w)
 		require.NoError(r, err)
-		r.noErrors(w, result)
+		r.checkNoErrors(w, result)
 
 		lost += len(result.Lost) + len(result.Altered) + len(result.Undone)
 	}
@@ -74,42 +74,41 @@ func (r *run) lostAfterRestore() int {
 	return lost
 }
 
-// restored ends a way on which something may have been given up, and adds it to the report. What is left can be deleted, and
-// of what clients write from then on nothing is lost, whichever replica serves, though the chunkservers have chunks that the
-// metadata doesn't know.
-func (r *run) restored(name, promise string, figures map[string]any) {
-	r.forget()
+// checkAfterRestore finishes a recovery that may have lost data, and adds it to the report. It checks that the
+// remaining data can be deleted, and that no new write is lost on either replica, although the chunkservers hold
+// chunks that the metadata does not know.
+func (r *run) checkAfterRestore(name, promise string, figures map[string]any) {
+	r.resetClients()
 	r.settle("the restore")
 	r.finishWork()
 	r.readAgain(r.readBack(figures))
-	r.otherSide()
-	r.neverTwo(figures)
-	r.part(name, promise, figures)
+	r.checkOnStandby()
+	r.checkInvariants(figures)
+	r.addCase(name, promise, figures)
 }
 
-// awaitBackup waits for one of the machine that reaches further than the version.
+// awaitBackup waits for a backup on the machine that is newer than the version.
 func (r *run) awaitBackup(m *lab.Machine, version uint64) *antlerv1.MetadataSource {
-	for began := time.Now(); time.Since(began) < bootTime; r.pass(5 * time.Second) {
+	for began := time.Now(); time.Since(began) < bootTimeout; r.sleep(5 * time.Second) {
 		found := r.backups(m)
 		if len(found) > 0 && found[0].GetVersion() > version {
 			return found[0]
 		}
 	}
 
-	r.Fatalf("%s makes no backup", m.Name)
+	r.Fatalf("timed out waiting for a backup on %s", m.Name)
 
 	return nil
 }
 
-// backups of the machine, the best first.
+// backups returns the machine's backups, best first.
 func (r *run) backups(m *lab.Machine) []*antlerv1.MetadataSource {
 	return slices.DeleteFunc(r.sources().GetSources(), func(s *antlerv1.MetadataSource) bool {
 		return !strings.HasPrefix(s.GetName(), m.Name+"/backup-")
 	})
 }
 
-// bestSource is what a person would pick who waits until every node has told what
-// it has.
+// bestSource returns the source that an operator would choose after every node has listed its sources.
 func (r *run) bestSource() *antlerv1.MetadataSource {
 	reply := r.sources()
 
@@ -124,10 +123,9 @@ func (r *run) bestSource() *antlerv1.MetadataSource {
 	return best
 }
 
-// sources asks until no node that is on is silent any more: they may have just
-// come back.
+// sources lists the sources, and retries until every running node responds. A node may have just rebooted.
 func (r *run) sources() *antlerv1.ListSourcesResponse {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
 	client := antlerv1.NewMetadataServiceClient(r.dial())
@@ -140,12 +138,12 @@ func (r *run) sources() *antlerv1.ListSourcesResponse {
 			return reply
 		}
 
-		r.cluster.Logf("sources: %v are silent", reply.GetSilent())
-		r.pass(time.Second)
+		r.cluster.Logf("sources: %v did not respond", reply.GetSilent())
+		r.sleep(time.Second)
 	}
 }
 
-func (r *run) sourceCalled(name string) *antlerv1.MetadataSource {
+func (r *run) sourceNamed(name string) *antlerv1.MetadataSource {
 	sources := r.sources().GetSources()
 	i := slices.IndexFunc(sources, func(s *antlerv1.MetadataSource) bool { return s.GetName() == name })
 	require.GreaterOrEqual(r, i, 0, "%s is not among %v", name, sources)

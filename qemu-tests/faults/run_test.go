@@ -20,78 +20,76 @@ type run struct {
 
 	ctx  context.Context
 	seed uint64
-	// backup of the metadata; none if it is empty.
+	// backup is the metadata backup schedule. The zero value disables backups.
 	backup  config.Backup
 	cluster *lab.Booted
 	report  *lab.Report
 	began   time.Time
-	// rounds were begun on this cluster, and before on others.
-	rounds, before int
-	// checked are those of them of which the records were read back.
+	// rounds is the number of rounds started on this cluster, and earlierRounds the number on previous clusters.
+	rounds, earlierRounds int
+	// checked is the number of this cluster's rounds whose histories were read back.
 	checked int
-	// doing is what goes on, for people, and failures what has failed since the last
-	// case of the report.
-	doing    string
+	// activity describes the current work, and failures holds the failures since the last case of the report.
+	activity string
 	failures []string
-	// known are the failures that are told once: see once.
-	known []string
+	// reported are the failures that failOnce has reported.
+	reported []string
 
-	// serving is who served last.
-	serving *lab.Machine
-	// late is by how much longer than promised clients were told nothing, after faults over which a master was
-	// started; lateBy that of all faults of a kind of which anything is promised.
-	late   []time.Duration
-	lateBy map[Kind][]time.Duration
-	// whole: the cluster has healed, and no fault was made since. Then one that can't be
-	// made is a failure; missed are those of the round that couldn't at other times.
-	whole  bool
-	missed int
-	// version is the highest meta version that was seen.
+	// active is the last known active node.
+	active *lab.Machine
+	// gapExcess is how far each client gap exceeded its limit, for faults that restarted the master. gapExcessByKind
+	// is the same for all faults that have a limit.
+	gapExcess       []time.Duration
+	gapExcessByKind map[Kind][]time.Duration
+	// healthy is set if the cluster has recovered and no fault has been injected since. A fault that cannot be
+	// injected is then a failure. missed counts the round's faults that could not be injected at other times.
+	healthy bool
+	missed  int
+	// version is the highest metadata version seen.
 	version uint64
-	// working are the workloads that go on, by machine; past those that a power
-	// cut ended.
+	// working are the running workloads by machine, and past are those that have ended, as in a power cut.
 	working map[string]*lab.Workload
 	past    []*lab.Workload
-	// started is how many there have been.
+	// started is the number of workloads started so far.
 	started int
-	// marks are where the consoles were when the records began.
+	// marks are the console positions at the start of the histories.
 	marks map[string]int
-	// windows are when faults lasted: what was under way then, or when a master died, may have failed. old are those
-	// in which old answers may be given: see oldAnswers.
-	windows, old []history.Window
-	// oldEnd is set after a round of such faults that did not settle: the last of old ends with the next one that does.
-	oldEnd bool
-	// lies are how often the replicas had to be found to differ since liesFrom, because a disk had
-	// forgotten what it said it had written, and mayLie how often besides they may be.
-	lies, mayLie int
-	liesFrom     time.Time
+	// windows are the periods of the faults. Operations in flight then, or when a master died, may have failed.
+	// staleWindows are the periods in which stale reads are allowed: see staleReadKinds.
+	windows, staleWindows []history.Window
+	// staleWindowOpen is set after a round with such faults that did not settle. The last stale window then ends when
+	// the cluster next settles.
+	staleWindowOpen bool
+	// requiredMismatches is the number of mismatches that online verify must have found since mismatchesSince, because
+	// a disk lost acknowledged writes. optionalMismatches is how many more it may have found.
+	requiredMismatches, optionalMismatches int
+	mismatchesSince                        time.Time
 }
 
-// round makes the faults, heals them and, if the plan says so, waits until the
-// cluster is whole again.
+// round injects the faults, heals them and, if the plan requires it, waits until the cluster is healthy again.
 func (r *run) round(plan Round) {
-	if plan.Lone() && !r.whole {
-		r.settle("what was before")
+	if plan.Exclusive() && !r.healthy {
+		r.settle("the earlier faults")
 	}
 
 	r.rounds++
 
 	what := plan.String()
-	r.doing = what
+	r.activity = what
 	result := lab.Case{
-		Name: fmt.Sprintf("Round%d", r.before+r.rounds), Promise: what,
+		Name: fmt.Sprintf("Round%d", r.earlierRounds+r.rounds), Promise: what,
 		Figures: map[string]any{"at_s": int(time.Since(r.began).Seconds()), "hold_ms": plan.Hold.Milliseconds()},
 	}
-	r.cluster.Logf("--- round %d: %s, for %s", r.before+r.rounds, what, plan.Hold)
+	r.cluster.Logf("--- round %d: %s, for %s", r.earlierRounds+r.rounds, what, plan.Hold)
 
 	roles, from, marks := r.roles(), time.Now(), r.cluster.Marks()
-	apart := r.whole && plan.Settle
-	shows := apart && len(plan.Faults) == 1
+	standalone := r.healthy && plan.Settle
+	single := standalone && len(plan.Faults) == 1
 	r.missed = 0
 
-	heals := r.make(plan, roles, marks)
+	heals := r.injectAll(plan, roles, marks)
 
-	r.pass(plan.Hold)
+	r.sleep(plan.Hold)
 
 	for _, heal := range slices.Backward(heals) {
 		heal()
@@ -105,82 +103,80 @@ func (r *run) round(plan Round) {
 		r.settle(what)
 		result.Figures["settled_ms"] = time.Since(healed).Milliseconds()
 	} else {
-		r.pass(plan.Pause)
+		r.sleep(plan.Pause)
 	}
 
-	if f := plan.Faults[0]; shows {
-		r.shown(f, plan.Hold, roles[f.On[0]], marks)
+	if f := plan.Faults[0]; single {
+		r.checkReaction(f, plan.Hold, roles[f.On[0]], marks)
 	}
 
 	window := history.Window{From: from, To: time.Now()}
 
-	if !shows || !slices.Contains(calm, plan.Faults[0].Kind) {
+	if !single || !slices.Contains(noErrorKinds, plan.Faults[0].Kind) {
 		r.windows = append(r.windows, history.Window{From: from, To: healed})
 	}
 
-	// Only of a lone fault is it known that the machine didn't serve when it was hit.
-	spared := shows && !slices.Contains(plan.Faults[0].On, Serving)
+	// Only with a single fault is it certain that the affected machine was not active.
+	spared := single && !slices.Contains(plan.Faults[0].On, Active)
 
-	if !spared && slices.ContainsFunc(plan.Faults, func(f Fault) bool { return slices.Contains(oldAnswers, f.Kind) }) {
-		r.old = append(r.old, window)
-		r.oldEnd = !plan.Settle
+	if !spared && slices.ContainsFunc(plan.Faults, func(f Fault) bool { return slices.Contains(staleReadKinds, f.Kind) }) {
+		r.staleWindows = append(r.staleWindows, window)
+		r.staleWindowOpen = !plan.Settle
 	}
 
-	// In a gap no client is told anything; one alone may wait for longer.
+	// A gap is a period in which no client gets a response. A single client may wait longer.
 	ops := r.ops()
 	gap := history.GapAround(ops, window.From, window.To)
 	result.Figures["longest_gap_ms"] = gap.Milliseconds()
 
-	if f := plan.Faults[0]; shows {
-		r.inTime(f, gap, r.told("metadata.master-answering", marks, r.cluster.Machines...))
+	if f := plan.Faults[0]; single {
+		r.checkGap(f, gap, r.hasEvent("metadata.master-answering", marks, r.cluster.Machines...))
 	}
 
 	longest := history.LongestOp(history.Since(ops, from))
-	if apart {
-		r.nobodyLeftWaiting(longest, max(gap, healed.Sub(from)))
+	if standalone {
+		r.checkLongestOp(longest, max(gap, healed.Sub(from)))
 	}
 
-	r.cluster.Logf("clients' longest gap %.1f s, their longest operation %.1f s", gap.Seconds(), longest.Seconds())
+	r.cluster.Logf("longest client gap %.1f s, longest operation %.1f s", gap.Seconds(), longest.Seconds())
 
 	result.Figures["longest_op_ms"] = longest.Milliseconds()
 	result.Figures["missed"] = r.missed
 	r.add(result)
 }
 
-// make the faults of the plan, in turn, and return what heals them.
-func (r *run) make(plan Round, roles map[Role]*lab.Machine, marks map[string]int) (heals []func()) {
+// injectAll injects the plan's faults in order, and returns the functions that heal them.
+func (r *run) injectAll(plan Round, roles map[Role]*lab.Machine, marks map[string]int) (heals []func()) {
 	for i, f := range plan.Faults {
 		switch {
 		case f.At != "":
 			r.awaitEvent(roles[f.On[0]], marks, f.At)
 		case i > 0:
-			r.pass(plan.Gap)
+			r.sleep(plan.Gap)
 		}
 
-		if f.harms() && !slices.ContainsFunc(f.On, func(role Role) bool { return roles[role].On() }) {
+		if f.needsRunningNode() && !slices.ContainsFunc(f.On, func(role Role) bool { return roles[role].On() }) {
 			r.missed++
 		}
 
 		heals = append(heals, r.inject(f, roles))
-		r.whole = false
+		r.healthy = false
 
-		if f.Before != "" && r.told(f.Before, marks, r.cluster.Machines...) {
-			r.Errorf("%s: there was %s before", f, f.Before)
+		if f.Before != "" && r.hasEvent(f.Before, marks, r.cluster.Machines...) {
+			r.Errorf("%s: injected too late, after %s", f, f.Before)
 		}
 	}
 
 	return heals
 }
 
-// oldAnswers are the faults after which a master may answer for a moment though another one
-// serves, since no time has passed in its machine (docs/limits.md). What clients read then and what
-// they are told of the metadata's version need not be the last.
-var oldAnswers = []Kind{PausedLong, PausedMinute}
+// staleReadKinds are the faults after which a master may briefly respond while another one is active, because its
+// machine's clock was stopped (docs/limits.md). Reads and metadata versions may then be stale.
+var staleReadKinds = []Kind{PausedLong, PausedMinute}
 
-// awaitEvent waits until the machine tells of it, for as long as the longest of what is
-// begun here takes: one that boots.
+// awaitEvent waits until the machine emits an event of that kind. The timeout allows for the slowest case, a boot.
 func (r *run) awaitEvent(m *lab.Machine, marks map[string]int, kind string) {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
 	err := lab.AwaitEvent(ctx, m, marks[m.Name], kind)
@@ -189,8 +185,8 @@ func (r *run) awaitEvent(m *lab.Machine, marks map[string]int, kind string) {
 	}
 }
 
-// pass lets time pass: faults last.
-func (r *run) pass(d time.Duration) {
+// sleep waits for the duration, and fails the test if it is interrupted.
+func (r *run) sleep(d time.Duration) {
 	select {
 	case <-r.ctx.Done():
 		r.Fatalf("interrupted")
@@ -198,32 +194,32 @@ func (r *run) pass(d time.Duration) {
 	}
 }
 
-// roles says which machine is what. While nobody serves, who did last counts.
+// roles returns the machine in each role. While no node is active, the last active one keeps that role.
 func (r *run) roles() map[Role]*lab.Machine {
 	status, err := r.cluster.Status(r.ctx)
 	if err == nil && status.GetServing().GetNode() != "" {
-		r.serving = r.cluster.Machine(status.GetServing().GetNode())
+		r.active = r.cluster.Machine(status.GetServing().GetNode())
 	}
 
-	roles := map[Role]*lab.Machine{Serving: r.serving, Standby: r.cluster.Machine("n1"), Witness: r.cluster.Machine("n3")}
-	if r.serving == roles[Standby] {
+	roles := map[Role]*lab.Machine{Active: r.active, Standby: r.cluster.Machine("n1"), Witness: r.cluster.Machine("n3")}
+	if r.active == roles[Standby] {
 		roles[Standby] = r.cluster.Machine("n2")
 	}
 
 	return roles
 }
 
-// settle waits until the cluster has healed by itself, holds the meta version
-// against what was seen before, and puts clients to work where there are none.
+// settle waits until the cluster has recovered by itself, checks that the metadata version has not decreased, and
+// starts a client on each machine that has none.
 func (r *run) settle(after string) {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	if err := r.cluster.AwaitSettled(ctx); err != nil {
 		r.Fatalf("after %s: %v", after, err)
 	}
 
-	// Also whoever connects now is answered, whatever has become of the clocks.
+	// New connections must succeed too, whatever happened to the clocks.
 	r.cluster.CloseConnections()
 
 	at := time.Now()
@@ -234,7 +230,7 @@ func (r *run) settle(after string) {
 	}
 
 	if status.GetServing().GetNode() == "" {
-		// It has just stopped once more.
+		// The master has just stopped again.
 		r.settle(after)
 
 		return
@@ -242,35 +238,35 @@ func (r *run) settle(after string) {
 
 	version := status.GetServing().GetMetaVersion()
 	if version < r.version {
-		r.Errorf("after %s: the meta version went back from %d to %d", after, r.version, version)
+		r.Errorf("after %s: the metadata version decreased from %d to %d", after, r.version, version)
 	}
 
-	r.whole, r.version = true, version
+	r.healthy, r.version = true, version
 
-	if r.oldEnd {
-		r.old[len(r.old)-1].To, r.oldEnd = time.Now(), false
+	if r.staleWindowOpen {
+		r.staleWindows[len(r.staleWindows)-1].To, r.staleWindowOpen = time.Now(), false
 	}
 
-	r.serving = r.cluster.Machine(status.GetServing().GetNode())
-	r.cluster.MarkServing(r.serving, status.GetServing().GetEpoch(), at)
-	r.cluster.Logf("healed: %s serves in epoch %d, meta version %d", r.serving.Name, status.GetServing().GetEpoch(), version)
+	r.active = r.cluster.Machine(status.GetServing().GetNode())
+	r.cluster.MarkServing(r.active, status.GetServing().GetEpoch(), at)
+	r.cluster.Logf("recovered: %s is active in epoch %d, metadata version %d", r.active.Name, status.GetServing().GetEpoch(), version)
 
 	for _, m := range r.cluster.Machines {
 		if w := r.working[m.Name]; w != nil && !w.Alive(ctx) {
-			r.gone(ctx, w)
+			r.clientExited(ctx, w)
 		}
 
 		if r.working[m.Name] == nil {
-			r.work(ctx, m)
+			r.startClient(ctx, m)
 		}
 	}
 
-	r.goesOn(after)
+	r.awaitClients(after)
 }
 
-// goesOn waits until every client is answered again.
-func (r *run) goesOn(after string) {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+// awaitClients waits until every client is served again.
+func (r *run) awaitClients(after string) {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	since := time.Now()
@@ -283,16 +279,16 @@ func (r *run) goesOn(after string) {
 	}
 
 	waited := time.Since(since).Round(time.Second)
-	r.cluster.Logf("all clients are answered after %s", waited)
+	r.cluster.Logf("all clients are served after %s", waited)
 
-	// Of several faults no gap is promised, but it ends with them.
+	// There is no gap limit for multiple faults, but the gap must end when they do.
 	if lab.GapTooLong(waited, 0) {
-		r.Errorf("after %s: a client waited %s more when the cluster had healed", after, waited)
+		r.Errorf("after %s: a client waited another %s after the cluster had recovered", after, waited)
 	}
 }
 
-// over notes that the client at work on the machine is no more.
-func (r *run) over(m *lab.Machine) {
+// retireClient records that the client on the machine has ended.
+func (r *run) retireClient(m *lab.Machine) {
 	if w := r.working[m.Name]; w != nil {
 		w.Seal()
 		r.past = append(r.past, w)
@@ -300,9 +296,9 @@ func (r *run) over(m *lab.Machine) {
 	}
 }
 
-// work puts a client to work on the machine.
-func (r *run) work(ctx context.Context, m *lab.Machine) {
-	// Without the mount the client would work on the machine's own disk.
+// startClient starts a client on the machine.
+func (r *run) startClient(ctx context.Context, m *lab.Machine) {
+	// Without the mount, the client would write to the machine's local disk.
 	_, err := m.Console().Run(ctx, fmt.Sprintf("until [ -d %s ]; do sleep 1; done", r.cluster.Volume))
 	if err != nil {
 		r.Fatalf("wait for the mount on %s: %v", m.Name, err)
@@ -311,10 +307,10 @@ func (r *run) work(ctx context.Context, m *lab.Machine) {
 	r.started++
 	dir := fmt.Sprintf("%s/%s-%d", r.cluster.Volume, m.Name, r.started)
 
-	// Each does something else.
+	// Each client gets a different seed.
 	seed := r.seed + uint64(r.started)
 
-	// A machine that boots beside others that never rest takes twice as long.
+	// The think time keeps the load low: a machine takes twice as long to boot next to busy ones.
 	w, err := m.StartWorkload(ctx, dir, seed, lab.Load{Workers: 1, Think: time.Second, Mixed: true})
 	if err != nil {
 		r.Fatalf("%v", err)
@@ -334,9 +330,9 @@ func (r *run) work(ctx context.Context, m *lab.Machine) {
 // powerOn starts every machine that is off.
 func (r *run) powerOn() { r.start(r.cluster.Machines) }
 
-// start those of the machines that are off.
+// start powers on those of the machines that are off.
 func (r *run) start(machines []*lab.Machine) {
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
 	off := slices.DeleteFunc(slices.Clone(machines), (*lab.Machine).On)

@@ -18,18 +18,17 @@ import (
 // restoreReason is the operator's reason for the restore. The history of the restored replica must repeat it.
 const restoreReason = "provoke a split brain"
 
-// splitBrain: one replica serves without the other and loses its power; a person
-// has the other one serve; then the first comes back. Both hold what the other
-// doesn't.
+// splitBrain causes and resolves a split brain. One replica serves without its peer and loses power, the operator
+// restores onto the peer, and then the first one returns. Each has changes that the other lacks.
 func (r *run) splitBrain() {
 	roles, from := r.roles(), time.Now()
-	first, second := roles[Serving], roles[Standby]
+	first, second := roles[Active], roles[Standby]
 
 	heal := r.link([]*lab.Machine{first, second}, true, lab.Rule{Cut: true})
 	r.awaitProblem("REPLICA_OUTDATED", second.Name)
 	r.awaitAcknowledged(r.working[first.Name], 10)
 
-	// The one on the second machine may hang as long as the first one serves.
+	// The client on the second machine may hang for as long as the first one is active.
 	for _, m := range []*lab.Machine{first, roles[Witness]} {
 		r.stopClient(r.working[m.Name])
 	}
@@ -43,19 +42,19 @@ func (r *run) splitBrain() {
 	heal()
 	r.awaitNoCandidate()
 
-	source := r.sourceCalled(roles[Witness].Name + "/metalogger")
+	source := r.sourceNamed(roles[Witness].Name + "/metalogger")
 	last := r.restore(&antlerv1.RestoreRequest{Source: source.GetName(), Target: second.Name, LoseAfter: source.GetVersion(), Reason: restoreReason})
 	require.True(r, last.GetProgress().GetDone())
 	require.Equal(r, second.Name, last.GetProgress().GetNode())
 
-	// So that the second one has what the first one never had.
+	// Give the second replica changes that the first one never had.
 	r.awaitAcknowledged(r.working[second.Name], 10)
 
 	r.powerOn()
-	// The second one may tell of it before the first is heard of.
+	// The second node may report the split brain before the first one is reported as alive.
 	r.awaitSplitBrain()
-	r.awaitHeard(first)
-	r.cluster.Logf("%s and %s are apart", first.Name, second.Name)
+	r.awaitAlive(first)
+	r.cluster.Logf("%s and %s are in split brain", first.Name, second.Name)
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 
@@ -66,21 +65,21 @@ func (r *run) splitBrain() {
 	figures := map[string]any{"saved": saved.GetVersion(), "restored": source.GetVersion()}
 
 	r.stopClients()
-	r.neverTwo(figures)
+	r.checkInvariants(figures)
 
-	// No more operations are lost than the first one had changes beyond the metalogger's.
+	// The lost operations cannot outnumber the changes that the first replica had beyond the metalogger's.
 	lost := r.lostAfterRestore()
 	figures["lost_operations"] = lost
-	require.LessOrEqual(r, uint64(lost), saved.GetVersion()-min(saved.GetVersion(), source.GetVersion()), "more was lost than was given up")
+	require.LessOrEqual(r, uint64(lost), saved.GetVersion()-min(saved.GetVersion(), source.GetVersion()), "more was lost than was discarded")
 
 	require.NoError(r, r.verify(figures))
-	r.restored("SplitBrain", "two replicas that were written apart stay apart until a person decides; what is given up is saved first", figures)
+	r.checkAfterRestore("SplitBrain", "diverged replicas stay disconnected until the operator resolves the split brain, and the discarded one is backed up first", figures)
 }
 
-// resolve keeps what the second machine has, and returns where that of the first
-// is saved. The first one served until the cut.
+// resolve keeps the second machine's replica, and returns the backup of the first one's. The first machine was active
+// until cut.
 func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time) *antlerv1.MetadataSource {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTime)
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 
 	client := antlerv1.NewClusterServiceClient(r.dial())
@@ -97,7 +96,7 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 		r.cluster.Logf("split brain: %s", line)
 	}
 
-	// Who wrote what, until when.
+	// The plan describes each replica's history, and the time of its last change.
 	require.Contains(r, strings.Join(plan.GetKeep().GetStory(), "\n"), restoreReason)
 	require.Greater(r, len(plan.GetDiscard().GetStory()), 1, "the history has the replica's version, and that it is outdated")
 
@@ -106,12 +105,12 @@ func (r *run) resolve(first, second *lab.Machine, version uint64, cut time.Time)
 	require.NotContains(r, status.GetAuthority().GetUpToDate(), first.Name)
 	require.WithinDuration(r, cut, plan.GetDiscard().GetTime().AsTime(), time.Minute, "the last change that only %s has", first.Name)
 
-	saved := r.sourceCalled(plan.GetSaved())
-	require.GreaterOrEqual(r, saved.GetVersion(), version, "what the first one had served is not all saved")
+	saved := r.sourceNamed(plan.GetSaved())
+	require.GreaterOrEqual(r, saved.GetVersion(), version, "the backup lacks changes that the first node had served")
 	require.Equal(r, plan.GetDiscard().GetVersion(), saved.GetVersion())
 
-	// Nothing happens by itself.
-	r.pass(10 * time.Second)
+	// The preview must not resolve anything.
+	r.sleep(10 * time.Second)
 	r.awaitSplitBrain()
 
 	done, err := client.ResolveSplitBrain(ctx, &antlerv1.ResolveSplitBrainRequest{Keep: second.Name, Discard: first.Name, Reason: "a test"})

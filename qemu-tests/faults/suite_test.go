@@ -24,28 +24,28 @@ import (
 
 const (
 	root = "../../build/"
-	// bootTime and settleTime end a wait for what never comes; they judge no time.
-	bootTime   = 5 * time.Minute
-	settleTime = 4 * time.Minute
-	// replicaSize takes long enough to fill and to compare for a fault to come in the middle.
+	// bootTimeout and settleTimeout stop a wait that hangs. They are not performance limits.
+	bootTimeout   = 5 * time.Minute
+	settleTimeout = 4 * time.Minute
+	// replicaSize makes a resync or an online verify take long enough to inject a fault during it.
 	replicaSize = 256 << 20
-	// defaultDuration of the faults, without boot and checks.
+	// defaultDuration is how long faults are injected, excluding the boot and the checks.
 	defaultDuration = "10m"
 )
 
-const nothingLost = "nothing that was acknowledged is lost or altered"
+const nothingLost = "no acknowledged operation is lost or altered"
 
-// firstSteps are events of a first boot, in order.
-var firstSteps = []string{
+// firstBootSteps are the events of a first boot, in order.
+var firstBootSteps = []string{
 	"authority.consent", "replication.created", "authority.granted", "replication.promoted", inMkfs, "metadata.formatted",
 	"metadata.mounted", "metadata.master-started", "authority.formed", "address.announced",
 }
 
-// inMkfs is no event: it is seen on a replica's disk.
+// inMkfs is a step without an event. It is detected by reading the replica's disk.
 const inMkfs = "mkfs"
 
-// formatted reports whether something is at the beginning of the machine's replica, and whether ext4's superblock is.
-func formatted(m *lab.Machine) (begun, whole bool) {
+// formatted reports whether the start of the machine's replica has any data, and whether it has an ext4 superblock.
+func formatted(m *lab.Machine) (begun, complete bool) {
 	const magicAt, magic = 1024 + 0x38, "\x53\xef"
 
 	disk, err := os.Open(filepath.Join(m.Dir, "replica.img"))
@@ -60,7 +60,7 @@ func formatted(m *lab.Machine) (begun, whole bool) {
 	return bytes.Count(head, []byte{0}) < len(head), bytes.HasPrefix(head[magicAt:], []byte(magic))
 }
 
-// awaitStep of a first boot on the machine.
+// awaitStep waits until the machine reaches a step of the first boot.
 func awaitStep(ctx context.Context, m *lab.Machine, step string) error {
 	if step != inMkfs {
 		return lab.AwaitEvent(ctx, m, 0, step)
@@ -79,21 +79,21 @@ func awaitStep(ctx context.Context, m *lab.Machine, step string) error {
 	return err
 }
 
-// TestFirstBoot cuts the power of all machines in each step of making a cluster of blank
-// disks. They are started again, and nobody has to do anything else.
+// TestFirstBoot cuts the power of all machines in each step of the bootstrap from blank disks. Once they are powered
+// on again, the cluster must form without operator action.
 func TestFirstBoot(t *testing.T) {
 	only, err := regexp.Compile(os.Getenv("ONLY"))
 	require.NoError(t, err, "ONLY")
 
-	if !slices.ContainsFunc(firstSteps, only.MatchString) {
-		require.Equal(t, "used", only.String(), "nothing in a first boot matches ONLY: there are %q and \"used\"", firstSteps)
+	if !slices.ContainsFunc(firstBootSteps, only.MatchString) {
+		require.Equal(t, "used", only.String(), "ONLY matches no first boot step: choose from %q and \"used\"", firstBootSteps)
 		t.Skip("ONLY=used")
 	}
 
 	report := &lab.Report{Name: "first-boot"}
 	require.NoError(t, report.Begin(root+"reports"))
 
-	for _, step := range firstSteps {
+	for _, step := range firstBootSteps {
 		if !only.MatchString(step) {
 			continue
 		}
@@ -111,32 +111,32 @@ func TestFirstBoot(t *testing.T) {
 }
 
 func (r *run) firstBoot(step string) {
-	r.doing = "a first boot in which all lose their power at " + step
+	r.activity = "a first boot with a power cut of all nodes at " + step
 
-	ctx, cancel := context.WithTimeout(r.ctx, 2*bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, 2*bootTimeout)
 	defer cancel()
 
 	cluster, err := lab.New(ctx, r.options())
 	require.NoError(r, err)
 
 	r.cluster = &lab.Booted{Cluster: cluster}
-	told := make(chan error, len(cluster.Machines))
+	reached := make(chan error, len(cluster.Machines))
 
 	for _, m := range cluster.Machines {
 		require.NoError(r, m.PowerOn())
 
-		go func() { told <- awaitStep(ctx, m, step) }()
+		go func() { reached <- awaitStep(ctx, m, step) }()
 	}
 
-	require.NoError(r, <-told)
+	require.NoError(r, <-reached)
 
 	for _, m := range cluster.Machines {
 		cluster.PowerCut(m)
 	}
 
 	for _, m := range cluster.Machines {
-		_, whole := formatted(m)
-		require.False(r, step == inMkfs && whole, "the power cut came too late")
+		_, complete := formatted(m)
+		require.False(r, step == inMkfs && complete, "the power cut came too late")
 	}
 
 	r.cluster, err = cluster.Boot(ctx)
@@ -144,10 +144,10 @@ func (r *run) firstBoot(step string) {
 
 	r.began = time.Now()
 	r.settle("a power cut at " + step)
-	r.check("FirstBoot", "a first boot in which all lose their power at "+step+" ends with a cluster")
+	r.check("FirstBoot", "a first boot with a power cut of all nodes at "+step+" forms a cluster")
 }
 
-// newRun ends with the test, or at a Ctrl-C.
+// newRun returns a run whose context is canceled at the end of the test, or by Ctrl-C.
 func newRun(t *testing.T, name string, seed uint64) (*run, context.CancelFunc) {
 	t.Helper()
 
@@ -156,9 +156,8 @@ func newRun(t *testing.T, name string, seed uint64) (*run, context.CancelFunc) {
 	return &run{T: t, ctx: ctx, seed: seed, report: &lab.Report{Name: name}}, stop
 }
 
-// TestRandomFaults runs rounds of faults for DURATION, of those that ONLY matches, and holds
-// what the clients were told against what is there after each few of them. Then it begins
-// anew with another seed, or with SEED again.
+// TestRandomFaults runs random rounds that match ONLY for DURATION, and checks the clients' histories every
+// checkpointRounds rounds. After each checkpoint it starts a new plan, with a new seed or with SEED again.
 func TestRandomFaults(t *testing.T) {
 	only, err := regexp.Compile(os.Getenv("ONLY"))
 	require.NoError(t, err, "ONLY")
@@ -175,8 +174,8 @@ func TestRandomFaults(t *testing.T) {
 	for {
 		r.cluster.Logf("seed %d: `make soak SEED=%d ONLY='%s'` repeats the plan", r.seed, r.seed, only)
 
-		for planner, n := NewPlanner(r.seed), 0; n < chapter && time.Since(r.began) < duration; n++ {
-			round, err := planner.NextOf(only)
+		for planner, n := NewPlanner(r.seed), 0; n < checkpointRounds && time.Since(r.began) < duration; n++ {
+			round, err := planner.NextMatching(only)
 			require.NoError(r, err)
 			r.round(round)
 		}
@@ -185,14 +184,14 @@ func TestRandomFaults(t *testing.T) {
 			break
 		}
 
-		r.endChapter()
+		r.checkpoint()
 		r.seed = seed(t)
 	}
 
 	r.check("NothingLost", nothingLost)
 }
 
-// seed is SEED, or a new one.
+// seed returns SEED, or a random seed.
 func seed(t *testing.T) uint64 {
 	t.Helper()
 
@@ -207,16 +206,16 @@ func seed(t *testing.T) uint64 {
 	return given
 }
 
-// boot a cluster and put clients to work on every machine of it.
+// boot boots a cluster and starts a client on every machine.
 func (r *run) boot() {
-	r.doing = "a cluster is made of blank disks"
+	r.activity = "a cluster forms from blank disks"
 
-	// A report that has cases is one of several clusters.
+	// A report that already has cases spans several clusters, and was begun by the first.
 	if len(r.report.Cases) == 0 {
 		require.NoError(r, r.report.Begin(root+"reports"))
 	}
 
-	ctx, cancel := context.WithTimeout(r.ctx, bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
 	defer cancel()
 
 	booted, err := lab.Boot(ctx, r.options())
@@ -227,7 +226,7 @@ func (r *run) boot() {
 	require.NoError(r, err)
 
 	r.began = time.Now()
-	r.settle("at first")
+	r.settle("the first boot")
 }
 
 func (r *run) options() lab.Options {

@@ -15,8 +15,8 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestFirstBootOnAUsedDisk: a disk that somebody has used keeps a cluster from being formed, and keeps all
-// that is on it. With a blank one in its place the cluster is formed.
+// TestFirstBootOnAUsedDisk checks that a used disk blocks the bootstrap and is left unmodified, and that the cluster
+// forms once a blank disk replaces it.
 func TestFirstBootOnAUsedDisk(t *testing.T) {
 	if only := os.Getenv("ONLY"); only != "" && only != "used" {
 		t.Skip("ONLY=" + only)
@@ -26,11 +26,11 @@ func TestFirstBootOnAUsedDisk(t *testing.T) {
 	defer stop()
 	defer r.end()
 
-	r.doing = "a first boot with a used disk"
+	r.activity = "a first boot with a used disk"
 
 	require.NoError(r, r.report.Begin(root+"reports"))
 
-	ctx, cancel := context.WithTimeout(r.ctx, 3*bootTime)
+	ctx, cancel := context.WithTimeout(r.ctx, 3*bootTimeout)
 	defer cancel()
 
 	cluster, err := lab.New(ctx, r.options())
@@ -43,26 +43,26 @@ func TestFirstBootOnAUsedDisk(t *testing.T) {
 	require.NoError(r, os.Truncate(path, replicaSize))
 	require.NoError(r, exec.CommandContext(ctx, "mkfs.ext4", "-q", "-F", path).Run())
 
-	before := sum(t, path)
+	before := checksum(t, path)
 
 	require.NoError(r, cluster.SwapDisk(m, "replica", path))
 	require.NoError(r, cluster.PowerOn(ctx, cluster.Machines...))
 	r.awaitProblem("REPLICA_FAILED", m.Name, "ext4")
-	r.neverServed()
+	r.expectOutage()
 
 	for _, m := range cluster.Machines {
 		cluster.PowerCut(m)
 	}
 
 	require.NoError(r, cluster.SwapDisk(m, "replica", path))
-	require.Equal(r, before, sum(t, path), "the used disk was written to")
+	require.Equal(r, before, checksum(t, path), "the used disk was modified")
 
 	r.cluster, err = cluster.Boot(ctx)
 	require.NoError(r, err)
-	r.part("UsedDisk", "a used disk keeps a cluster from being formed, and not a byte of it changes", nil)
+	r.addCase("UsedDisk", "a used disk blocks the bootstrap and is left unmodified", nil)
 }
 
-func sum(t *testing.T, path string) [sha256.Size]byte {
+func checksum(t *testing.T, path string) [sha256.Size]byte {
 	t.Helper()
 
 	content, err := os.ReadFile(path)
