@@ -1,8 +1,7 @@
 //go:build vm
 
-// Package durability measures what each durability setting is worth and what it
-// costs: how much of what was acknowledged a power cut of the serving node takes
-// along, and how many operations a second clients get.
+// Package durability measures the benefit and the cost of each durability setting: how many acknowledged operations a
+// power cut of the active node loses, and how many operations per second clients complete.
 package durability
 
 import (
@@ -28,86 +27,86 @@ import (
 const (
 	root    = "../../build/"
 	timeout = 10 * time.Minute
-	// returnTime is for a machine to come back, be compared with the other one, and serve.
-	returnTime = 15 * time.Minute
-	// workers at a time, and how long they work before the power is cut.
+	// rejoinTimeout is the time that a machine has to reboot, pass the online verify, and become active.
+	rejoinTimeout = 15 * time.Minute
+	// workers is the number of concurrent workers, and workTime is how long they run before the power cut.
 	workers  = 2
 	workTime = 30 * time.Second
 )
 
-// disk is what the replica of the node that serves is on. A power cut empties the cache of an honest one; a forgetful
-// one lacks after that all that it has said it had written since the work began.
+// disk is the kind of disk under the active node's replica. In a power cut, an honest disk loses its write cache. A
+// lying disk loses all writes that it has acknowledged since the workload started.
 type disk string
 
 const (
-	honest    disk = "an honest disk"
-	forgetful disk = "a disk that lies about flushes"
+	honest disk = "an honest disk"
+	lying  disk = "a disk that lies about flushes"
 )
 
 // saveMode is mfsmaster's CHANGELOG_SAVE_MODE.
 type saveMode int
 
 const (
-	// background writes changes down some time after they were acknowledged: MooseFS's default,
-	// and ours with lose-seconds-on-power-cut.
+	// background writes changes some time after acknowledging them. It is MooseFS's default, and Antler's with
+	// lose-seconds-on-power-cut.
 	background saveMode = iota
-	// foreground writes them before, and leaves it to the kernel when they get to the disk. It
-	// isn't offered.
+	// foreground writes changes before acknowledging them, but does not flush them. Antler does not offer it.
 	foreground
 	// flushed is the safe setting.
 	flushed
 )
 
-// trial is a power cut of the node that serves, or of both replicas.
+// trial is a power cut of the active node, or of both replica nodes.
 type trial struct {
 	name, promise string
 	mode          saveMode
-	on            disk
+	disk          disk
 	both          bool
 }
 
-// promises that nothing is lost, where both disks don't lose what one of them only said it had.
-func (t trial) promises() bool { return t.mode == flushed && (t.on == honest || !t.both) }
+// guaranteesNoLoss reports whether Antler guarantees that the trial loses nothing. It does so in safe mode, unless
+// both replicas lose power and one disk lies.
+func (t trial) guaranteesNoLoss() bool { return t.mode == flushed && (t.disk == honest || !t.both) }
 
-// expects that many to be lost. MooseFS's default leaves the last seconds in the page cache: to miss nothing would
-// mean that this test can't see a loss.
-func (t trial) expects(lost int) bool {
+// accepts reports whether the number of lost operations is acceptable. MooseFS's default leaves the last seconds in
+// the page cache, so losing nothing in that mode would mean that this test cannot detect a loss.
+func (t trial) accepts(lost int) bool {
 	if t.mode == background {
 		return lost > 0
 	}
 
-	return lost == 0 || !t.promises()
+	return lost == 0 || !t.guaranteesNoLoss()
 }
 
-// trials of each mode on each disk. Only what is shipped promises anything: the others are tried
-// in the same way, so that it can be seen what they lose, and what safety costs.
+// trials cover each mode on each disk. Only the shipped setting has a guarantee. The other modes run the same way, to
+// show what they lose and what safety costs. The names key a report that is merged across runs.
 var trials = []trial{
 	{"Safe", "no acknowledged operation is lost with the shipped setting", flushed, honest, false},
-	{"SafeBothOff", "nor where both replicas lose their power", flushed, honest, true},
-	{"LoseSecondsOnPowerCut", "what MooseFS's own default loses", background, honest, false},
-	{"SafeOnALyingDisk", "nor where the serving node's disk forgets all that it said it had written", flushed, forgetful, false},
-	{"SafeOnALyingDiskBothOff", "what a metalogger has kept where both replicas lose their power, and one disk what it said it had written", flushed, forgetful, true},
-	{"LoseSecondsOnALyingDisk", "what MooseFS's own default loses where the serving node's disk forgets as well", background, forgetful, false},
-	{"Foreground", "what is lost where changes are written before they are acknowledged, and not flushed", foreground, honest, false},
-	{"ForegroundOnALyingDisk", "what is lost then where the serving node's disk forgets as well", foreground, forgetful, false},
+	{"SafeBothOff", "no acknowledged operation is lost when both replicas lose power", flushed, honest, true},
+	{"LoseSecondsOnPowerCut", "operations lost with MooseFS's default", background, honest, false},
+	{"SafeOnALyingDisk", "no acknowledged operation is lost when the active node's disk lies about flushes", flushed, lying, false},
+	{"SafeOnALyingDiskBothOff", "operations lost after a restore from a metalogger, when both replicas lose power and one disk lies about flushes", flushed, lying, true},
+	{"LoseSecondsOnALyingDisk", "operations lost with MooseFS's default when the active node's disk lies about flushes", background, lying, false},
+	{"Foreground", "operations lost when changes are written, but not flushed, before they are acknowledged", foreground, honest, false},
+	{"ForegroundOnALyingDisk", "operations lost when changes are written but not flushed, and the active node's disk lies about flushes", foreground, lying, false},
 }
 
-// outcome of one trial.
+// outcome is the result of one trial.
 type outcome struct {
 	acknowledged, lost int
 	perSecond          float64
 }
 
-func TestSafeLosesNothing(t *testing.T) {
+func TestPowerCutLoss(t *testing.T) {
 	for _, trial := range trials {
 		t.Run(trial.name, func(t *testing.T) {
-			write(t, lab.Case{Name: trial.name, Promise: trial.promise, Failures: []string{"it did not come to its end"}})
+			writeCase(t, lab.Case{Name: trial.name, Promise: trial.promise, Failures: []string{"the test did not finish"}})
 
 			o := measure(t, trial)
 
-			record(t, lab.Case{
+			recordCase(t, lab.Case{
 				Name: trial.name, Promise: trial.promise, Figures: o.figures(),
-				Passed: o.acknowledged > 0 && trial.expects(o.lost),
+				Passed: o.acknowledged > 0 && trial.accepts(o.lost),
 			})
 		})
 	}
@@ -117,19 +116,19 @@ func (o outcome) figures() map[string]any {
 	return map[string]any{"acknowledged_before": o.acknowledged, "lost": o.lost, "per_second": o.perSecond}
 }
 
-// measure boots a cluster with the mode, has clients work, cuts the power and counts what is gone.
+// measure boots a cluster in the trial's mode, runs a workload, cuts the power and counts the lost operations.
 func measure(t *testing.T, trial trial) outcome {
 	t.Helper()
 
-	whole := t.Context()
+	testCtx := t.Context()
 
-	ctx, cancel := context.WithTimeout(whole, timeout)
+	ctx, cancel := context.WithTimeout(testCtx, timeout)
 	defer cancel()
 
 	image, err := lab.OpenImage(root + "image")
 	require.NoError(t, err)
 
-	// With the safe setting the quorum's record would refuse what is left of the others.
+	// With the safe setting, the quorum's version record would reject the older metadata that the other modes leave.
 	durability := config.DurabilityLoseSecondsOnPowerCut
 	if trial.mode == flushed {
 		durability = config.DurabilitySafe
@@ -138,7 +137,7 @@ func measure(t *testing.T, trial trial) outcome {
 	seed := uint64(time.Now().UnixNano())
 	c, err := lab.New(ctx, lab.Options{
 		Dir: filepath.Join(root, "lab/durability"), Image: image, Agent: root + "lab/agent", Seed: seed,
-		Durability: durability, Progress: os.Stdout, Caches: trial.on == honest,
+		Durability: durability, Progress: os.Stdout, Caches: trial.disk == honest,
 	})
 	require.NoError(t, err)
 
@@ -149,13 +148,13 @@ func measure(t *testing.T, trial trial) outcome {
 		}
 	}()
 
-	c.Logf("--- CHANGELOG_SAVE_MODE = %d, on %s", trial.mode, trial.on)
+	c.Logf("--- CHANGELOG_SAVE_MODE = %d, on %s", trial.mode, trial.disk)
 	require.NoError(t, c.PowerOn(ctx, c.Machines...))
 
 	serving, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	// Status goes on warning of the other setting.
+	// Wait for each node: the cluster status always has a warning with the unsafe setting.
 	for _, m := range c.Machines {
 		require.NoError(t, c.AwaitNodeHealthy(ctx, m.Name))
 	}
@@ -163,22 +162,22 @@ func measure(t *testing.T, trial trial) outcome {
 	volume, err := c.CreateVolume(ctx, serving, "lab", 1<<30)
 	require.NoError(t, err)
 
-	// The changelog's journal is what is tried, where the disk can write through its cache.
+	// The trial must exercise the changelog journal, which is used if the disk supports write-through.
 	if trial.mode == flushed {
 		_, err = serving.Console().Run(ctx, "test -s "+filepath.Join(metadata.DataPath, files.Journal))
-		require.NoError(t, err, "there is no journal")
+		require.NoError(t, err, "the changelog journal is missing")
 	}
 
 	if trial.mode == foreground {
-		require.NoError(t, reload(ctx, serving, foreground))
+		require.NoError(t, setSaveMode(ctx, serving, foreground))
 	}
 
-	// Only a replica that was found to be sound mends the other one.
-	if trial.promises() && trial.on == forgetful {
+	// Only a verified replica repairs its peer.
+	if trial.guaranteesNoLoss() && trial.disk == lying {
 		require.NoError(t, c.AwaitVerified(ctx, serving))
 	}
 
-	if trial.on == forgetful {
+	if trial.disk == lying {
 		require.NoError(t, serving.LieAboutFlushes("replica"))
 	}
 
@@ -192,22 +191,22 @@ func measure(t *testing.T, trial trial) outcome {
 	stop()
 
 	cut := c.PowerCut(serving)
-	before := acknowledged(workload.Ops(), begin, cut)
+	before := countAcknowledged(workload.Ops(), begin, cut)
 
-	not := serving.Name
+	exclude := serving.Name
 
 	if trial.both {
 		restart(ctx, t, c, serving)
 
-		not = ""
+		exclude = ""
 	}
 
-	if trial.both && trial.on == forgetful {
+	if trial.both && trial.disk == lying {
 		restore(ctx, t, c)
 	}
 
-	// It has none of what was written in its page cache.
-	reader, err := c.AwaitServing(ctx, not)
+	// The reader has none of the written data in its page cache.
+	reader, err := c.AwaitServing(ctx, exclude)
 	require.NoError(t, err)
 	require.NoError(t, workload.Stop(ctx))
 
@@ -216,20 +215,21 @@ func measure(t *testing.T, trial trial) outcome {
 
 	lost := len(result.Lost) + len(result.Altered) + len(result.Undone)
 
-	if trial.promises() && trial.on == forgetful {
-		lost += lostOn(whole, t, c, serving, workload)
+	if trial.guaranteesNoLoss() && trial.disk == lying {
+		lost += lostAfterRejoin(testCtx, t, c, serving, workload)
 	}
 
-	c.Logf("%d operations acknowledged in %s before the cut, %d of all are lost", before, cut.Sub(begin).Round(time.Second), lost)
+	c.Logf("%d operations acknowledged in the %s before the cut; %d lost in total", before, cut.Sub(begin).Round(time.Second), lost)
 
 	return outcome{acknowledged: before, lost: lost, perSecond: perSecond(float64(before), cut.Sub(begin))}
 }
 
-// lostOn is what is missing where the machine serves again whose disk has forgotten all, once antlerd lets it.
-func lostOn(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine, workload *lab.Workload) int {
+// lostAfterRejoin powers on the machine whose disk lied, switches over to it once antlerd allows that, and returns the
+// number of operations that are lost there.
+func lostAfterRejoin(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine, workload *lab.Workload) int {
 	t.Helper()
 
-	ctx, cancel := context.WithTimeout(ctx, returnTime)
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 
 	witness := c.Machine("n3")
@@ -247,7 +247,7 @@ func lostOn(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine, w
 	return len(result.Lost) + len(result.Altered) + len(result.Undone)
 }
 
-// restart both replicas, of which the serving one is off.
+// restart power-cycles both replica nodes. The active one is already off.
 func restart(ctx context.Context, t *testing.T, c *lab.Cluster, serving *lab.Machine) {
 	t.Helper()
 
@@ -260,8 +260,8 @@ func restart(ctx context.Context, t *testing.T, c *lab.Cluster, serving *lab.Mac
 	require.NoError(t, c.PowerOn(ctx, c.Machines[:2]...))
 }
 
-// restore goes the way of a person who is told that nobody can serve. DRBD takes what the serving node's disk holds for the
-// newest there is, and copies it over what the other one still had.
+// restore restores the best source, as an operator would when no replica can serve. DRBD regards the formerly active
+// node's disk as the newest, and resyncs it over the data that the peer still had.
 func restore(ctx context.Context, t *testing.T, c *lab.Cluster) {
 	t.Helper()
 	require.NoError(t, c.AwaitNoCandidate(ctx))
@@ -275,16 +275,16 @@ func restore(ctx context.Context, t *testing.T, c *lab.Cluster) {
 	require.NoError(t, err)
 
 	source := reply.GetSources()[0]
-	c.Logf("nobody can serve: restoring %s, which reaches version %d", source.GetName(), source.GetVersion())
+	c.Logf("no replica can serve: restoring %s at version %d", source.GetName(), source.GetVersion())
 
 	output, err := exec.CommandContext(ctx, root+"bin/antlerctl", "-c", filepath.Join(c.Dir, "config/admin.yaml"),
 		"metadata", "restore", source.GetName(), "--lose-after", strconv.FormatUint(source.GetVersion(), 10), "--reason", "a disk lied").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 }
 
-// reload has the mfsmaster that runs go over to a mode, also to one that nobody can configure.
-func reload(ctx context.Context, serving *lab.Machine, mode saveMode) error {
-	// Beside the container that runs there is a spare one, with the same files.
+// setSaveMode switches the running mfsmaster to the mode, even one that Antler's configuration does not offer.
+func setSaveMode(ctx context.Context, serving *lab.Machine, mode saveMode) error {
+	// The standby container has the same files, so find those of the running one.
 	_, err := serving.Console().Run(ctx, fmt.Sprintf("master=$(pidof mfsmaster | tr ' ' '\\n' | sort -n | head -1); its=/proc/$master/root/etc/mfs/mfsmaster.cfg; "+
 		"for file in /run/antler/containers/mfsmaster*/etc/mfs/mfsmaster.cfg; do "+
 		"[ $file -ef $its ] && sed -i 's/^CHANGELOG_SAVE_MODE = .$/CHANGELOG_SAVE_MODE = %d/' $file; done; grep -q 'MODE = %[1]d' $its && kill -HUP $master", mode))
@@ -292,7 +292,7 @@ func reload(ctx context.Context, serving *lab.Machine, mode saveMode) error {
 	return err
 }
 
-func acknowledged(ops []history.Op, from, to time.Time) int {
+func countAcknowledged(ops []history.Op, from, to time.Time) int {
 	n := 0
 
 	for _, op := range ops {

@@ -15,14 +15,14 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// journals are file systems for the changelog: how each is made and mounted, and whether its replica has
-// a peer. The first is the one in use.
+// journals are the file system variants for the changelog: mkfs and mount options, and whether the replica has a peer.
+// The first is the one that Antler uses.
 var journals = []struct {
 	name, format, mount string
-	// net and disk are options of DRBD's that differ.
+	// net and disk are additional DRBD options.
 	net, disk string
 	alone     bool
-	// blocks of a file that has its size are overwritten, where else lines are appended.
+	// blocks overwrites blocks of a preallocated file instead of appending lines.
 	blocks bool
 }{
 	{name: "Ext4", format: smallJournal},
@@ -34,7 +34,7 @@ var journals = []struct {
 	{name: "Ext4WithoutFlushes", format: smallJournal, mount: "nobarrier"},
 	{name: "Ext4OverwrittenLargeBuffers", format: smallJournal, blocks: true, net: "max-buffers 8000; max-epoch-size 8000; sndbuf-size 1M; rcvbuf-size 1M;"},
 	{name: "Ext4OverwrittenWithoutCork", format: smallJournal, blocks: true, net: "tcp-cork no;"},
-	// As for disks whose cache outlives a power cut.
+	// The settings for disks whose cache survives a power cut.
 	{name: "Ext4OverwrittenNothingFlushed", format: smallJournal, blocks: true, disk: "disk-flushes no; disk-barrier no; md-flushes no;"},
 	{name: "Ext4WithoutPeer", format: smallJournal, alone: true},
 }
@@ -45,8 +45,8 @@ const (
 	journalTime   = 5 * time.Second
 )
 
-// TestJournals compares how many changes a second get to the disks of both replicas, one after the other,
-// which is what mfsmaster waits for.
+// TestJournals compares how many sequential changes per second reach the disks of both replicas. mfsmaster waits for
+// these writes.
 func TestJournals(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -62,11 +62,11 @@ func TestJournals(t *testing.T) {
 	defer c.Close()
 
 	r := &replicas{t: t, ctx: ctx, cluster: c}
-	r.make()
+	r.setUp()
 
-	// What is first after the boot is slower.
+	// Warm up: the first runs after the boot are slower.
 	for range 2 {
-		r.changes(smallJournal, "", "lines")
+		r.countChanges(smallJournal, "", "lines")
 	}
 
 	done := make([]float64, len(journals))
@@ -84,7 +84,7 @@ func TestJournals(t *testing.T) {
 				kind = "blocks"
 			}
 
-			n := r.changes(j.format, j.mount, kind)
+			n := r.countChanges(j.format, j.mount, kind)
 			c.Logf("%5.0f changes: %s", n, j.name)
 			done[i] += n
 
@@ -95,28 +95,28 @@ func TestJournals(t *testing.T) {
 	}
 
 	for i, j := range journals {
-		record(t, lab.Case{Name: j.name, Promise: "how many changes a second get to the disks of both replicas", Passed: true, Figures: map[string]any{
+		recordCase(t, lab.Case{Name: j.name, Promise: "changes per second that reach the disks of both replicas", Passed: true, Figures: map[string]any{
 			"changes_per_second": perSecond(done[i], journalRounds*journalTime), "percent_of_ext4": int(100 * done[i] / done[0]),
 		}})
 	}
 }
 
-// replicas are those of a cluster that is never formed, with nothing of antlerd's.
+// replicas is a DRBD pair that the test manages without antlerd, in a cluster that is never formed.
 type replicas struct {
 	t       *testing.T
 	ctx     context.Context //nolint:containedctx // a test's own
 	cluster *lab.Cluster
-	// net and disk are the options that are in force.
+	// net and disk are the options currently applied.
 	net, disk string
 }
 
-// make DRBD's device on n1 and n2. Without the third node no cluster is formed, and the disks are blank.
-func (r *replicas) make() {
+// setUp creates the DRBD device on n1 and n2. Without the third node no cluster forms, so the disks are blank.
+func (r *replicas) setUp() {
 	r.t.Helper()
 
 	require.NoError(r.t, r.cluster.PowerOn(r.ctx, r.cluster.Machine("n1"), r.cluster.Machine("n2")))
 
-	for _, name := range sides {
+	for _, name := range replicaNodes {
 		r.run(name, "systemctl stop antlerd; modprobe drbd; mkdir -p /run/journal; printf '%%s' '%s' >/run/journal.res; export __DRBD_NODE__=%s; "+
 			"drbdadm -c /run/journal.res create-md --force journal && drbdadm -c /run/journal.res up journal", fmt.Sprintf(resource, "", ""), name)
 	}
@@ -125,7 +125,7 @@ func (r *replicas) make() {
 		"drbdsetup new-current-uuid 0 --clear-bitmap && drbdsetup primary 0")
 }
 
-// configure DRBD with other options, and connect the replicas anew: not all are taken over while they are.
+// configure applies the DRBD options and reconnects the replicas, because some options cannot change while connected.
 func (r *replicas) configure(net, disk string) {
 	r.t.Helper()
 
@@ -135,27 +135,27 @@ func (r *replicas) configure(net, disk string) {
 
 	r.net, r.disk = net, disk
 
-	for _, name := range sides {
+	for _, name := range replicaNodes {
 		r.run(name, "__DRBD_NODE__=%s drbdadm -c /run/journal.res disconnect journal; echo apart", name)
 	}
 
-	for _, name := range sides {
+	for _, name := range replicaNodes {
 		r.run(name, "printf '%%s' '%s' >/run/journal.res; __DRBD_NODE__=%s drbdadm -c /run/journal.res adjust journal", fmt.Sprintf(resource, net, disk), name)
 	}
 
 	r.run("n1", "until drbdsetup status journal | grep -q peer-disk:UpToDate; do sleep 0.2; done")
 }
 
-var sides = []string{"n1", "n2"}
+var replicaNodes = []string{"n1", "n2"}
 
-// resource is DRBD's configuration, with what counts here as antlerd has it, but for options of its own for
-// the network and the disk.
+// resource is the DRBD configuration. The relevant settings match antlerd's, and it has placeholders for additional
+// net and disk options.
 const resource = `global { usage-count no; } resource journal { net { protocol C; %s } disk { c-plan-ahead 0; resync-rate 100M; %s }
 on n1 { device /dev/drbd0 minor 0; disk /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_replica; address 10.77.0.11:7788; meta-disk internal; }
 on n2 { device /dev/drbd0 minor 0; disk /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_replica; address 10.77.0.12:7788; meta-disk internal; } }`
 
-// changes makes the file system anew and counts how many lines can be appended to a file in it.
-func (r *replicas) changes(format, mount, kind string) float64 {
+// countChanges recreates the file system and counts the changes written to a file in it during journalTime.
+func (r *replicas) countChanges(format, mount, kind string) float64 {
 	r.t.Helper()
 	r.run("n1", "dd if=/dev/zero of=/dev/drbd0 bs=1M count=1 2>/dev/null; mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0,lazy_journal_init=0,nodiscard -N 4096 %s /dev/drbd0 && "+
 		"mount -o noatime,%s /dev/drbd0 /run/journal", format, mount)

@@ -21,34 +21,33 @@ import (
 )
 
 const (
-	// The host's own speed wanders within tens of seconds, so the modes take turns often, and each is the first as often.
+	// The host's speed varies within tens of seconds, so the modes alternate often, and each goes first equally often.
 	rateRounds = 10
 	rateTime   = 3 * time.Second
-	// rateTarget is the part of the rate with MooseFS's default that the safe setting is to keep, in
-	// percent.
+	// rateTarget is the target for the safe setting's rate, in percent of the rate with MooseFS's default.
 	rateTarget = 60
 )
 
-// rates are what clients do, and how many of them at a time. The issue with a target is metadata;
-// small files are several changes of it each.
+// rates are the workloads and their numbers of concurrent clients. Only namespace operations have a target. A small
+// file takes several metadata changes.
 var rates = []struct {
 	name, promise, kind string
 	clients, target     int
 }{
-	{"NamesOne", "one client changes names with the safe setting at most of the rate of MooseFS's own default", "names", 1, rateTarget},
-	{"NamesEight", "and so do eight", "names", 8, rateTarget},
-	{"FilesOne", "what is left of the rate of one client that writes small files", "files", 1, 0},
-	{"FilesEight", "and of eight", "files", 8, 0},
+	{"NamesOne", "with the safe setting, one client keeps most of MooseFS's default rate of namespace operations", "names", 1, rateTarget},
+	{"NamesEight", "with the safe setting, eight clients keep most of MooseFS's default rate of namespace operations", "names", 8, rateTarget},
+	{"FilesOne", "relative rate of one client that writes small files", "files", 1, 0},
+	{"FilesEight", "relative rate of eight clients that write small files", "files", 8, 0},
 }
 
-// TestRate has clients work while one and the same mfsmaster goes from one mode to the other
-// and back. Chunks are flushed in both.
+// TestRate runs the workloads while the same mfsmaster process alternates between the two modes. Chunks are flushed in
+// both.
 func TestRate(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
 	defer cancel()
 
 	for _, r := range rates {
-		write(t, lab.Case{Name: r.name, Promise: r.promise, Failures: []string{"it did not come to its end"}})
+		writeCase(t, lab.Case{Name: r.name, Promise: r.promise, Failures: []string{"the test did not finish"}})
 	}
 
 	image, err := lab.OpenImage(root + "image")
@@ -67,12 +66,12 @@ func TestRate(t *testing.T) {
 	serving, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	// While DRBD compares the replicas, emulated processors have time for little else.
-	c.Logf("the replicas are compared first")
+	// An online verify takes most of the time of the emulated CPUs.
+	c.Logf("waiting for the online verify")
 	require.NoError(t, c.AwaitVerified(ctx, serving))
 
 	_, err = serving.Console().Run(ctx, "test -s "+filepath.Join(metadata.DataPath, files.Journal))
-	require.NoError(t, err, "the disks can write through their caches, so there should be a journal")
+	require.NoError(t, err, "the changelog journal is missing although the disks support write-through")
 
 	done := make([]map[saveMode]float64, len(rates))
 
@@ -87,10 +86,10 @@ func TestRate(t *testing.T) {
 			}
 
 			for _, mode := range modes {
-				require.NoError(t, reload(ctx, serving, mode))
+				require.NoError(t, setSaveMode(ctx, serving, mode))
 
 				n := count(ctx, t, c.Machine("n3"), "%s %s %d %s", r.kind, booted.Volume, r.clients, rateTime)
-				c.Logf("%5.1f %s, %d at a time, mode %d", n, r.kind, r.clients, mode)
+				c.Logf("%5.1f %s, %d clients, mode %d", n, r.kind, r.clients, mode)
 				done[i][mode] += n
 			}
 		}
@@ -98,14 +97,14 @@ func TestRate(t *testing.T) {
 
 	for i, r := range rates {
 		percent := int(100 * done[i][flushed] / done[i][background])
-		record(t, lab.Case{Name: r.name, Promise: r.promise, Passed: percent >= r.target, Figures: map[string]any{
+		recordCase(t, lab.Case{Name: r.name, Promise: r.promise, Passed: percent >= r.target, Figures: map[string]any{
 			"safe_per_second": perSecond(done[i][flushed], rateRounds*rateTime), "default_per_second": perSecond(done[i][background], rateRounds*rateTime),
 			"rate_percent": percent, "target_percent": r.target,
 		}})
 	}
 }
 
-// count has the agent do something for a while, and returns how often it did.
+// count runs a timed agent command, and returns the number of operations that it completed.
 func count(ctx context.Context, t *testing.T, m *lab.Machine, format string, args ...any) float64 {
 	t.Helper()
 
@@ -121,17 +120,17 @@ func count(ctx context.Context, t *testing.T, m *lab.Machine, format string, arg
 
 func perSecond(n float64, in time.Duration) float64 { return float64(int(10*n/in.Seconds())) / 10 }
 
-// record puts a case into the report, beside those of the other tests.
-func record(t *testing.T, c lab.Case) {
+// recordCase merges a case into the report, and fails the test if the case did not pass.
+func recordCase(t *testing.T, c lab.Case) {
 	t.Helper()
-	write(t, c)
+	writeCase(t, c)
 
 	if !c.Passed {
 		t.Errorf("%s: %v", c.Promise, c.Figures)
 	}
 }
 
-func write(t *testing.T, c lab.Case) {
+func writeCase(t *testing.T, c lab.Case) {
 	t.Helper()
 
 	report := lab.Report{Name: "durability", Partial: true}
