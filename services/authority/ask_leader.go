@@ -8,21 +8,21 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// leaderWait is what the leader gets for all steps of what a person asks for;
-// leaderPatience is how long the person waits for an election to end.
+// leaderCallTimeout limits all steps of an operator's request together. electionWait is how long the request is
+// retried while no leader is available.
 const (
 	leaderWait     = 20 * time.Second
 	leaderPatience = 5 * time.Second
 )
 
-// leaderAnswer is one that only the leader can give.
+// leaderResponse is the response to an RPC that only the leader serves.
 type leaderAnswer interface {
 	GetNotLeader() bool
 	GetLeader() string
 }
 
-// askLeader has the leader do what a person asks for, each step of which can be repeated.
-// While the leadership moves, it is asked again.
+// callLeader sends an operator's request to the leader, and retries during a leadership change. Each step of the
+// request must be idempotent.
 func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (A, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
@@ -37,9 +37,9 @@ func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx 
 			return answer, nil
 		case a.config.Now().Before(patience):
 		case err != nil:
-			return answer, fmt.Errorf("%w: ask again: every step can be repeated", err)
+			return answer, fmt.Errorf("%w: retry the command; every step is idempotent", err)
 		default:
-			return answer, fsm.Reject(fsm.ErrNoLeader, "the quorum has no leader: bring back enough of the other voters first")
+			return answer, fsm.Reject(fsm.ErrNoLeader, "the quorum has no leader: bring back a majority of the voters first")
 		}
 
 		select {
@@ -50,8 +50,7 @@ func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx 
 	}
 }
 
-// askLeaderOnce asks who is taken for the leader, and whom that one names instead. It
-// reports false if none of them leads.
+// callLeaderOnce calls the known leader, and follows redirects. found is false if it reached no leader.
 func askLeaderOnce[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (answer A, found bool, err error) {
 	to := a.knownLeader()
 
@@ -64,7 +63,7 @@ func askLeaderOnce[A leaderAnswer](ctx context.Context, a *Authority, call func(
 		if err != nil {
 			a.forgetLeader(to)
 
-			return answer, false, fmt.Errorf("ask the leader %s: %w", to, err)
+			return answer, false, fmt.Errorf("call the leader %s: %w", to, err)
 		}
 
 		if !answer.GetNotLeader() {

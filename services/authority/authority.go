@@ -25,93 +25,88 @@ import (
 // Member is a node of the cluster.
 type Member struct {
 	Name string
-	// Address of the API, RaftAddress of Raft, as host:port.
+	// Address and RaftAddress are the addresses of the API and of Raft, as host:port.
 	Address, RaftAddress string
-	// Voter takes part in Raft; Replica holds the metadata.
+	// Voter is true if the node votes in Raft. Replica is true if it is configured to hold a metadata replica.
 	Voter, Replica bool
-	// Roles are for people.
+	// Roles are for display only.
 	Roles []string
 }
 
-// Config is what an Authority is made of.
+// Config configures an Authority.
 type Config struct {
 	// Self is this node's name in Members.
 	Self      string
 	ClusterID string
 	Members   []Member
-	// AwaitRestore: see config.Metadata.
+	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
-	// Dir keeps the store of a voter; it is made if it doesn't exist.
+	// Dir is the directory of a voter's store. It is created if it does not exist.
 	Dir    string
 	Timing timing.Timing
-	// Listener accepts the connections of Raft; nil on a node that doesn't vote.
-	// The Authority closes it.
+	// Listener accepts Raft connections. It is nil on a non-voter. The Authority closes it.
 	Listener net.Listener
-	// ServerTLS accepts, and ClientTLS makes, connections with other nodes. Both
-	// present this node's certificate and let only nodes' certificates through;
-	// the server's name is filled in.
+	// ServerTLS and ClientTLS are for connections from and to other nodes. Both must present this node's certificate
+	// and accept only node certificates. The Authority sets the server name.
 	ServerTLS, ClientTLS *tls.Config
-	// Dial makes connections; that of a net.Dialer where it is nil.
+	// Dial opens connections. The default is that of a net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Memory tells the next run of antlerd how long this one's lease lasts.
+	// LeaseStore passes the lease expiry to the next run of antlerd.
 	Memory LeaseMemory
-	// Boot is a random id of this boot of the machine; empty where it can't be
-	// read. GuardMemory tells the next run of antlerd in it of this node's guard;
-	// nil where none is given.
+	// Boot is the random ID of the current boot, or empty if it cannot be read. GuardStore passes the guard's expiry
+	// to the next run of antlerd in this boot. If it is nil, the node offers no guard.
 	Boot        string
 	GuardMemory GuardMemory
-	// Now is the clock. Its times must have a monotonic reading, as time.Now's.
+	// Now is the clock. Its times must have a monotonic reading, like those of time.Now.
 	Now func() time.Time
-	// Heard is called with what the wall clock of another node showed that serves, and Keep
-	// with each renewal. They may be nil.
+	// OnActiveClock is called with the wall clock of the active node, if that is another node. OnRenewal is called
+	// before each renewal. Both may be nil.
 	Heard func(node string, at time.Time)
 	Keep  func()
-	// Wall is what this node tells others of its wall clock; nil for Now.
+	// WallClock is the wall clock that this node reports to others. The default is Now.
 	Wall func() time.Time
 
 	Logger *zap.Logger
 }
 
-// Authority is one node's part in the authority. Make one with New, and Run it.
-// Its methods may be called from any goroutine, before and during Run.
+// Authority is one node's part of the authority. Create it with New and start it with Run. Its methods are safe for
+// concurrent use, before and during Run.
 type Authority struct {
 	config Config
 	self   Member
 	peers  *peers
-	// started is when this run of antlerd began, inherited when the lease of the
-	// last one ends at the latest.
+	// startedAt is when this run of antlerd started. inheritedUntil is the latest possible expiry of the previous
+	// run's lease.
 	started, inherited time.Time
-	// renewNow asks for a renewal before its time; over is closed when Run is to end.
+	// renewNow requests an immediate renewal. stopping is closed when the context of Run is done.
 	renewNow, over chan struct{}
 
-	// writing is held while the identity's file is replaced.
+	// identityMu is held while the identity file is replaced.
 	writing sync.Mutex
 
-	// remembering is held while the end of the lease is written down, with the
-	// hold that this run has asked for; forgets says that it could not be.
+	// leaseStoreMu is held while the lease expiry is saved. It protects requestedHold, the hold that this run has
+	// requested, and leaseSaveFailed.
 	remembering sync.Mutex
 	heldFor     time.Duration
 	forgets     bool
-	// guardForgets says the same of the guard.
+	// guardSaveFailed is true if the last attempt to save the guard failed. Only the renewal loop uses it.
 	guardForgets bool
 
 	mu sync.Mutex
-	// changed is closed and replaced at each change of what is below.
+	// changed is closed and replaced at each change of the fields below.
 	changed chan struct{}
-	// identity of the store, and what this run of antlerd numbers with.
+	// identity identifies the store. sequence numbers the commands of this run of antlerd.
 	identity identity
 	sequence *lease.Sequence
-	// quorum is nil on a node that doesn't vote; voteError says why it should
-	// but doesn't.
+	// raftNode is nil while this node does not vote. voteError explains why a configured voter does not.
 	quorum    *consensus.Node
 	voteError error
-	// leading is set while this node leads and may answer renewals.
+	// leading is set while this node is the leader and may answer renewals.
 	leading *leadership
-	// record is the latest that this node knows of, from its own log or from the
-	// leader.
+	// state is the latest state known to this node, from its own log or from the leader, and index is its log index.
 	record fsm.State
 	index  uint64
-	// answered is when the last renewal was sent that a leader answered.
+	// lastContact is the send time of the last renewal that a leader answered.
 	answered time.Time
 	leader   string
 	reason   string
@@ -119,21 +114,21 @@ type Authority struct {
 	nodes    map[string]lease.NodeView
 	alive    map[string]bool
 	report   resources.Report
-	// guardTTL is that of the guard which this node offers, 0 for none; guardedUntil
-	// is zero unless it is bound by one.
+	// guardTTL is the TTL of the guard that this node offers, or 0. guardedUntil is the self-fencing deadline, or zero
+	// if no guard is in force.
 	guardTTL     time.Duration
 	guardedUntil time.Time
-	// unheard is the leader in whose place this node stood, for it didn't hear it, and
-	// unheardAt when that was, or when it was last asked; empty if it hears it.
+	// deposedLeader is the unreachable leader that this node campaigned against, or empty once it is reachable again.
+	// deposedProbedAt is the time of the campaign or of the last probe.
 	unheard   string
 	unheardAt time.Time
-	// unheardOf is a release that the quorum has not answered; see finishRelease.
+	// pendingRelease is a release whose outcome is unknown. See retryRelease.
 	unheardOf fsm.Command
-	// clockAhead is by how much this node's wall clock is ahead of the serving node's.
+	// clockAhead is the offset of this node's wall clock from the active node's.
 	clockAhead time.Duration
 }
 
-// New checks the configuration. Nothing runs and nothing is written before Run.
+// New validates the configuration and returns an Authority. It starts nothing and writes nothing.
 func New(c Config) (*Authority, error) {
 	i := slices.IndexFunc(c.Members, func(m Member) bool { return m.Name == c.Self })
 	if i < 0 {
@@ -149,7 +144,7 @@ func New(c Config) (*Authority, error) {
 	}
 
 	if voters%2 == 0 {
-		return nil, fmt.Errorf("set up the authority: %d voters: the number must be odd, so that one half can't be cut off from the other: add or remove a witness", voters)
+		return nil, fmt.Errorf("set up the authority: %d voters: the number must be odd, so that a partition cannot split them evenly: add or remove a witness", voters)
 	}
 
 	if err := errors.Join(c.Timing.Validate(), belongs(c.Dir, c.Self)); err != nil {
@@ -194,12 +189,12 @@ func New(c Config) (*Authority, error) {
 	return a, nil
 }
 
-// recall returns until when a lease of the last run may be valid, with the hold
-// that it asked for before a planned restart.
+// loadInheritedLease returns the time until which a lease of the previous run may be valid, including the hold that it
+// requested for a planned restart.
 func (a *Authority) recall() time.Time {
 	left, known, err := a.config.Memory.Recall()
 	if err != nil {
-		a.config.Logger.Warn("what serves is left alone for as long as a lease can last", zap.Error(err))
+		a.config.Logger.Warn("cannot load the previous run's lease; assuming that it is valid for one lease TTL", zap.Error(err))
 	}
 
 	if err != nil || !known {
@@ -209,16 +204,16 @@ func (a *Authority) recall() time.Time {
 	return a.started.Add(min(left, a.config.Timing.LeaseTTL+constants.MaxHold))
 }
 
-// Run takes part until ctx ends. A store that can't be used is not an error of
-// Run: this node doesn't vote then, and its status says why.
+// Run renews the lease and, on a voter, runs Raft until ctx is done. An unusable store does not make it fail: the node
+// then does not vote, and its status has the reason.
 func (a *Authority) Run(ctx context.Context) error {
 	defer a.peers.close()
 	defer context.AfterFunc(ctx, func() { close(a.over) })()
 
-	// Who was killed while it served has less than its lease to be heard again, and a small
-	// machine takes longest for what a connection and Raft's log need.
+	// Connect first. If antlerd was killed on the active node, this run must renew within the rest of the lease, and
+	// on a small machine the slowest steps are connecting and opening the Raft log.
 	a.peers.greet(a.otherVoters())
-	// A metadata node renews with the number of its run, so that comes first.
+	// A metadata node's renewals carry the run number, so allocate it before renewing.
 	id, err := a.countRun()
 
 	g, ctx := errgroup.WithContext(ctx)
@@ -228,7 +223,7 @@ func (a *Authority) Run(ctx context.Context) error {
 
 	switch {
 	case !a.self.Voter && err != nil:
-		a.config.Logger.Warn("should this node vote again, it is told to begin anew", zap.Error(err))
+		a.config.Logger.Warn("cannot archive the Raft store; if this node becomes a voter again, it will need a new one", zap.Error(err))
 	case !a.self.Voter:
 	case err != nil:
 		a.doNotVote(err)
@@ -239,19 +234,19 @@ func (a *Authority) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// applied takes over the record from this voter's own log.
+// onApply adopts the state from this voter's own log.
 func (a *Authority) applied() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if a.quorum == nil {
-		return // still replaying the log; the first renewal brings the record
+		return // still replaying the log; the answer to the first renewal has the state
 	}
 
 	a.learn(a.quorum.FSM.Read())
 }
 
-// learn takes over a record that is newer than the one known. The lock is held.
+// adoptStateLocked replaces the known state if s is newer. The caller holds a.mu.
 func (a *Authority) learn(s fsm.State, index uint64) {
 	if index <= a.index {
 		return
@@ -263,11 +258,11 @@ func (a *Authority) learn(s fsm.State, index uint64) {
 	a.notify()
 
 	if newEpoch && s.Holder == a.config.Self {
-		a.kick() // the first renewal of the epoch is its first lease
+		a.kick() // the holder has no lease on the epoch until its first renewal
 	}
 }
 
-// kick asks for a renewal at once.
+// requestRenewal requests an immediate renewal.
 func (a *Authority) kick() {
 	select {
 	case a.renewNow <- struct{}{}:
@@ -275,7 +270,7 @@ func (a *Authority) kick() {
 	}
 }
 
-// update changes something and tells those who wait on Changed.
+// update calls change with a.mu held, and wakes the waiters on Changed.
 func (a *Authority) update(change func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -284,14 +279,14 @@ func (a *Authority) update(change func()) {
 	a.notify()
 }
 
-// notify wakes those who wait on Changed. The lock is held.
+// notifyLocked wakes the waiters on Changed. The caller holds a.mu.
 func (a *Authority) notify() {
 	close(a.changed)
 	a.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed at the next change of anything that
-// Status tells, but for the mere passing of time.
+// Changed returns a channel that is closed at the next change of Status, except for changes caused only by the passing
+// of time.
 func (a *Authority) Changed() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -299,7 +294,7 @@ func (a *Authority) Changed() <-chan struct{} {
 	return a.changed
 }
 
-// Report is what this node tells the leader about itself from now on.
+// Report sets the report that this node sends to the leader with each renewal.
 func (a *Authority) Report(r resources.Report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,15 +21,15 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	c.formed()
 
 	for _, n := range []string{"n1", "n2", "n3"} {
-		s := c.await(n, "knows it is formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
+		s := c.await(n, "sees the cluster formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
 		require.Equal(t, []string{"n1", "n2"}, s.UpToDate)
 		require.Equal(t, "k", s.ClusterID)
 	}
 
-	// Leadership is kept off the serving node.
-	c.await("n2", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
+	// The leadership is kept off the active node.
+	c.await("n2", "n1 is not the leader", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
 
-	// The holder dies without a word. The next one waits until its lease is over.
+	// The holder crashes. The next holder waits until its lease has expired.
 	before := time.Now()
 
 	c.nodes["n1"].stop()
@@ -39,7 +39,7 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(before), timing.GrantWait-timing.RenewInterval-timing.RenewTimeout)
 	require.Equal(t, "n2", s.Holder)
 
-	// It comes back, and learns that another holds.
+	// The old holder returns, and learns of the new one.
 	c.start(up, "n1")
 	s = c.await("n1", "knows epoch 2", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 2 })
 	require.False(t, s.MayServe() && !s.Starting)
@@ -68,20 +68,20 @@ func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
 	select {
 	case at := <-lost:
 		require.GreaterOrEqual(t, got.Sub(at), testTiming().FenceDeadline)
-	case <-c.ctx().Done(): // await ended its goroutine, and says why
+	case <-c.ctx().Done(): // await has failed and reported the cause
 	}
 
-	// And without a quorum it gets nothing committed.
+	// Without a quorum it cannot commit anything.
 	ctx, cancel := context.WithTimeout(t.Context(), testTiming().LeaseTTL)
 	defer cancel()
 
 	require.Error(t, c.nodes["n1"].Outdate(ctx, "n2"))
 
-	// It can't win, so it doesn't stand: its term would depose the others' leader.
+	// It cannot win, so it does not campaign: its term would depose the other nodes' leader.
 	require.Empty(t, c.nodes["n1"].stood(cut))
 
 	c.network.isolate("n1", false)
-	c.await("n1", "learns who holds", func(s resources.AuthorityStatusSpec) bool { return s.Holder == "n2" })
+	c.await("n1", "learns the new holder", func(s resources.AuthorityStatusSpec) bool { return s.Holder == "n2" })
 }
 
 func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
@@ -90,25 +90,26 @@ func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 
-	leader := c.await("n2", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" }).Leader
+	leader := c.await("n2", "n1 is not the leader", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" }).Leader
 	c.nodes[leader].stop()
 
 	c.await("n1", "finds another leader", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != leader })
 	require.EqualValues(t, 1, c.serves("n1", 1).Epoch)
 }
 
-// stood are the times that the node stood in the place of a leader that was silent.
+// campaigns returns the node's log entries for the campaigns since the given time.
 func (n *node) stood(since time.Time) []observer.LoggedEntry {
-	return n.log.FilterMessageSnippet("standing for election").Filter(func(e observer.LoggedEntry) bool { return e.Time.After(since) }).All()
+	return n.log.FilterMessageSnippet("campaigning for Raft leadership").Filter(func(e observer.LoggedEntry) bool { return e.Time.After(since) }).All()
 }
 
-// The link to the leader is cut and stays so, and no lease is renewed there, while the
-// third node hears both: the node that serves goes on, and who leads then stays.
+// The holder's link to the leader is cut, so no renewal arrives, while the third node reaches both. The holder keeps
+// serving, and the new leader stays.
 func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
-	// Raft alone would need longer than a lease lasts. And a leader that waits for this machine's disk isn't silent yet.
+	// With these times, Raft's own election would outlast the lease, and a leader that waits for the test host's disk
+	// does not count as unreachable.
 	for _, n := range c.nodes {
 		timing := &n.config.Timing
 		timing.RaftHeartbeat, timing.RaftElection, timing.LeaderSilence = 1900*time.Millisecond, 1900*time.Millisecond, 1500*time.Millisecond
@@ -120,7 +121,7 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 	c.formed()
 
 	begun := c.await("n1", "follows the witness", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" })
-	// One whose log is behind isn't elected: all that formed the cluster has arrived.
+	// A node whose log is behind is not elected, so wait until n1 has all bootstrap entries.
 	c.await("n1", "is renewed", func(s resources.AuthorityStatusSpec) bool {
 		return s.LeaseUntil.Sub(begun.LeaseUntil) > testTiming().RenewInterval
 	})
@@ -129,7 +130,7 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 	cut := time.Now()
 
 	c.await("n1", "leads", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n1" && s.LeaseValid })
-	c.await("n1", "hands the leadership to who hears all", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n2" && s.LeaseValid })
+	c.await("n1", "transfers the leadership to the node that reaches all others", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n2" && s.LeaseValid })
 	require.Equal(t, "n3", c.nodes["n2"].Reports()["n1"].Report.Unheard)
 
 	c.network.link("n1", "n3", false)
@@ -138,8 +139,7 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 	require.Len(t, c.nodes["n1"].stood(cut), 1)
 }
 
-// All hear what the clock of the node that serves shows, by way of the leader; it hears
-// nobody's.
+// The leader relays the active node's wall clock to all other nodes. The active node receives none.
 func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
 	t.Parallel()
 
@@ -153,13 +153,13 @@ func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
 			if by := time.Until(at); by > ahead-time.Minute && by <= ahead {
 				select {
 				case heard <- [2]string{n.config.Self, from}:
-				default: // enough
+				default: // the channel is full
 				}
 			}
 		}
 	}
 
-	// Only what it tells others is ahead: all else goes by a monotonic clock.
+	// Only the reported clock is ahead. Everything else uses a monotonic clock.
 	c.nodes["n1"].config.Wall = func() time.Time { return time.Now().Add(ahead) }
 	c.formed()
 
@@ -173,7 +173,7 @@ func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
 
 			seen[who[0]] = true
 		case <-ctx.Done():
-			require.Fail(t, "not all were told", "%v", seen)
+			require.Fail(t, "not every node received the time", "%v", seen)
 		}
 	}
 
@@ -191,7 +191,7 @@ func TestSwitchoverNeedsNoWait(t *testing.T) {
 	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
 	require.ErrorIs(t, c.nodes["n3"].SetTarget(c.ctx(), "n3"), fsm.ErrNotReplica)
 	require.NoError(t, c.nodes["n3"].SetTarget(c.ctx(), "n2"))
-	c.await("n1", "is asked to hand over", func(s resources.AuthorityStatusSpec) bool { return s.Target == "n2" })
+	c.await("n1", "sees the switchover request", func(s resources.AuthorityStatusSpec) bool { return s.Target == "n2" })
 
 	before := time.Now()
 
@@ -214,18 +214,18 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 	require.NoError(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", no))
 	require.Equal(t, []string{"n1"}, c.await("n1", "", func(resources.AuthorityStatusSpec) bool { return true }).UpToDate)
 
-	// The kernel asks to fence while a look at it is on its way: the look loses.
+	// The kernel requests fencing while the check is in progress. The Outdate takes precedence.
 	overtaken := func(ctx context.Context) (bool, error) { return true, c.nodes["n1"].Outdate(ctx, "n2") }
 	require.ErrorIs(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", overtaken), fsm.ErrStaleObservation)
 
 	c.nodes["n1"].stop()
 
-	s := c.await("n2", "says why nobody serves", func(s resources.AuthorityStatusSpec) bool {
+	s := c.await("n2", "reports why no node is active", func(s resources.AuthorityStatusSpec) bool {
 		return s.HaveQuorum && strings.Contains(s.Reason, "n2 lacks acknowledged writes")
 	})
 	require.Contains(t, s.Reason, "antlerctl failover NODE --force")
 
-	// A person decides.
+	// The operator forces a failover.
 	require.ErrorIs(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "", ""), fsm.ErrNobodySigned)
 	require.NoError(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "ann", "n1 burnt down"))
 	require.Equal(t, "ann", c.serves("n2", 2).Audit[0].Who)
@@ -268,10 +268,10 @@ func TestNewRefuses(t *testing.T) {
 		change func(*authority.Config)
 		want   string
 	}{
-		"stranger":    {func(c *authority.Config) { c.Self = "n9" }, `node "n9" is not a member`},
-		"even number": {func(c *authority.Config) { c.Members = c.Members[:2] }, "2 voters: the number must be odd"},
-		"bad times":   {func(c *authority.Config) { c.Timing.LeaseTTL *= 9 }, "check the table of times"},
-		"no listener": {func(*authority.Config) {}, "needs a listener"},
+		"not a member":    {func(c *authority.Config) { c.Self = "n9" }, `node "n9" is not a member`},
+		"even number":     {func(c *authority.Config) { c.Members = c.Members[:2] }, "2 voters: the number must be odd"},
+		"invalid timings": {func(c *authority.Config) { c.Timing.LeaseTTL *= 9 }, "validate timings"},
+		"no listener":     {func(*authority.Config) {}, "needs a listener"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			config := good
@@ -306,8 +306,8 @@ func TestPlannedRestartKeepsTheEpoch(t *testing.T) {
 
 	c.nodes["n1"].stop()
 
-	// Nothing must happen in this time, which is longer than the leader would wait
-	// without the hold: the one thing that can't be waited for.
+	// Nothing may happen for longer than the leader would wait without the hold. There is no event to wait for, so
+	// sleep.
 	timer := time.NewTimer(testTiming().GrantWait + testTiming().RenewInterval)
 	defer timer.Stop()
 
@@ -319,8 +319,8 @@ func TestPlannedRestartKeepsTheEpoch(t *testing.T) {
 	require.Less(t, time.Since(before), testTiming().RestartHold)
 	require.EqualValues(t, 7, s.MetaVersion)
 
-	// The new run ends the hold, so a crash now costs no more than usual.
-	c.await("n2", "the hold is over", func(s resources.AuthorityStatusSpec) bool { return s.Hold == 0 })
+	// The new run clears the hold, so a crash now causes only the usual wait.
+	c.await("n2", "the hold is cleared", func(s resources.AuthorityStatusSpec) bool { return s.Hold == 0 })
 	c.nodes["n1"].stop()
 
 	before = time.Now()
@@ -333,8 +333,7 @@ func TestPlannedRestartKeepsTheEpoch(t *testing.T) {
 	require.NoError(t, c.nodes["n2"].RecordVersion(c.ctx(), 6, 99))
 }
 
-// mayServeUntilLease holds that a node which was just started leaves what serves
-// on it alone until it has a lease of its own.
+// mayServeUntilLease asserts that a restarted node lets mfsmaster keep serving until it has a lease of its own.
 func (c *cluster) mayServeUntilLease(name string) {
 	c.t.Helper()
 
@@ -367,14 +366,14 @@ func TestNodeThatFailsIsNotTriedAgainAtOnce(t *testing.T) {
 	require.Equal(t, resources.GiveUp{Epoch: 1, Failed: true, Reason: "fsck found errors", Streak: 1}, s.GiveUps["n1"])
 }
 
-// It is the only one that can serve, and said that it stops when nobody heard it.
+// The only node that can serve releases the epoch while it is isolated.
 func TestAReleaseThatNobodyHeardIsRepeated(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
 	c.formed()
 	c.nodes["n2"].Report(resources.Report{Replica: resources.ReplicaReport{Phase: "down", Error: "its disk is gone"}})
-	c.await("n1", "n2 can't serve", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum })
+	c.await("n1", "n2 cannot serve", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum })
 
 	c.network.isolate("n1", true)
 
@@ -387,8 +386,8 @@ func TestAReleaseThatNobodyHeardIsRepeated(t *testing.T) {
 	c.serves("n1", 2)
 }
 
-// A new cluster that awaits the metadata of another one makes its replicas, and lets
-// nobody serve before a person has said from what.
+// A new cluster that awaits a restore creates its replicas, but grants no epoch until the operator has chosen the
+// metadata.
 func TestNewClusterAwaitsARestore(t *testing.T) {
 	t.Parallel()
 
@@ -405,20 +404,22 @@ func TestNewClusterAwaitsARestore(t *testing.T) {
 	}
 
 	for _, n := range []string{"n1", "n2", "n3"} {
-		s := c.await(n, "says what it waits for", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Reason, "metadata.awaitRestore") })
+		s := c.await(n, "says what it waits for", func(s resources.AuthorityStatusSpec) bool {
+			return strings.Contains(s.Reason, "reports the wait reason")
+		})
 		require.Zero(t, s.Epoch)
 	}
 
-	require.NoError(t, c.nodes["n2"].Restore(c.ctx(), "n2", 90, 7, "ann", "the house burnt"))
+	require.NoError(t, c.nodes["n2"].Restore(c.ctx(), "n2", 90, 7, "ann", "all nodes are lost"))
 
 	s := c.serves("n2", 1)
-	require.False(t, s.Formatted, "its file system is still to be made")
+	require.False(t, s.Formatted, "its file system is not created yet")
 	require.EqualValues(t, 90, s.MetaVersion)
 	require.EqualValues(t, 7, s.MetadataID)
 	require.NoError(t, c.nodes["n2"].Formatted(c.ctx()))
 
 	c.nodes["n2"].stop()
-	c.await("n3", "n2's lease is over", func(s resources.AuthorityStatusSpec) bool {
+	c.await("n3", "n2's lease has expired", func(s resources.AuthorityStatusSpec) bool {
 		return strings.Contains(s.Reason, "n1 lacks acknowledged writes")
 	})
 }

@@ -13,21 +13,20 @@ import (
 	"antler/services/authority/consensus"
 )
 
-// introduce makes sure that this node may take part in Raft: that it either has
-// the store with which it did before, or is taking part for the first time.
+// verifyMembership returns nil once this node may join Raft: either it has the store with which it voted before, or it
+// is joining for the first time.
 //
-// For the first time it needs the answer of every other voter, since the one
-// that doesn't answer may be the one that remembers. All voters write the same
-// first configuration, so it doesn't matter who is first.
+// A first join needs an answer from every other voter, because the missing voter could be the one that knows of an
+// earlier store. All voters write the same initial configuration, so their order does not matter.
 func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
 	started, err := s.HasState()
 	if err != nil {
-		return fmt.Errorf("look for Raft's state in %s: %w: %s", a.config.Dir, err, consensus.ReplaceAdvice)
+		return fmt.Errorf("check for Raft state in %s: %w: %s", a.config.Dir, err, consensus.ReplaceAdvice)
 	}
 
 	if a.identity.Roster != nil {
 		if !started {
-			return fmt.Errorf("join the quorum: this node has taken part before, but the log in %s is empty: %s", a.config.Dir, consensus.ReplaceAdvice)
+			return fmt.Errorf("join the quorum: this node has voted before, but the log in %s is empty: %s", a.config.Dir, consensus.ReplaceAdvice)
 		}
 
 		return a.confirm(ctx)
@@ -38,7 +37,7 @@ func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
 		return err
 	}
 
-	// In this order: whoever remembers that it took part has a log.
+	// Write the log before the roster, so that a node with a roster always has a log.
 	if err := a.parts().Bootstrap(s); err != nil {
 		return err
 	}
@@ -46,20 +45,18 @@ func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
 	return a.remember(roster)
 }
 
-// errStoreLost: this node voted before, with a store that is gone. It waits for a
-// person to give it its vote back (replace.go).
-var errStoreLost = errors.New("join the quorum: this node has another store than the one with which it voted")
+// errStoreLost means that this node voted before with a store that is gone. It waits for the operator to restore its
+// vote (replace_store.go).
+var errStoreLost = errors.New("join the quorum: this node's store is not the one with which it voted")
 
-// errNewVoter: the quorum was formed without this node, which has a vote by its
-// configuration only.
-var errNewVoter = errors.New("this node is new among the voters, and doesn't vote yet: once all nodes have the new configuration, see \"antlerctl voters\"")
+// errNewVoter means that the quorum was formed without this node, which is a voter only in the configuration file.
+var errNewVoter = errors.New("this node is a new voter and does not vote yet: once all nodes have the new configuration, see \"antlerctl voters\"")
 
-// errGivenUp: the others know this node by another store than the one it has, or by none.
-var errGivenUp = errors.New("its memory counts for nothing")
+// errStoreRetired means that the other voters' rosters have another store for this node, or none.
+var errGivenUp = errors.New("the store is no longer valid")
 
-// confirm returns once another voter knows this node by the store that it has.
-// Since a store is given up only when all others have written so, any one of them
-// can tell; and without any there is no quorum to join.
+// awaitStoreConfirmation returns nil once another voter's roster has this node's store. One voter is enough, because a
+// store is retired only when all other voters have recorded that. If none answers, there is no quorum to join anyway.
 func (a *Authority) confirm(ctx context.Context) error {
 	for {
 		known, err := a.anyoneKnows(ctx)
@@ -68,7 +65,7 @@ func (a *Authority) confirm(ctx context.Context) error {
 		}
 
 		a.update(func() {
-			a.reason = "waiting for another voter to confirm that this node's store is the one it votes with"
+			a.reason = "waiting for another voter to confirm that this node's store is still valid"
 		})
 
 		select {
@@ -79,7 +76,7 @@ func (a *Authority) confirm(ctx context.Context) error {
 	}
 }
 
-// anyoneKnows asks all other voters at once. It reports false if none could tell.
+// confirmStore queries all other voters concurrently. It returns false if none of them gave a usable answer.
 func (a *Authority) anyoneKnows(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,19 +103,19 @@ func (a *Authority) anyoneKnows(ctx context.Context) (bool, error) {
 		case answer.GetKnownAs() == a.identity.Incarnation:
 			return true, nil
 		default:
-			next := fmt.Sprintf("for another one (%s): stop antlerd, move %s away, start antlerd, and see \"antlerctl node replace %s\"", answer.GetKnownAs(), a.config.Dir, a.config.Self)
+			next := fmt.Sprintf("in favor of store %s: stop antlerd, move %s away, start antlerd, and see \"antlerctl node replace %s\"", answer.GetKnownAs(), a.config.Dir, a.config.Self)
 			if answer.GetKnownAs() == "" {
-				next = fmt.Sprintf("when it left the quorum: stop antlerd, move %s away, start antlerd, and see \"antlerctl voters\"", a.config.Dir)
+				next = fmt.Sprintf("when the node left the quorum: stop antlerd, move %s away, start antlerd, and see \"antlerctl voters\"", a.config.Dir)
 			}
 
-			return false, fmt.Errorf("join the quorum: %w: store %s of this node was given up %s", errGivenUp, a.identity.Incarnation, next)
+			return false, fmt.Errorf("join the quorum: %w: store %s of this node was retired %s", errGivenUp, a.identity.Incarnation, next)
 		}
 	}
 
 	return len(others) == 0, nil
 }
 
-// meetAll asks until every other voter has answered.
+// awaitRoster retries collectRoster until every other voter has answered.
 func (a *Authority) meetAll(ctx context.Context) (map[string]string, error) {
 	for {
 		roster, waiting, err := a.meet(ctx)
@@ -147,7 +144,7 @@ func (a *Authority) meetAll(ctx context.Context) (map[string]string, error) {
 	}
 }
 
-// meet asks all other voters once. waiting is why it must be tried again.
+// collectRoster queries each other voter once. waiting is the reason for a retry; err is a permanent failure.
 func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting, err error) {
 	roster = map[string]string{a.config.Self: a.identity.Incarnation}
 
@@ -158,7 +155,7 @@ func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting
 		}
 
 		if answer.GetClusterId() != a.config.ClusterID {
-			return nil, nil, fmt.Errorf("join the quorum: %s belongs to cluster %s, this node to %s: correct the configuration of one of them", m.Name, answer.GetClusterId(), a.config.ClusterID)
+			return nil, nil, fmt.Errorf("join the quorum: %s belongs to cluster %s, but this node to %s: correct the configuration of one of them", m.Name, answer.GetClusterId(), a.config.ClusterID)
 		}
 
 		if answer.GetTakenPart() && answer.GetKnownAs() == "" {
@@ -166,7 +163,7 @@ func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting
 		}
 
 		if answer.GetTakenPart() && answer.GetKnownAs() != a.identity.Incarnation {
-			return nil, fmt.Errorf("%w: %s remembers %s with store %s: %s", errStoreLost, m.Name, a.config.Self, answer.GetKnownAs(), consensus.ReplaceAdvice), nil
+			return nil, fmt.Errorf("%w: %s knows %s with store %s: %s", errStoreLost, m.Name, a.config.Self, answer.GetKnownAs(), consensus.ReplaceAdvice), nil
 		}
 
 		if answer.GetIncarnation() == "" {
@@ -179,7 +176,7 @@ func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting
 	return roster, nil, nil
 }
 
-// hello asks another voter for its store, and for what it knows of this one.
+// hello asks another voter for its store, and for its roster entry of this node.
 func (a *Authority) hello(ctx context.Context, m Member, options ...grpc.CallOption) (*antlerv1.HelloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.config.Timing.RaftIO)
 	defer cancel()
@@ -196,13 +193,13 @@ func (a *Authority) hello(ctx context.Context, m Member, options ...grpc.CallOpt
 	if err != nil {
 		voter.failed(err)
 
-		return nil, fmt.Errorf("ask whether it knows this node: %w", err)
+		return nil, fmt.Errorf("query the voter's store: %w", err)
 	}
 
 	return answer, nil
 }
 
-// remember notes, before this node votes, with which stores the cluster began.
+// saveRoster persists the voters' initial stores. It must succeed before this node votes.
 func (a *Authority) remember(roster map[string]string) error {
 	a.writing.Lock()
 	defer a.writing.Unlock()
@@ -214,7 +211,7 @@ func (a *Authority) remember(roster map[string]string) error {
 		return fmt.Errorf("join the quorum: %w", err)
 	}
 
-	a.config.Logger.Info("taking part in the quorum for the first time", zap.Int("voters", len(roster)))
+	a.config.Logger.Info("joining the quorum for the first time", zap.Int("voters", len(roster)))
 	a.update(func() { a.identity, a.reason, a.voteError = id, "", nil })
 
 	return nil

@@ -16,11 +16,11 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// agree asks all voters of the configuration whether they have the same ones in theirs, and
-// returns the stores of those who join. wanted are those of the node that a person asked.
+// checkVotersAgree verifies that all configured voters have the same voters in their configuration, and returns the
+// stores of the joining nodes. wanted are the voters according to the node that the operator called.
 func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange, wanted []string) (stores map[string]string, err error) {
 	if err := l.confirm(ctx, "", 0); err != nil {
-		return nil, fmt.Errorf("%w: bring back enough of the other voters", err) // or another one leads now
+		return nil, fmt.Errorf("%w: bring back a majority of the voters", err) // or the leadership has moved
 	}
 
 	if err := sameVoters(a.config.Self, namesOf(a.voters()), wanted); err != nil {
@@ -32,7 +32,7 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 	for _, m := range a.otherVoters() {
 		answer, err := a.hello(ctx, m, patient)
 		if err != nil {
-			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s must be there, and doesn't answer (%v): every voter has to know the others", m.Name, err)
+			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s is required but unreachable (%v): every voter must know the others", m.Name, err)
 		}
 
 		if err := sameVoters(m.Name, answer.GetVoters(), wanted); err != nil {
@@ -49,7 +49,7 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 		case answer.GetIncarnation() == "":
 			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s has no usable store: see its log", m.Name)
 		case answer.GetTakenPart() && answer.GetIncarnation() != a.rosterEntry(m.Name):
-			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "the store %s of %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd",
+			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "store %s of %s has voted before and was retired: stop antlerd there, move %s away, start antlerd",
 				answer.GetIncarnation(), m.Name, a.config.Dir)
 		}
 	}
@@ -60,17 +60,17 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 func sameVoters(node string, voters, wanted []string) error {
 	switch {
 	case len(voters) == 0:
-		return fsm.Reject(fsm.ErrCannotChangeVoters, "the antlerd of %s is too old to tell the voters of its configuration: upgrade it first", node)
+		return fsm.Reject(fsm.ErrCannotChangeVoters, "antlerd on %s is too old to report its configured voters: upgrade it first", node)
 	case !slices.Equal(voters, wanted):
-		return fsm.Reject(fsm.ErrCannotChangeVoters, "the voters are %s in the configuration of %s, and %s in that of the node that was asked: give all who are to vote the new one, and ask one of them",
+		return fsm.Reject(fsm.ErrCannotChangeVoters, "the voters are %s in the configuration of %s, but %s on the node that received the request: apply the new configuration to all future voters, and send the request to one of them",
 			strings.Join(voters, ", "), node, strings.Join(wanted, ", "))
 	default:
 		return nil
 	}
 }
 
-// changeVoters one after the other: any two majorities have one in common then. Who joins
-// comes first, so that there are never fewer voters than before or after.
+// changeVoters changes one voter at a time, so that any two consecutive majorities overlap. It adds before it removes,
+// so there are never fewer voters than before or after the change.
 func (a *Authority) changeVoters(ctx context.Context, l *leadership, change VoterChange, stores map[string]string, request *antlerv1.AlignVotersRequest) error {
 	for _, name := range change.Join {
 		signed, err := a.signVoter(ctx, l, name, "joins", request)
@@ -101,22 +101,21 @@ func (a *Authority) changeVoters(ctx context.Context, l *leadership, change Vote
 		}
 
 		if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
-			return fmt.Errorf("take %s out of the quorum: %w", name, err)
+			return fmt.Errorf("remove %s from the quorum: %w", name, err)
 		}
 	}
 
-	a.config.Logger.Info("the voters are those of the configuration",
+	a.config.Logger.Info("the voters now match the configuration",
 		zap.Strings("joined", change.Join), zap.Strings("left", change.Leave), zap.String("who", request.GetWho()))
 
 	return nil
 }
 
-// teachTimeouts is how many times ApplyTimeout a node gets for the quorum's log. Two of them have
-// to be done before whoever asked gives up (leaderWait).
+// catchUpTimeoutFactor times ApplyTimeout is the time that a joining node has to receive the log. Two nodes must fit
+// into leaderCallTimeout.
 const teachTimeouts = 4
 
-// teach the node the log of the quorum, in which it doesn't vote yet, up to an entry of this
-// term.
+// catchUp adds the node as a non-voter, and waits until it has the log up to index, an entry of this term.
 func (a *Authority) teach(ctx context.Context, l *leadership, name string, index uint64) error {
 	patience := teachTimeouts * a.config.Timing.ApplyTimeout
 
@@ -130,7 +129,7 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 
 	student := raft.Server{ID: raft.ServerID(name), Address: address}
 	if err := consensus.Await(ctx, l.quorum.Raft.AddNonvoter(student.ID, address, 0, a.config.Timing.ApplyTimeout)); err != nil {
-		return fmt.Errorf("have %s follow the quorum: %w", name, err)
+		return fmt.Errorf("add %s as a non-voter: %w", name, err)
 	}
 
 	for {
@@ -141,19 +140,19 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 
 		select {
 		case <-ctx.Done():
-			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s has not got the log of the quorum within %s, and doesn't vote yet (%v): see its log and whether all nodes reach its TCP port %d, and ask again",
+			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s did not receive the Raft log within %s, and does not vote yet (%v): check its log and that all nodes can reach its TCP port %d, then retry",
 				name, patience, err, constants.RaftPort)
 		case <-time.After(a.config.Timing.RenewInterval / 2):
 		}
 	}
 }
 
-// signVoter records who decided it, and returns where in the log. It is no command of its
-// own: the record has nothing of who votes, and a voter that doesn't know a command would
-// have another record.
+// auditVoterChange records the operator's decision in the audit trail, and returns its log index. It reuses
+// KindReplaceStore: the state does not contain the voters, and an older voter would reject a new command kind, so that
+// its state would diverge.
 func (a *Authority) signVoter(ctx context.Context, l *leadership, node, what string, request *antlerv1.AlignVotersRequest) (index uint64, err error) {
 	if request.GetWhy() == "" {
-		return 0, fsm.Reject(fsm.ErrCannotChangeVoters, "say why")
+		return 0, fsm.Reject(fsm.ErrCannotChangeVoters, "change the voters: a reason is required")
 	}
 
 	out := l.apply(ctx, fsm.Command{

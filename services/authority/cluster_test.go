@@ -29,7 +29,7 @@ import (
 	"antler/services/timing"
 )
 
-// patience is how long a test waits for what must happen.
+// waitTimeout is how long a test waits for an expected condition.
 const patience = 30 * time.Second
 
 // cluster is three nodes in this process: n1 and n2 with replicas, n3 a witness,
@@ -42,17 +42,17 @@ type cluster struct {
 	network network
 }
 
-// node is one node's authority, as long as it runs.
+// node is one node's Authority and its configuration.
 type node struct {
 	*authority.Authority
 
 	config authority.Config
-	// log is what it has said.
+	// log has the node's log entries.
 	log  *observer.ObservedLogs
 	stop func()
 }
 
-// testTiming is half of the product's.
+// testTiming returns the production timings, with the lease and Raft times halved.
 func testTiming() timing.Timing {
 	timing := timing.Default()
 	for _, d := range []*time.Duration{
@@ -64,16 +64,16 @@ func testTiming() timing.Timing {
 		*d /= 2
 	}
 
-	// The test's network loses what is sent while it is cut; TCP would send it again.
+	// The test network loses data while a link is cut, whereas TCP would retransmit it.
 	timing.HandshakeTimeout /= 4
 
 	return timing
 }
 
-// newCluster makes three nodes; start starts them.
+// newCluster creates three nodes without starting them.
 func newCluster(t testing.TB) *cluster { return newClusterOf(t, "n1", "n2", "n3") }
 
-// newClusterOf makes the named nodes: n1 and n2 have replicas, n4 doesn't vote.
+// newClusterOf creates the named nodes. n1 and n2 have replicas, and n4 does not vote.
 func newClusterOf(t testing.TB, names ...string) *cluster {
 	t.Helper()
 
@@ -101,8 +101,8 @@ func newClusterOf(t testing.TB, names ...string) *cluster {
 	return c
 }
 
-// freeAddress is one that nobody listens on, on a loopback address of its own:
-// connections come from 127.0.0.1, and no other test gets the same.
+// freeAddress returns an unused port on a random loopback address. Connections come from 127.0.0.1, and no other test
+// gets the same address.
 func freeAddress(t testing.TB) string {
 	t.Helper()
 
@@ -114,7 +114,7 @@ func freeAddress(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// start starts nodes, with replicas that report themselves as given.
+// start starts the nodes. Those with a replica send the given report.
 func (c *cluster) start(report resources.Report, names ...string) {
 	c.t.Helper()
 
@@ -150,7 +150,7 @@ func (n *node) run(t testing.TB, api net.Listener) {
 	t.Helper()
 
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(n.config.ServerTLS)),
-		// As the server package allows it: without this gRPC hangs up on whoever pings.
+		// Use the same policy as the server package. Without it, gRPC disconnects clients that send keepalive pings.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.StaticStreamWindowSize(1<<20), grpc.StaticConnWindowSize(1<<20))
 	antlerv1.RegisterPeerServiceServer(server, n.PeerServer(callerFromTLS))
@@ -189,7 +189,7 @@ func callerFromTLS(ctx context.Context) (string, error) {
 	return info.State.PeerCertificates[0].Subject.CommonName, nil
 }
 
-// await waits until the node's status is as wanted.
+// await waits until the node's status satisfies the condition.
 func (c *cluster) await(name, what string, is func(resources.AuthorityStatusSpec) bool) resources.AuthorityStatusSpec {
 	c.t.Helper()
 
@@ -213,12 +213,12 @@ func (c *cluster) await(name, what string, is func(resources.AuthorityStatusSpec
 		case <-changed:
 		case <-ends:
 		case <-deadline.C:
-			require.Fail(c.t, "timeout", "%s: %s; it is %+v", name, what, s)
+			require.Fail(c.t, "timeout", "%s: %s; status: %+v", name, what, s)
 		}
 	}
 }
 
-// serves waits until the node has a lease of the epoch.
+// serves waits until the node has a lease on the epoch.
 func (c *cluster) serves(name string, epoch uint64) resources.AuthorityStatusSpec {
 	c.t.Helper()
 
@@ -227,7 +227,7 @@ func (c *cluster) serves(name string, epoch uint64) resources.AuthorityStatusSpe
 	})
 }
 
-// formed starts all nodes on blank replicas, and lets n1 serve in epoch 1.
+// formed starts all nodes on blank replicas, and waits until n1 serves in epoch 1.
 func (c *cluster) formed() {
 	c.t.Helper()
 

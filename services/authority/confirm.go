@@ -10,16 +10,16 @@ import (
 	"antler/services/authority/consensus"
 )
 
-// confirm sees to it that a quorum has voted in no later term, each of its nodes at some
-// moment after the renewal was sent that is to be answered. So everything that a former
-// leader promised before is over when it returns nil.
+// confirmLeadership verifies that each node of a quorum, at some time after the renewal was sent, had not voted in a
+// later term. If it returns nil, any later leader is elected after the renewal was sent, which the safety argument in
+// package lease relies on.
 //
-// Three words count: that of the node which sent the renewal, with the term in which it
-// follows; those of voters that answer a heartbeat now; and this node's own. Among three
-// voters the first and the last are a quorum, and nobody needs to be asked.
+// Three kinds of votes count: the sender's, if its renewal has this leader's term; those of the voters that answer a
+// heartbeat now; and this node's own. With three voters, the sender and this node are a quorum, so no heartbeat is
+// needed.
 func (l *leadership) confirm(ctx context.Context, from string, term uint64) error {
 	if term > l.term {
-		return fmt.Errorf("ask the quorum who leads: %s: %w", from, l.over(term))
+		return fmt.Errorf("confirm leadership: %s: %w", from, l.over(term))
 	}
 
 	voters := l.quorum.Voters()
@@ -37,25 +37,25 @@ func (l *leadership) confirm(ctx context.Context, from string, term uint64) erro
 	}
 
 	if err := l.askOthers(ctx, others, missing); err != nil {
-		return fmt.Errorf("ask the quorum who leads: %w", err)
+		return fmt.Errorf("confirm leadership: %w", err)
 	}
 
 	if !l.quorum.IsLeaderInTerm(l.term) {
-		return fmt.Errorf("ask the quorum who leads: this node doesn't any more, its term %d is over", l.term)
+		return fmt.Errorf("confirm leadership: term %d has ended", l.term)
 	}
 
 	return nil
 }
 
-// over says that a voter is in a later term. This node's Raft hears of that as soon as it
-// tells the voter something.
+// superseded returns the error for a voter that is in a later term. It also appends a barrier, because this node's
+// Raft learns of that term only when it sends the voter a request.
 func (l *leadership) over(term uint64) error {
 	l.quorum.Raft.Barrier(l.timing.ApplyTimeout)
 
-	return fmt.Errorf("term %d is over, there is %d", l.term, term)
+	return fmt.Errorf("term %d has ended; term %d has started", l.term, term)
 }
 
-// askOthers returns when as many of the voters as are missing have answered a heartbeat.
+// awaitAcks sends a heartbeat to the voters, and returns nil once the missing number of them have acknowledged it.
 func (l *leadership) askOthers(ctx context.Context, voters []raft.Server, missing int) error {
 	if missing <= 0 {
 		return nil
@@ -89,15 +89,15 @@ func (l *leadership) askOthers(ctx context.Context, voters []raft.Server, missin
 	return nil
 }
 
-// ask the voter whether it follows this node in this term.
+// checkFollows verifies that the voter follows this leader in this term.
 func (l *leadership) ask(v raft.Server) error { return l.askFor(v, 0) }
 
-// askFor asks the node whether it follows this one and has the entry of this term, and with it
-// all before; 0 is for none.
+// checkCaughtUp verifies that the node follows this leader and has this term's entry at index, and therefore all
+// earlier entries. An index of 0 skips the log check.
 func (l *leadership) askFor(v raft.Server, index uint64) error {
 	q := l.quorum
 	if !q.IsLeaderInTerm(l.term) {
-		return consensus.ErrTermEnded // as with a heartbeat that was held back
+		return consensus.ErrTermEnded // the same rule as for a delayed heartbeat
 	}
 
 	var answer raft.AppendEntriesResponse
@@ -111,13 +111,13 @@ func (l *leadership) askFor(v raft.Server, index uint64) error {
 
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask %s: %w", v.ID, err)
+		return fmt.Errorf("heartbeat to %s: %w", v.ID, err)
 	case answer.Term > l.term:
-		return fmt.Errorf("ask %s: %w", v.ID, l.over(answer.Term))
+		return fmt.Errorf("heartbeat to %s: %w", v.ID, l.over(answer.Term))
 	case !answer.Success && index != 0:
-		return fmt.Errorf("ask %s: its log ends at entry %d of %d", v.ID, answer.LastLog, index)
+		return fmt.Errorf("heartbeat to %s: its log ends at entry %d of %d", v.ID, answer.LastLog, index)
 	case !answer.Success:
-		return fmt.Errorf("ask %s: it doesn't follow this node in term %d", v.ID, l.term)
+		return fmt.Errorf("heartbeat to %s: it does not follow this node in term %d", v.ID, l.term)
 	}
 
 	q.Transport.AckHeartbeat(v.ID, l.term)

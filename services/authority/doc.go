@@ -1,49 +1,46 @@
-// Package authority is the quorum's record of who may serve, and each node's
-// part in keeping to it. Everything else in antlerd asks it one question: may
-// this node serve, now?
+// Package authority decides, through Raft, which node may run mfsmaster, and enforces that decision on each node. The
+// rest of antlerd asks it one question: may this node serve now?
 //
-// # The record
+// This package has lease renewal (renew.go), the leader's loop (leader.go), Raft membership (bootstrap.go, voters.go,
+// replace_store.go), the node's side of the self-fencing guard (guard.go), and the status, report and holder
+// controllers. The subpackages are:
 //
-// The record is a Raft state machine (fsm.go): the epoch, its holder, and the
-// replicas that have every acknowledged write ("upToDate"). An epoch is a
-// fencing number: each change of holder makes a new one, and a command that
-// names an old one is rejected. Only a replica in upToDate is ever granted an
-// epoch, and only the holder of the current epoch may take its peer out of
-// upToDate or put it back.
+//   - fsm: the replicated state, its commands and their rejections.
+//   - lease: the lease rules and the leader's decision.
+//   - consensus: the store and transport for hashicorp/raft.
+//
+// # The replicated state
+//
+// The state has the epoch, its holder, and the replicas that have every acknowledged write (UpToDate). An epoch is a
+// fencing token: each change of holder starts a new one, and a command that names an old one is rejected. Only a
+// replica in UpToDate is granted an epoch, and only the holder of the current epoch may remove its peer from UpToDate
+// or add it back.
 //
 // # Two layers of safety
 //
-// Writes are protected without any clock. With its peer out of reach DRBD
-// freezes I/O until its fence handler has had Authority.Outdate committed: so a
-// write is acknowledged only if it is on both replicas, or if the quorum knows
-// that the other one lacks it and will not let it serve.
+// Writes are protected without any clock. When DRBD loses its peer, it freezes I/O until its fence handler has
+// committed Authority.Outdate. So a write is acknowledged only if it is on both replicas, or if the quorum has recorded
+// that the other replica lacks it and must not serve.
 //
-// Serving at all (reads, and clients that would wait on a frozen master) is
-// protected by a lease (lease.go): the holder counts from the moment it sent the
-// last renewal that was answered, the leader from the moment it answered it, and
-// the leader waits longer than any lease plus the time in which a node that
-// lost its lease stops. Losing the lease ends the master with SIGKILL; a node
-// that can't do that in time resets itself.
+// A lease protects serving as a whole: reads, and clients that would otherwise wait on a frozen master. The holder
+// counts from when it sent the last renewal that was answered, and the leader from when it answered. The leader waits
+// longer than the lease plus the time that a node needs to stop. When the lease expires, the node kills mfsmaster with
+// SIGKILL. If that does not succeed in time, the node self-fences (resets).
 //
-// What clocks can't do: a machine that was paused as a whole (a stopped virtual
-// machine) wakes up with a monotonic clock that didn't run, and believes in its
-// lease until the first answer of the leader, or at most for one LeaseTTL. It
-// may answer reads from memory in that time; it can't have a write
-// acknowledged, because of the first layer.
+// The lease has one limit. A machine that was paused as a whole, such as a stopped VM, resumes with a monotonic clock
+// that has not advanced. It considers its lease valid until the leader's first answer, or for one LeaseTTL at most. It
+// may serve stale reads from memory in that time, but the first layer prevents it from acknowledging a write.
 //
-// # Amnesia
+// # Lost stores
 //
-// A voter that lost its store and starts again as if it were new could vote
-// twice in one term, and acknowledge entries it no longer has: two such nodes
-// are a quorum that remembers nothing. So a store has an incarnation, a random
-// number made together with it. Before a node takes part in Raft for the first
-// time it asks all other voters (Hello), and each voter that has already taken
-// part remembers the incarnations with which it did. A node that is known under
-// another incarnation than its own has lost its store: it does not vote, its
-// status says so, and a person decides (bootstrap.go).
+// A voter that loses its store and restarts as a new voter could vote twice in one term, and no longer has entries that
+// it acknowledged. Two such nodes would form a quorum with no history. So each store has an incarnation, a random ID
+// that is created with it. Before a node joins Raft for the first time, it queries all other voters (Hello), and each
+// voter that has joined keeps a roster of the voters' incarnations. A node whose incarnation differs from its roster
+// entry has lost its store. It does not vote, reports that in its status, and waits for the operator (bootstrap.go).
 //
-// # When not to use it
+// # Scope
 //
-// It is not a general store: nothing goes in that isn't needed to decide who
-// may serve or what may be started. Configuration is not in it.
+// The state is not a general-purpose store. It has only the data needed to decide which node may serve and which
+// metadata may be started. It has no configuration.
 package authority

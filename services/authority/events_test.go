@@ -26,9 +26,9 @@ func TestAGrantIsToldOnce(t *testing.T) {
 
 	forming := holds
 	forming.Epoch, forming.Holder, forming.IsHolder, forming.Formatted = 0, "", false, false
-	require.Equal(t, []string{"authority.formed", "authority.granted"}, kindsBetween(forming, holds), "the first one ever")
+	require.Equal(t, []string{"authority.formed", "authority.granted"}, kindsBetween(forming, holds), "the first grant")
 
-	// The machine was reset: nothing is known of the lease, nor of the record.
+	// After a reset, the node knows neither the lease nor the state.
 	started := resources.AuthorityStatusSpec{Self: "n1"}
 	require.Equal(t, []string{"authority.leader"}, kindsBetween(started, holds))
 

@@ -7,22 +7,21 @@ import (
 	"os"
 )
 
-// GuardMemory keeps the end of this node's guard for the next run of antlerd. It
-// must not outlive a reboot.
+// GuardStore keeps the expiry of this node's guard for the next run of antlerd. It must not survive a reboot.
 type GuardMemory interface {
 	LeaseMemory
-	// Forget that there was a guard.
+	// Clear removes the guard.
 	Forget() error
 }
 
-// GuardFile is a GuardMemory. It lies on a file system that is in memory.
+// GuardFile implements GuardStore. It must be on an in-memory file system.
 type GuardFile struct{ LeaseFile }
 
-// Forget implements GuardMemory.
+// Clear implements GuardStore.
 func (f GuardFile) Forget() error {
 	err := os.Remove(string(f.LeaseFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget this node's guard: %w", err)
+		return fmt.Errorf("remove the guard file: %w", err)
 	}
 
 	return nil

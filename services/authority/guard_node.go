@@ -10,16 +10,15 @@ import (
 	"antler/services/authority/lease"
 )
 
-// OfferGuard has this node give its word, from when a leader has answered it for
-// the first time: a cluster without a quorum can be started. Who calls it resets the node
-// at GuardedUntil, whatever happens to antlerd.
+// OfferGuard makes this node guarantee to self-fence after ttl without an answer from a leader. The guard starts with
+// the first answer, so that a node can boot without a quorum. The caller must reset the node at GuardedUntil, even if
+// antlerd fails. The safety argument is in guard.go of package fsm.
 func (a *Authority) OfferGuard(ttl time.Duration) {
 	a.update(func() { a.guardTTL = ttl })
 }
 
-// GuardedUntil is when this node must be reset unless a leader answers it before;
-// false where it gave no such word. The time is zero where the quorum has
-// recorded that this boot is over.
+// GuardedUntil returns the time at which this node must self-fence, unless a leader answers it first. guarded is false
+// if no guard is in force. The time is zero if the quorum has recorded the current boot as dead.
 func (a *Authority) GuardedUntil() (until time.Time, guarded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -31,8 +30,7 @@ func (a *Authority) GuardedUntil() (until time.Time, guarded bool) {
 	return a.guardedUntil, !a.guardedUntil.IsZero()
 }
 
-// IsDead reports whether the quorum has recorded that the node is without power or
-// was reset, as far as this node knows.
+// IsDead reports whether, according to the known state, the node has been powered off or reset.
 func (a *Authority) IsDead(node string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -40,7 +38,7 @@ func (a *Authority) IsDead(node string) bool {
 	return a.record.IsDead(node)
 }
 
-// recallGuard takes over the word that the last run of antlerd gave.
+// loadGuard adopts the guard of the previous run of antlerd.
 func (a *Authority) recallGuard() error {
 	if a.config.GuardMemory == nil {
 		return nil
@@ -58,7 +56,7 @@ func (a *Authority) recallGuard() error {
 	return nil
 }
 
-// beginGuard binds this node before the offer is sent for the first time.
+// beginGuard puts the guard in force before it is first offered to the leader.
 func (a *Authority) beginGuard() {
 	a.mu.Lock()
 	ttl := a.guardTTL
@@ -71,13 +69,13 @@ func (a *Authority) beginGuard() {
 
 	until := a.config.Now().Add(ttl)
 
-	// Not known to the next run, it is not given.
+	// Offer the guard only if the next run of antlerd will honor it too.
 	if a.rememberGuard(ttl) {
 		a.update(func() { a.guardedUntil = until })
 	}
 }
 
-// offer is what the next renewal says of this node's guard. The lock is held.
+// offeredGuardLocked returns the guard for the next renewal. The caller holds a.mu.
 func (a *Authority) offer() resources.Guard {
 	g := resources.Guard{Boot: a.config.Boot}
 	if !a.guardedUntil.IsZero() {
@@ -87,8 +85,8 @@ func (a *Authority) offer() resources.Guard {
 	return g
 }
 
-// extendGuard after a leader has answered the renewal that was sent at the given
-// time, or end it where it is neither offered nor in the record.
+// extendGuard extends the guard after a leader has answered the renewal that was sent at the given time. It ends a
+// guard that is neither offered nor recorded.
 func (a *Authority) extendGuard(sent time.Time) {
 	a.mu.Lock()
 	guarded := !a.guardedUntil.IsZero()
@@ -101,7 +99,7 @@ func (a *Authority) extendGuard(sent time.Time) {
 
 	if ttl == 0 {
 		if err := a.config.GuardMemory.Forget(); err != nil {
-			a.config.Logger.Warn("this node keeps the word that nobody asks for any more", zap.Error(err))
+			a.config.Logger.Warn("cannot clear the guard, so it stays in force although it is no longer needed", zap.Error(err))
 
 			return
 		}
@@ -113,18 +111,18 @@ func (a *Authority) extendGuard(sent time.Time) {
 
 	until := sent.Add(ttl)
 
-	// Where it can't be written the next run keeps an earlier end: that is safe.
+	// If the save fails, the next run has an earlier deadline, which is safe.
 	a.rememberGuard(max(until.Sub(a.config.Now()), 0))
 	a.mu.Lock()
 	a.guardedUntil = until
 	a.mu.Unlock()
 }
 
-// rememberGuard is called by the one goroutine that renews.
+// saveGuard saves the guard's expiry and reports whether that succeeded. Only the renewal loop calls it.
 func (a *Authority) rememberGuard(left time.Duration) bool {
 	err := a.config.GuardMemory.Remember(left)
 	if err != nil && !a.guardForgets {
-		a.config.Logger.Warn("the next run of antlerd won't know of this node's word to reset itself", zap.Error(err))
+		a.config.Logger.Warn("cannot save the self-fencing deadline for the next run of antlerd", zap.Error(err))
 	}
 
 	a.guardForgets = err != nil

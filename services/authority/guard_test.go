@@ -12,7 +12,7 @@ import (
 	"antler/services/authority"
 )
 
-// guardMemory fails where a test says so.
+// failingGuardStore is a GuardFile whose saves return the given error, if any.
 type guardMemory struct {
 	authority.GuardFile
 
@@ -23,8 +23,8 @@ func (m guardMemory) Remember(left time.Duration) error {
 	return errors.Join(m.fails, m.GuardFile.Remember(left))
 }
 
-// A node that nobody answers is bound by its word, and so is the next run of
-// antlerd; one that was never answered gave none.
+// A guard binds a node that gets no more answers, and also the next run of antlerd. A node that was never answered has
+// no guard.
 func TestANodeIsBoundByItsWord(t *testing.T) {
 	t.Parallel()
 
@@ -41,12 +41,12 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 	alone.OfferGuard(time.Minute)
 
 	_, bound := alone.GuardedUntil()
-	require.False(t, bound, "nobody has answered")
+	require.False(t, bound, "no leader has answered yet")
 
 	c.formed()
 	c.start(up, "n4")
 	c.nodes["n4"].OfferGuard(time.Minute)
-	c.await("n1", "the word is on record", func(s resources.AuthorityStatusSpec) bool {
+	c.await("n1", "the guard is recorded", func(s resources.AuthorityStatusSpec) bool {
 		return s.Guards["n4"] == resources.Guard{Boot: "boot of n4", TTLMS: 60_000}
 	})
 
@@ -60,19 +60,19 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 	require.NoError(t, err)
 
 	kept, bound := next.GuardedUntil()
-	require.True(t, bound, "also where it is not offered any more")
+	require.True(t, bound, "even though the new run does not offer it")
 	require.WithinDuration(t, until, kept, 10*time.Second)
 
 	c.start(up, "n4")
-	c.await("n1", "the word is taken back", func(s resources.AuthorityStatusSpec) bool { return len(s.Guards) == 0 })
-	c.await("n4", "it is bound no more", func(resources.AuthorityStatusSpec) bool {
+	c.await("n1", "the guard is withdrawn", func(s resources.AuthorityStatusSpec) bool { return len(s.Guards) == 0 })
+	c.await("n4", "the guard is no longer in force", func(resources.AuthorityStatusSpec) bool {
 		_, bound := c.nodes["n4"].GuardedUntil()
 
 		return !bound
 	})
 }
 
-// What the next run could not know of is not promised.
+// A guard that the next run could not load is not offered.
 func TestAWordThatCannotBeRememberedIsNotGiven(t *testing.T) {
 	t.Parallel()
 

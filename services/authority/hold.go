@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// endHold ends the hold that the last run of antlerd asked for before it was
-// restarted, as soon as this run has a lease. After that it has nothing to do.
+// clearInheritedHold clears the hold that the previous run of antlerd requested for its restart, as soon as this run
+// has a lease. After that it idles until ctx is done.
 func (a *Authority) endHold(ctx context.Context) error {
 	for {
 		changed := a.Changed()
@@ -17,7 +17,7 @@ func (a *Authority) endHold(ctx context.Context) error {
 
 		if a.heldByEarlierRun() && a.LeaseValid() {
 			if err := a.Hold(ctx, 0); err != nil {
-				a.config.Logger.Info("the hold for the restart was not ended; the next grant waits longer than it must", zap.Error(err))
+				a.config.Logger.Info("cannot clear the restart hold; the next grant would wait longer than necessary", zap.Error(err))
 
 				again = time.After(a.config.Timing.RenewInterval)
 			}

@@ -8,7 +8,7 @@ import (
 	"antler/api/resources"
 )
 
-// holderAction is one thing owed.
+// holderAction is a command that the holder must propose.
 type holderAction int
 
 const (
@@ -20,24 +20,24 @@ const (
 	holderReleaseAfterFailure
 )
 
-// holderInputs is all that the choice depends on.
+// holderInputs is everything that the choice of a holderAction depends on.
 type holderInputs struct {
 	record  resources.AuthorityStatusSpec
 	replica resources.ReplicaStatusSpec
 	master  resources.MasterStatusSpec
-	// address: the floating address is still held here.
+	// address is true while this node has the floating address.
 	address bool
-	// lossy: the cluster accepts that a power cut loses acknowledged metadata,
-	// so that versions may go back.
+	// lossy is true if the cluster accepts that a power cut loses acknowledged metadata, so that versions may go
+	// backwards.
 	lossy bool
-	// recorded is the version last recorded, at recordedAt.
+	// recorded is the last recorded metadata version, and recordedAt is when it was recorded.
 	recorded   uint64
 	recordedAt time.Time
 	interval   time.Duration
 	now        time.Time
 }
 
-// nextHolderAction chooses what to do now.
+// nextHolderAction returns the holder's next action. It is a pure function.
 func nextHolderAction(s holderInputs) holderAction {
 	if s.record.Starting || !s.record.IsHolder {
 		return holderIdle
@@ -75,25 +75,25 @@ func nextHolderAction(s holderInputs) holderAction {
 	return holderIdle
 }
 
-// occasion of the handover.
+// switchoverReason returns the release reason of a planned switchover.
 func (s holderInputs) occasion() string {
 	if s.record.Leaving {
-		return "it goes down"
+		return "the node is shutting down"
 	}
 
 	return "switchover to " + s.record.Target
 }
 
-// stopped: nothing of the serving role is left here.
+// demoted reports whether this node has unmounted the replica, demoted it and removed the floating address.
 func (s holderInputs) stopped() bool {
 	return !s.master.Mounted && s.replica.Phase != resources.ReplicaPhaseUnknown && s.replica.Role != resources.RolePrimary && !s.address
 }
 
-// dead: no master runs here. The quorum may grant to another from then on: DRBD
-// has no second primary, and the next one waits for this one to unmount before it
-// parts from it. The phase of another epoch, or of an antlerd that has just started
-// and not yet looked, says nothing: then the replica must be secondary, which it
-// can't be under a master.
+// masterStopped reports whether no mfsmaster runs on this node. From then on the quorum may grant to another node:
+// DRBD allows no second primary, and the next holder waits for this node to unmount before it disconnects from it.
+//
+// A master phase from another epoch, or from an antlerd that has just started and not yet inspected the master, proves
+// nothing. In that case the replica must be secondary, which is impossible under a running master.
 func (s holderInputs) dead() bool {
 	if s.master.Epoch != s.record.Epoch {
 		return s.stopped()
@@ -107,24 +107,23 @@ func (s holderInputs) dead() bool {
 	return false
 }
 
-// failed says why this node can't serve in this epoch; "" if it can.
+// failure returns the reason why this node cannot serve in this epoch, or "".
 func (s holderInputs) failed() string {
 	switch {
 	case s.master.Phase == resources.MasterPhaseFailed && s.master.Epoch == s.record.Epoch:
 		return s.master.Error
 	case s.replica.FailedEpoch == s.record.Epoch:
-		return cmp.Or(s.replica.Error, "the replica does not become primary")
+		return cmp.Or(s.replica.Error, "the replica could not be promoted")
 	case s.replica.IOErrors > 0:
-		// DRBD would go on over the network. The peer does it better, if it has
-		// everything; if not, nobody serves before a person has decided.
+		// DRBD would continue over the network. But the peer serves better if it is up to date; if it is not, no node
+		// serves until the operator decides.
 		return "the replica's disk failed: " + s.replica.Error
 	}
 
 	return ""
 }
 
-// peer is the other replica that the quorum counts on, once DRBD is connected with that
-// one; "" until then.
+// peer returns the other replica according to the quorum, once that is also DRBD's peer. Until then it returns "".
 func (s holderInputs) peer() string {
 	if peer := s.record.OtherReplica(); peer == s.replica.Peer {
 		return peer

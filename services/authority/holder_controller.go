@@ -14,7 +14,7 @@ import (
 	"antler/services/timing"
 )
 
-// HolderCommands takes what the holder says.
+// HolderCommands proposes the holder's commands. Authority implements it.
 type HolderCommands interface {
 	Formatted(ctx context.Context) error
 	MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error
@@ -22,23 +22,24 @@ type HolderCommands interface {
 	Release(ctx context.Context, reason string, failed bool) error
 }
 
-// HolderController does the holder's duties, one at a time.
+// HolderController proposes the holder's commands, one at a time. It records that the file system exists, that the
+// peer has finished its resync, and the served metadata version. It releases the epoch once mfsmaster has stopped for
+// a switchover, or if the node cannot serve.
 type HolderController struct {
 	Quorum HolderCommands
-	// Look asks the kernel whether the peer is up to date now.
+	// PeerUpToDate queries the kernel for whether the peer is up to date now.
 	Look func(context.Context) (bool, error)
-	// Changed reports whether anybody has changed the metadata from that version on.
-	// mfsmaster counts on by itself where nobody has, and to record that each time would wear
-	// out the voters' cards.
+	// ChangedSince reports whether a client has changed the metadata since the version. mfsmaster increments the
+	// version even when idle, and recording every increment would wear out the voters' SD cards.
 	Changed func(since uint64) (bool, error)
-	// Lossy: see config.DurabilityLoseSecondsOnPowerCut.
+	// Lossy is true for the durability mode config.DurabilityLoseSecondsOnPowerCut.
 	Lossy  bool
 	Timing timing.Timing
 	Now    func() time.Time
 }
 
 // Name implements controller.Controller.
-func (*HolderController) Name() string { return "authority.DutyController" }
+func (*HolderController) Name() string { return "authority.HolderController" }
 
 // Inputs implements controller.Controller.
 func (*HolderController) Inputs() []controller.Input {
@@ -53,7 +54,7 @@ func (*HolderController) Inputs() []controller.Input {
 // Outputs implements controller.Controller.
 func (*HolderController) Outputs() []controller.Output { return nil }
 
-// holderRetryInterval is the pause after the quorum could not be asked.
+// holderRetryInterval is the delay before the retry of a failed command.
 const holderRetryInterval = 300 * time.Millisecond
 
 // Run implements controller.Controller.
@@ -92,12 +93,12 @@ func (c *HolderController) Run(ctx context.Context, r controller.Runtime, logger
 
 		switch {
 		case err != nil:
-			logger.Warn("duty", zap.Error(err))
+			logger.Warn("holder command failed", zap.Error(err))
 			timer.Reset(holderRetryInterval)
 		case chosen == holderRecordVersion:
 			recorded, recordedAt = s.master.MetaVersion, s.now
 		case chosen != holderIdle:
-			// There may be more to do.
+			// Another action may be due.
 			timer.Reset(time.Millisecond)
 		}
 
@@ -126,10 +127,10 @@ func (c *HolderController) do(ctx context.Context, chosen holderAction, s holder
 	return nil
 }
 
-// record the version served. A quorum that knows of newer or other metadata has
-// the last word: this node stops.
+// recordVersion records the served metadata version. If the quorum knows of newer or different metadata, this node
+// releases the epoch as failed.
 func (c *HolderController) record(ctx context.Context, s holderInputs) error {
-	// What is on a frozen replica can't be read.
+	// A frozen replica cannot be read.
 	if s.replica.Suspended == "" && s.recorded > 0 {
 		changed, err := c.Changed(s.recorded)
 		if err == nil && !changed {
@@ -145,7 +146,7 @@ func (c *HolderController) record(ctx context.Context, s holderInputs) error {
 	return errors.Join(err, c.Quorum.Release(ctx, err.Error(), true))
 }
 
-// situation reads the inputs; it isn't known before all that matters is there.
+// readInputs reads the input resources. It returns false until all required ones exist.
 func (c *HolderController) situation(ctx context.Context, r controller.Reader) (holderInputs, bool, error) {
 	s := holderInputs{lossy: c.Lossy, interval: c.Timing.VersionInterval, now: c.Now()}
 

@@ -8,14 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// versionRecorder keeps those that were recorded.
+// versionRecorder collects the recorded versions.
 type versionRecorder struct {
 	HolderCommands
 
 	recorded []uint64
 }
 
-// RecordVersion implements Quorum.
+// RecordVersion implements HolderCommands.
 func (v *versionRecorder) RecordVersion(_ context.Context, metaVersion, _ uint64) error {
 	v.recorded = append(v.recorded, metaVersion)
 
@@ -29,11 +29,11 @@ func TestOnlyChangesAreRecorded(t *testing.T) {
 		err     error
 		want    []uint64
 	}{
-		"somebody has made one":            {func(*holderInputs) {}, true, nil, []uint64{103}},
-		"mfsmaster has counted on":         {func(*holderInputs) {}, false, nil, nil},
-		"nobody can say":                   {func(*holderInputs) {}, false, errors.New("no changelog"), []uint64{103}},
-		"the replica is frozen":            {func(s *holderInputs) { s.replica.Suspended = "fencing" }, false, nil, []uint64{103}},
-		"nothing has been recorded so far": {func(s *holderInputs) { s.recorded = 0 }, false, nil, []uint64{103}},
+		"a client changed the metadata": {func(*holderInputs) {}, true, nil, []uint64{103}},
+		"idle increments only":          {func(*holderInputs) {}, false, nil, nil},
+		"the check fails":               {func(*holderInputs) {}, false, errors.New("no changelog"), []uint64{103}},
+		"the replica is frozen":         {func(s *holderInputs) { s.replica.Suspended = "fencing" }, false, nil, []uint64{103}},
+		"no version recorded yet":       {func(s *holderInputs) { s.recorded = 0 }, false, nil, []uint64{103}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := activeHolder()

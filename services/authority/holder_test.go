@@ -9,8 +9,7 @@ import (
 	"antler/api/resources"
 )
 
-// activeHolder is the holder of epoch 3 with everything as it should be, its peer
-// outdated and far away.
+// activeHolder returns the healthy holder of epoch 3, whose peer is outdated and disconnected.
 func activeHolder() holderInputs {
 	return holderInputs{
 		record: resources.AuthorityStatusSpec{
@@ -33,21 +32,21 @@ func TestDuties(t *testing.T) {
 		want   holderAction
 	}{
 		"nothing to do": {func(*holderInputs) {}, holderIdle},
-		"the peer is back": {func(s *holderInputs) {
+		"the peer has resynced": {func(s *holderInputs) {
 			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
 		}, holderMarkUpToDate},
-		"the replica has moved, and DRBD is still connected with the one before": {func(s *holderInputs) {
+		"the replica has moved, and DRBD is still connected to the old peer": {func(s *holderInputs) {
 			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
 			s.record.Replicas = []string{"n1", "n3"}
 		}, holderIdle},
-		"the peer still resynchronises": {func(s *holderInputs) {
+		"the peer is still resyncing": {func(s *holderInputs) {
 			s.replica.Connection, s.replica.PeerDisk = "Connected", "Inconsistent"
 		}, holderIdle},
-		"the peer is known to be back": {func(s *holderInputs) {
+		"the peer is already recorded as up to date": {func(s *holderInputs) {
 			s.replica.Connection, s.replica.PeerDisk = "Connected", "UpToDate"
 			s.record.UpToDate = []string{"n1", "n2"}
 		}, holderIdle},
-		"the first file system is made": {func(s *holderInputs) {
+		"the first file system is created": {func(s *holderInputs) {
 			s.record.Formatted, s.master.Formatted, s.master.Phase = false, true, resources.MasterPhaseFormatting
 		}, holderRecordFormatted},
 		"the first file system of an older epoch": {func(s *holderInputs) {
@@ -57,59 +56,59 @@ func TestDuties(t *testing.T) {
 			s.master.MetaVersion, s.now = 101, time.Unix(1015, 0)
 		}, holderRecordVersion},
 		"a version is not due yet": {func(s *holderInputs) { s.master.MetaVersion = 101 }, holderIdle},
-		"no versions where a power cut may take some back": {func(s *holderInputs) {
+		"no versions are recorded in lossy mode": {func(s *holderInputs) {
 			s.master.MetaVersion, s.now, s.lossy = 101, time.Unix(1015, 0), true
 		}, holderIdle},
-		"a switchover while the master still stops": {func(s *holderInputs) {
+		"switchover, the master is still stopping": {func(s *holderInputs) {
 			s.record.Target, s.address = "n2", false
 		}, holderIdle},
-		"a switchover with the master dead, and clients still coming here": {func(s *holderInputs) {
+		"switchover, the master has exited but the address is still held": {func(s *holderInputs) {
 			s.record.Target, s.master.Phase = "n2", resources.MasterPhaseUnmounting
 		}, holderIdle},
-		"a switchover with the file system still mounted": {func(s *holderInputs) {
+		"switchover, the file system is still mounted": {func(s *holderInputs) {
 			s.record.Target, s.address, s.master.Phase = "n2", false, resources.MasterPhaseUnmounting
 		}, holderReleaseForSwitchover},
-		"a switchover, and antlerd has just started": {func(s *holderInputs) {
+		"switchover, antlerd has just started": {func(s *holderInputs) {
 			s.record.Target, s.address, s.master = "n2", false, resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}
 		}, holderIdle},
-		"a failed disk, and antlerd started after it, and has left the primary role": {func(s *holderInputs) {
+		"disk failed before antlerd started, replica demoted": {func(s *holderInputs) {
 			s.record.UpToDate, s.replica.IOErrors, s.replica.Error, s.address = []string{"n1", "n2"}, 1, "replace it", false
 			s.master, s.replica.Role = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, resources.RoleSecondary
 		}, holderReleaseAfterFailure},
-		"no resource any more, and antlerd has just started": {func(s *holderInputs) {
+		"DRBD resource missing, antlerd has just started": {func(s *holderInputs) {
 			s.replica = resources.ReplicaStatusSpec{Phase: resources.ReplicaPhaseMissing, FailedEpoch: 3, Error: "connect the disk"}
 			s.master, s.address = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, false
 		}, holderReleaseAfterFailure},
-		"the kernel has not told yet": {func(s *holderInputs) {
+		"replica state not known yet": {func(s *holderInputs) {
 			s.replica = resources.ReplicaStatusSpec{FailedEpoch: 3}
 			s.master, s.address = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}, false
 		}, holderIdle},
-		"a replica that doesn't become primary, and doesn't say why": {func(s *holderInputs) {
+		"promotion failed without an error message": {func(s *holderInputs) {
 			s.replica.FailedEpoch, s.master.Phase = 3, resources.MasterPhaseStopped
 		}, holderReleaseAfterFailure},
-		"a failed disk, and antlerd has just started": {func(s *holderInputs) {
+		"disk failed, antlerd has just started": {func(s *holderInputs) {
 			s.record.UpToDate, s.replica.IOErrors, s.address = []string{"n1", "n2"}, 1, false
 			s.master = resources.MasterStatusSpec{Phase: resources.MasterPhaseStopped}
 		}, holderIdle},
-		"a switchover after everything is given up": {func(s *holderInputs) {
+		"switchover, fully demoted": {func(s *holderInputs) {
 			s.record.Target, s.address, s.master.Mounted, s.master.Phase = "n2", false, false, resources.MasterPhaseStopped
 			s.replica.Role = resources.RoleSecondary
 		}, holderReleaseForSwitchover},
-		"this node goes down, and its replica is still primary": {func(s *holderInputs) {
+		"shutdown, the replica is still primary": {func(s *holderInputs) {
 			s.record.Leaving, s.address, s.master.Phase = true, false, resources.MasterPhaseUnmounting
 		}, holderIdle},
-		"this node goes down, and has given up everything": {func(s *holderInputs) {
+		"shutdown, fully demoted": {func(s *holderInputs) {
 			s.record.Leaving, s.address, s.master.Mounted = true, false, false
 			s.replica.Role = resources.RoleSecondary
 		}, holderReleaseForSwitchover},
-		"this node goes down, and the master still stops": {func(s *holderInputs) {
+		"shutdown, the master is still stopping": {func(s *holderInputs) {
 			s.record.Leaving, s.address = true, false
 		}, holderIdle},
-		"a switchover to this node": {func(s *holderInputs) { s.record.Target = "n1" }, holderIdle},
-		"the master can't serve": {func(s *holderInputs) {
+		"switchover to this node": {func(s *holderInputs) { s.record.Target = "n1" }, holderIdle},
+		"the master failed": {func(s *holderInputs) {
 			s.master.Phase, s.master.Answering, s.master.Error = resources.MasterPhaseFailed, false, "no room"
 		}, holderReleaseAfterFailure},
-		"the master could not serve in an older epoch": {func(s *holderInputs) {
+		"the master failed in an older epoch": {func(s *holderInputs) {
 			s.master.Phase, s.master.Epoch, s.master.Error = resources.MasterPhaseFailed, 2, "no room"
 		}, holderIdle},
 		"the disk failed and the master still runs": {func(s *holderInputs) {
@@ -119,10 +118,10 @@ func TestDuties(t *testing.T) {
 			s.replica.IOErrors, s.record.UpToDate = 1, []string{"n1", "n2"}
 			s.master.Phase = resources.MasterPhaseStopped
 		}, holderReleaseAfterFailure},
-		"the only good disk failed: a person can decide": {func(s *holderInputs) {
+		"the only up-to-date disk failed": {func(s *holderInputs) {
 			s.replica.IOErrors, s.master.Phase = 1, resources.MasterPhaseStopped
 		}, holderReleaseAfterFailure},
-		"another holds the epoch": {func(s *holderInputs) {
+		"another node holds the epoch": {func(s *holderInputs) {
 			s.record.IsHolder, s.master.Phase = false, resources.MasterPhaseFailed
 		}, holderIdle},
 		"antlerd has just started": {func(s *holderInputs) {

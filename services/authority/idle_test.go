@@ -10,9 +10,8 @@ import (
 	"antler/services/timing"
 )
 
-// BenchmarkIdleQuorum is what a quorum costs in which nothing happens: three nodes in one
-// process, with the product's times, one of which renews its lease. On an emulated
-// processor the same costs many times as much: see `make bench-idle`.
+// BenchmarkIdleQuorum measures the CPU load of an idle quorum: three nodes in one process, with the production
+// timings, one of which renews its lease. The load on an emulated CPU is many times higher; see `make bench-idle`.
 func BenchmarkIdleQuorum(b *testing.B) {
 	c := newCluster(b)
 	for _, n := range c.nodes {
@@ -36,7 +35,7 @@ func BenchmarkIdleQuorum(b *testing.B) {
 	b.ReportMetric(100*cost.Seconds()/(float64(b.N)*watched.Seconds()), "cpu-%-of-three")
 }
 
-// spent is the processor time of this process.
+// cpuTime returns the CPU time that this process has used.
 func spent(b *testing.B) time.Duration {
 	b.Helper()
 

@@ -18,33 +18,32 @@ import (
 	"antler/services/timing"
 )
 
-// leadership is one term of this node as the leader, from when it has applied
-// everything before the term.
+// leadership is one term of this node as the Raft leader. It starts once all earlier entries are applied.
 type leadership struct {
 	quorum *consensus.Node
 	term   uint64
 	since  time.Time
 	timing timing.Timing
 	now    func() time.Time
-	// event asks for a decision.
+	// event requests a new decision.
 	event chan struct{}
 
 	mu    sync.Mutex
 	lease *lease.LeaderLease
 	nodes map[string]lease.NodeView
 	seen  seen
-	// reason is what the last decision waits for.
+	// reason is the wait reason of the last decision.
 	reason string
 }
 
-// seen is when the leader first saw things in the record.
+// firstSeen has the times at which the leader first saw changes of the state, and of its last leadership transfer.
 type seen struct {
 	record                            fsm.State
 	epoch, released, target, transfer time.Time
 	gaveUp                            map[string]time.Time
 }
 
-// lead follows the elections until ctx ends.
+// watchLeadership follows leadership changes until ctx is done, and runs each term that this node wins.
 func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 	endTerm := func() {}
 	defer func() { endTerm() }()
@@ -66,11 +65,11 @@ func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 		case <-ctx.Done():
 			return
 		case <-leaders:
-			// Another leader, for everybody: the next renewal goes there, now.
+			// The leader has changed. Send the next renewal to the new one immediately.
 			a.peers.leads(q.Leader())
 			a.kick()
 		case leads := <-q.Raft.LeaderCh():
-			// Each "true" is another term, even with no "false" between.
+			// Each true is a new term, even without a false in between.
 			endTerm()
 
 			endTerm = func() {}
@@ -81,7 +80,7 @@ func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 	}
 }
 
-// beginTerm lets this node lead until the function that it returns is called.
+// beginTerm runs a term as the leader in the background. The returned function stops it and waits for it.
 func (a *Authority) beginTerm(ctx context.Context, q *consensus.Node) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -97,22 +96,22 @@ func (a *Authority) beginTerm(ctx context.Context, q *consensus.Node) (end func(
 	}
 }
 
-// serveTerm is a term of this node's leadership.
+// runTerm acts as the leader until ctx is done.
 func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
 	l, err := a.takeOver(ctx, q)
 
 	for err != nil {
-		a.config.Logger.Info("leading the quorum, but not ready", zap.Error(err))
+		a.config.Logger.Info("elected Raft leader, but not ready yet", zap.Error(err))
 
 		select {
 		case <-ctx.Done():
-			return // lost before it began
+			return // the leadership was lost before it became ready
 		case <-time.After(takeOverAgain):
 			l, err = a.takeOver(ctx, q)
 		}
 	}
 
-	a.config.Logger.Info("leading the quorum", zap.Uint64("term", l.term))
+	a.config.Logger.Info("became Raft leader", zap.Uint64("term", l.term))
 	a.update(func() { a.leading = l })
 	defer a.update(func() { a.leading = nil })
 
@@ -120,21 +119,20 @@ func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
 	l.run(ctx, a)
 }
 
-// takeOverAgain is the pause before a new leader tries again to apply what
-// earlier leaders left.
+// barrierRetryInterval is the delay before a new leader retries applying the entries of earlier terms.
 const takeOverAgain = 100 * time.Millisecond
 
-// takeOver applies everything before this term. The time from which the new
-// leader waits is read after that, so it is later than the election.
+// establishLeadership applies all entries from before this term. It then reads the time from which the grant wait
+// counts, so that time is later than the election.
 func (a *Authority) takeOver(ctx context.Context, q *consensus.Node) (*leadership, error) {
 	term := q.Raft.CurrentTerm()
 
 	if err := consensus.Await(ctx, q.Raft.Barrier(a.config.Timing.ApplyTimeout)); err != nil {
-		return nil, fmt.Errorf("apply what earlier leaders left: %w", err)
+		return nil, fmt.Errorf("apply the entries of earlier terms: %w", err)
 	}
 
 	if now := q.Raft.CurrentTerm(); now != term {
-		return nil, fmt.Errorf("term %d is over, this is %d", term, now)
+		return nil, fmt.Errorf("term %d has ended; the current term is %d", term, now)
 	}
 
 	since := a.config.Now()
@@ -149,7 +147,7 @@ func (a *Authority) takeOver(ctx context.Context, q *consensus.Node) (*leadershi
 	}, nil
 }
 
-// run decides at each event, and once per RenewInterval at least.
+// run makes a decision after each event, and at least once per RenewInterval.
 func (l *leadership) run(ctx context.Context, a *Authority) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -159,7 +157,7 @@ func (l *leadership) run(ctx context.Context, a *Authority) {
 
 		action, again := l.decide(a.config)
 		if err := l.act(ctx, a, action); err != nil {
-			a.config.Logger.Info("decision not carried out", zap.String("decision", string(action.Kind)), zap.String("node", action.Node), zap.Error(err))
+			a.config.Logger.Info("leader action failed", zap.String("decision", string(action.Kind)), zap.String("node", action.Node), zap.Error(err))
 		}
 
 		timer.Reset(again)
@@ -173,8 +171,8 @@ func (l *leadership) run(ctx context.Context, a *Authority) {
 	}
 }
 
-// decide looks at the situation. If the decision is a grant, the last epoch is
-// closed before the lock is let go: no renewal is answered from here on.
+// decide returns the next action, and the time until the next decision. For a grant, it closes the current epoch
+// before it releases the lock, so no renewal is answered after the decision.
 func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -184,7 +182,8 @@ func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
 	l.look(now, record)
 
 	s := lease.Situation{
-		Now: now, Self: c.Self, Timing: l.timing, Members: l.members(c.Members), AwaitRestore: c.AwaitRestore, Record: record, Nodes: maps.Clone(l.nodes),
+		Now: now, Self: c.Self, Timing: l.timing, Members: l.members(c.Members), AwaitRestore: c.AwaitRestore,
+		Record: record, Nodes: maps.Clone(l.nodes),
 		GrantAt: l.lease.GrantAt(record), LedSince: l.since, TransferTried: l.seen.transfer,
 		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSet: l.seen.target, GaveUp: maps.Clone(l.seen.gaveUp),
 	}
@@ -206,7 +205,7 @@ func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
 	return action, again
 }
 
-// members of the configuration, of which those vote that do so for the quorum as well.
+// members returns the configured members. A member counts as a voter only if Raft's configuration agrees.
 func (l *leadership) members(configured []Member) []lease.Member {
 	members := make([]lease.Member, 0, len(configured))
 	for _, m := range configured {
@@ -216,7 +215,7 @@ func (l *leadership) members(configured []Member) []lease.Member {
 	return members
 }
 
-// look notes when things appeared in the record.
+// trackChanges records when changes of the state were first seen.
 func (l *leadership) look(now time.Time, record fsm.State) {
 	was := l.seen.record
 	l.seen.record = record
@@ -243,7 +242,7 @@ func (l *leadership) look(now time.Time, record fsm.State) {
 	}
 }
 
-// act carries the decision out.
+// act carries out a decision.
 func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action) error {
 	record, _ := l.quorum.FSM.Read()
 
@@ -253,15 +252,15 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas}).Err
 	case lease.ActGrant:
-		a.config.Logger.Info("granting", zap.Uint64("epoch", record.Epoch+1), zap.String("node", action.Node), zap.String("last holder", record.LastHolder))
+		a.config.Logger.Info("granting epoch", zap.Uint64("epoch", record.Epoch+1), zap.String("node", action.Node), zap.String("last holder", record.LastHolder))
 
 		return l.grant(ctx, fsm.Command{Kind: fsm.KindGrant, Epoch: record.Epoch + 1, Node: action.Node, Term: l.term})
 	case lease.ActClearTarget:
-		a.config.Logger.Info("dropping a switchover that was not begun in time", zap.String("target", record.Target))
+		a.config.Logger.Info("canceling a switchover that timed out", zap.String("target", record.Target))
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindClearTarget, Epoch: record.Epoch}).Err
 	case lease.ActGuard:
-		a.config.Logger.Info("recording whether a node resets itself when it hears nothing", zap.String("node", action.Node), zap.Duration("after", action.Guard.TTL()))
+		a.config.Logger.Info("recording a node's self-fencing guard", zap.String("node", action.Node), zap.Duration("after", action.Guard.TTL()))
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindGuard, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).Err
 	case lease.ActDead:
@@ -269,7 +268,7 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindDead, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).Err
 	case lease.ActTransfer:
-		a.config.Logger.Info("moving the leadership to where it is better placed", zap.String("to", action.Node))
+		a.config.Logger.Info("transferring Raft leadership to the preferred node", zap.String("to", action.Node))
 
 		address, err := a.parts().ServerAddr(raft.ServerID(action.Node))
 		if err != nil {
@@ -282,8 +281,7 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 	return nil
 }
 
-// grant proposes a grant whose predecessor epoch was closed. Only a definite
-// no opens that again.
+// grant proposes a grant. The caller has closed the previous epoch, which is reopened only after a definite failure.
 func (l *leadership) grant(ctx context.Context, c fsm.Command) error {
 	out := l.apply(ctx, c)
 	l.reopenIfRefused(c.Epoch-1, out.Err)
@@ -303,8 +301,8 @@ func (l *leadership) reopenIfRefused(epoch uint64, err error) {
 	l.lease.Reopen(epoch)
 }
 
-// apply proposes a command and waits for the outcome. An error that is not a
-// Rejection, nor errNotLeader, means that the outcome is unknown.
+// apply proposes a command and waits for the result. Any error other than a Rejection or errNotLeader means that the
+// outcome is unknown.
 func (l *leadership) apply(ctx context.Context, c fsm.Command) consensus.Result {
 	raw, err := c.Encode()
 	if err != nil {
@@ -314,8 +312,8 @@ func (l *leadership) apply(ctx context.Context, c fsm.Command) consensus.Result 
 	return l.applyRaw(ctx, raw)
 }
 
-// errNotLeader: nothing was proposed, because this node doesn't lead.
-var errNotLeader = errors.New("this node doesn't lead the quorum")
+// errNotLeader means that the command was not proposed, because this node is not the leader.
+var errNotLeader = errors.New("this node is not the Raft leader")
 
 func (l *leadership) applyRaw(ctx context.Context, raw []byte) consensus.Result {
 	future := l.quorum.Raft.Apply(raw, l.timing.ApplyTimeout)
@@ -329,19 +327,19 @@ func (l *leadership) applyRaw(ctx context.Context, raw []byte) consensus.Result 
 		return consensus.Result{Err: fmt.Errorf("commit to the quorum: %w", err)}
 	}
 
-	// Followers learn that an entry is committed with the next one, and some wait
-	// for this one's effect.
+	// Followers learn that an entry is committed from the next entry, and some are waiting for this one's effect. So
+	// append one.
 	l.quorum.Raft.Barrier(l.timing.ApplyTimeout)
 
 	out, ok := future.Response().(consensus.Result)
 	if !ok {
-		return consensus.Result{Err: fmt.Errorf("commit to the quorum: unexpected answer %T", future.Response())}
+		return consensus.Result{Err: fmt.Errorf("commit to the quorum: unexpected response type %T", future.Response())}
 	}
 
 	return out
 }
 
-// wake asks for a decision soon.
+// wake requests a new decision.
 func (l *leadership) wake() {
 	select {
 	case l.event <- struct{}{}:

@@ -21,8 +21,7 @@ import (
 	"antler/services/timing"
 )
 
-// TestNobodyWaitsForWhatIsNeverAnswered: what Raft has handed to a state machine
-// that doesn't get to it holds up neither the end of a term nor that of antlerd.
+// An entry that a stuck state machine never applies blocks neither the end of a term nor the shutdown of antlerd.
 func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 	stuck := make(chan struct{})
 	r := consensus.NewStateMachine(func() { <-stuck })
@@ -35,15 +34,15 @@ func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 
 	out := l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1"}})
 	require.ErrorIs(t, out.Err, context.DeadlineExceeded)
-	require.NotErrorIs(t, out.Err, errNotLeader, "whether it was committed is unknown")
+	require.NotErrorIs(t, out.Err, errNotLeader, "the outcome is unknown")
 
 	a := &Authority{config: Config{Timing: l.timing, Now: time.Now}}
 	_, err := a.takeOver(ctx, l.quorum)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-// TestForcedGrantThatNobodyWaitsForIsHeardOut: who asked for it has hung up, and the
-// record refuses it. The holder's renewals are answered as before.
+// The caller has disconnected, and the state machine rejects the forced grant. The holder's renewals are still
+// answered.
 func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"})
 	l := &leadership{quorum: &consensus.Node{Raft: aloneInRaft(t, r), FSM: r}, timing: timing.Default(), now: time.Now}
@@ -61,8 +60,7 @@ func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
 	require.True(t, l.renew("n1", 1, 1), "the epoch is open again")
 }
 
-// TestRenewalWaitsForALeaderThatIsNotReady: who has heard of an election asks at once, and
-// the lease may not last until it asks again.
+// A node sends a renewal as soon as it learns of an election, and its lease may not last until a retry.
 func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"})
 	q := &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: aloneInRaft(t, r), FSM: r, Transport: consensus.NewCoalescingTransport(nil, time.Hour, nil)}
@@ -77,13 +75,13 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 
 	answer, err := a.answerRenew(gone, "n1", request)
 	require.NoError(t, err)
-	require.Empty(t, answer.GetLeader(), "nobody waits for the answer any more")
+	require.Empty(t, answer.GetLeader(), "the caller has canceled")
 
 	a.config.Timing.RaftTakeover = 10 * time.Millisecond
 	begun := time.Now()
 	answer, err = a.answerRenew(t.Context(), "n1", request)
 	require.NoError(t, err)
-	require.Empty(t, answer.GetLeader(), "it takes too long")
+	require.Empty(t, answer.GetLeader(), "the leader is not ready in time")
 	require.GreaterOrEqual(t, time.Since(begun), 2*a.config.Timing.RaftTakeover)
 
 	a.config.Timing.RaftTakeover = time.Hour
@@ -95,7 +93,7 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 		answered <- answer
 	}()
 
-	a.update(func() {}) // of something else
+	a.update(func() {}) // an unrelated change
 	require.Empty(t, answered)
 	a.update(func() { a.leading = l })
 
@@ -104,10 +102,8 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 	require.True(t, answer.GetRenewed())
 }
 
-// TestWhoIsCutOffPromisesNothing: a leader to which no quorum answers any more doesn't
-// know yet that another one counts. It keeps nobody's lease, nor a node that has given
-// its word from its reset. Two of three voters are a quorum, and one of them may be who
-// asks: by the term in which it follows.
+// A leader that cannot reach a quorum may have a successor that it does not know of. It must extend neither a lease
+// nor a guard. The sender of a renewal counts towards the quorum through the term in which it follows.
 func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"})
 	asked := make(chan raft.ServerID, 100)
@@ -116,7 +112,7 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 		assert.True(t, consensus.IsHeartbeat(request))
 		asked <- id
 
-		return errors.New("it doesn't answer")
+		return errors.New("unreachable")
 	}
 
 	l := &leadership{
@@ -138,43 +134,42 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 		require.Equal(t, l.term, answer.GetTerm())
 	}
 
-	// From here on a quorum takes two, and the other one answers nothing.
+	// From here on a quorum needs two voters, and the other one does not answer.
 	l.quorum.Raft.AddVoter("n2", "nowhere", 0, 0)
 	require.Eventually(t, func() bool { return len(l.quorum.Voters()) == 2 }, 30*time.Second, time.Millisecond)
 
 	answer, err := a.answerRenew(t.Context(), "n2", plain)
 	require.NoError(t, err)
-	require.Equal(t, "n1", answer.GetLeader(), "nothing hangs on it")
+	require.Equal(t, "n1", answer.GetLeader(), "a plain report needs no confirmation")
 
 	for _, request := range []*antlerv1.RenewRequest{guarded, holder} {
 		request.Term = l.term
 		answer, err = a.answerRenew(t.Context(), "n2", request)
-		require.NoError(t, err, "it follows, and says so")
+		require.NoError(t, err, "the sender follows in this term")
 		require.Equal(t, request == holder, answer.GetRenewed())
 		require.Empty(t, asked)
 
 		_, err = a.answerRenew(t.Context(), "n4", request)
-		require.ErrorContains(t, err, "ask the quorum who leads", "who doesn't vote says nothing by following")
+		require.ErrorContains(t, err, "confirm leadership", "a non-voter does not count")
 		require.Equal(t, raft.ServerID("n2"), <-asked)
 
 		for _, term := range []uint64{0, l.term - 1} {
 			request.Term = term
 			_, err = a.answerRenew(t.Context(), "n2", request)
-			require.ErrorContains(t, err, "ask the quorum who leads", "it doesn't follow in this term")
+			require.ErrorContains(t, err, "confirm leadership", "the sender does not follow in this term")
 			require.Equal(t, raft.ServerID("n2"), <-asked)
 		}
 
 		request.Term = l.term + 1
 		_, err = a.answerRenew(t.Context(), "n2", request)
-		require.ErrorContains(t, err, "is over")
+		require.ErrorContains(t, err, "has ended")
 		require.Empty(t, asked)
 	}
 }
 
-// TestLeaderCountsThoseWhoAnswer: of five voters it takes two others. One that is in a
-// later term, or doesn't follow, isn't among them.
+// With five voters, the leader needs two others. A voter that is in a later term, or does not follow, does not count.
 func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
-	refuse := errors.New("it doesn't answer")
+	refuse := errors.New("unreachable")
 	alone := aloneInRaft(t, consensus.NewStateMachine(func() {}))
 	term := alone.CurrentTerm()
 	follows := raft.AppendEntriesResponse{Term: term, Success: true}
@@ -206,11 +201,11 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 		missing int
 		fails   string
 	}{
-		"nobody needs to be asked": {nil, 0, ""},
-		"enough":                   {map[raft.ServerID]raft.AppendEntriesResponse{"n3": follows, "n5": follows}, 2, ""},
-		"one too few":              {map[raft.ServerID]raft.AppendEntriesResponse{"n3": follows}, 2, refuse.Error()},
-		"a later term":             {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term + 1, Success: true}}, 2, "is over"},
-		"doesn't follow":           {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term}}, 2, "doesn't follow"},
+		"no acknowledgement needed": {nil, 0, ""},
+		"enough":                    {map[raft.ServerID]raft.AppendEntriesResponse{"n3": follows, "n5": follows}, 2, ""},
+		"one too few":               {map[raft.ServerID]raft.AppendEntriesResponse{"n3": follows}, 2, refuse.Error()},
+		"a later term":              {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term + 1, Success: true}}, 2, "has ended"},
+		"not a follower":            {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term}}, 2, "does not follow"},
 	} {
 		err := leading(term, c.answers).askOthers(t.Context(), others, c.missing)
 		if c.fails == "" {
@@ -221,14 +216,14 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 	}
 
 	all := map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": follows, "n4": follows, "n5": follows}
-	require.ErrorIs(t, leading(term+1, all).askOthers(t.Context(), others, 2), consensus.ErrTermEnded, "this node leads in no such term")
+	require.ErrorIs(t, leading(term+1, all).askOthers(t.Context(), others, 2), consensus.ErrTermEnded, "this node is not the leader of that term")
 
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.ErrorIs(t, leading(term, nil).askOthers(gone, others, 4), context.Canceled)
 }
 
-// TestAnswerThatIsNoNewsWakesNobody: nearly all of them only move the lease's end on.
+// Nearly all answers only extend the lease, and must not wake the waiters on Changed.
 func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := &Authority{
@@ -258,39 +253,39 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 
-	wakes("who leads", true)
-	wakes("the same", false)
+	wakes("new leader", true)
+	wakes("no change", false)
 
 	answer.Renewed = true
 	wakes("the first lease", true)
-	wakes("a longer one", false)
+	wakes("lease extended", false)
 
 	answer.Members[0].Alive = false
-	wakes("a node is gone", true)
-	wakes("it still is", false)
+	wakes("node unreachable", true)
+	wakes("no change", false)
 
 	answer.Members[0].Report.Version = "2"
-	wakes("what a node says", true)
+	wakes("new report", true)
 
 	answer.Reason = "waits"
-	wakes("what is waited for", true)
-	wakes("it still is", false)
+	wakes("new wait reason", true)
+	wakes("no change", false)
 
 	answer.Index, answer.Record.Target = 8, "n2"
-	wakes("the record", true)
+	wakes("new state", true)
 
 	now = now.Add(timing.Default().LeaseTTL)
-	wakes("the lease that had ended", true)
-	wakes("the same", false)
+	wakes("expired lease renewed", true)
+	wakes("no change", false)
 }
 
-// aloneInRaft is the leader of a quorum of one.
+// soleLeader returns a Raft that leads a quorum of one.
 func aloneInRaft(t *testing.T, machine raft.FSM) *raft.Raft {
 	t.Helper()
 
 	config := raft.DefaultConfig()
 	config.LocalID, config.Logger = "n1", consensus.NewLogger(zaptest.NewLogger(t))
-	// A test that adds a voter has that long before it leads no more.
+	// A test that adds a voter has this long before the leader steps down.
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = time.Second, time.Second, time.Second
 
 	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
@@ -307,7 +302,7 @@ func aloneInRaft(t *testing.T, machine raft.FSM) *raft.Raft {
 	return r
 }
 
-// stateMachineAt returns a state machine that has the state.
+// stateMachineAt returns a state machine with the given state.
 func stateMachineAt(t *testing.T, state fsm.State) *consensus.StateMachine {
 	t.Helper()
 

@@ -9,7 +9,7 @@ import (
 	"antler/services/authority/consensus"
 )
 
-// MembersOf are the members of the configured cluster, in the order of the file.
+// MembersOf returns the members of the configured cluster, in the order of the file.
 func MembersOf(c config.Cluster) []Member {
 	at := func(m config.Member, port int) string {
 		return net.JoinHostPort(m.Address.String(), strconv.Itoa(port))

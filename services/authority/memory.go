@@ -12,27 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A run of antlerd that is killed leaves a master that serves with nobody to
-// stop it. The next run may leave it alone only for as long as the lease of the
-// last one lasts: the leader waits for no more. So the end of the lease is
-// written down outside the process, on the clock that all processes since the
-// boot share.
+// If antlerd is killed, mfsmaster keeps serving with no antlerd to stop it. The next run may leave it running only
+// until the previous run's lease expires, because the leader waits no longer. So the lease expiry is stored outside
+// the process, on a clock that all processes of a boot share.
 
-// LeaseMemory keeps the end of this node's lease for the next run of antlerd. It
-// must not outlive a reboot: nothing does that the lease was for.
+// LeaseStore keeps the expiry of this node's lease for the next run of antlerd. It must not survive a reboot, because
+// nothing that the lease covers does.
 type LeaseMemory interface {
-	// Remember that the lease is over in this time from now.
+	// Save records that the lease expires after the given time from now.
 	Remember(left time.Duration) error
-	// Recall returns what is left of the lease; known is false where none was
-	// written down since the boot.
+	// Load returns the remaining time of the lease. known is false if none was saved since the boot.
 	Recall() (left time.Duration, known bool, err error)
 }
 
-// LeaseFile is a LeaseMemory. It lies on a file system that is in memory. mfsmaster reads it, too: lease.c in
-// image/preload.
+// LeaseFile is the path of a file that implements LeaseStore. It must be on an in-memory file system. mfsmaster reads
+// it too; see lease.c in image/preload.
 type LeaseFile string
 
-// Remember implements LeaseMemory.
+// Save implements LeaseStore.
 func (f LeaseFile) Remember(left time.Duration) error {
 	now, err := sinceBoot()
 	if err != nil {
@@ -41,14 +38,14 @@ func (f LeaseFile) Remember(left time.Duration) error {
 
 	err = f.write(fmt.Appendf(nil, "%020d\n", int64(now+max(left, 0))))
 	if err != nil {
-		return fmt.Errorf("write down when the lease ends: %w", err)
+		return fmt.Errorf("save the lease expiry: %w", err)
 	}
 
 	return nil
 }
 
-// write over what is there. It is of the same length, and one write to memory:
-// done or not done, whenever the process is killed.
+// write overwrites the file in place. The content has a fixed length and takes one write to memory, so it is atomic
+// even if the process is killed.
 func (f LeaseFile) write(content []byte) error {
 	file, err := os.OpenFile(string(f), os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
@@ -60,7 +57,7 @@ func (f LeaseFile) write(content []byte) error {
 	return errors.Join(err, file.Close())
 }
 
-// Recall implements LeaseMemory.
+// Load implements LeaseStore.
 func (f LeaseFile) Recall() (time.Duration, bool, error) {
 	content, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -68,10 +65,10 @@ func (f LeaseFile) Recall() (time.Duration, bool, error) {
 	}
 
 	if err != nil {
-		return 0, false, fmt.Errorf("read when the lease of the last run ends: %w", err)
+		return 0, false, fmt.Errorf("load the lease expiry of the previous run: %w", err)
 	}
 
-	// What is damaged makes no lease longer.
+	// A corrupt file counts as an expired lease.
 	var end time.Duration
 	if text, whole := strings.CutSuffix(string(content), "\n"); whole {
 		end = nanoseconds(text)
@@ -89,7 +86,7 @@ func (f LeaseFile) Recall() (time.Duration, bool, error) {
 	return end - now, true, nil
 }
 
-// nanoseconds of a moment since the boot, 0 if it is none.
+// parseNanoseconds parses a time since the boot. It returns 0 for invalid text.
 func nanoseconds(text string) time.Duration {
 	ns, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
@@ -99,14 +96,13 @@ func nanoseconds(text string) time.Duration {
 	return time.Duration(ns)
 }
 
-// sinceBoot is CLOCK_BOOTTIME: it goes on while the machine sleeps, as the
-// leader's clock does.
+// sinceBoot reads CLOCK_BOOTTIME, which keeps running while the machine is suspended, as the leader's clock does.
 func sinceBoot() (time.Duration, error) {
 	var now unix.Timespec
 
 	err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now)
 	if err != nil {
-		return 0, fmt.Errorf("read the clock: %w", err)
+		return 0, fmt.Errorf("read CLOCK_BOOTTIME: %w", err)
 	}
 
 	return time.Duration(now.Nano()), nil

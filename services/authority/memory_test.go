@@ -19,7 +19,7 @@ func TestLeaseFile(t *testing.T) {
 
 	_, known, err := memory.Recall()
 	require.NoError(t, err)
-	require.False(t, known, "nothing was written down since the boot")
+	require.False(t, known, "nothing was saved since the boot")
 
 	require.NoError(t, memory.Remember(time.Hour))
 
@@ -35,11 +35,11 @@ func TestLeaseFile(t *testing.T) {
 		left, known, err = memory.Recall()
 		require.NoError(t, err)
 		require.True(t, known)
-		require.Zero(t, left, "a lease that is over")
+		require.Zero(t, left, "the lease has expired")
 	}
 }
 
-// What can't be read must not make a lease longer.
+// A corrupt file must not extend a lease.
 func TestLeaseFileThatIsDamaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lease")
 
@@ -53,8 +53,8 @@ func TestLeaseFileThatIsDamaged(t *testing.T) {
 	}
 }
 
-// A run of antlerd that follows a killed one leaves what serves alone until the
-// lease of that one is over, and no longer: the leader waits for no more.
+// After antlerd was killed, the next run lets mfsmaster serve until the previous run's lease expires. It must not be
+// longer, because the leader waits no longer.
 func TestALaterRunInheritsTheLease(t *testing.T) {
 	t.Parallel()
 
@@ -70,11 +70,11 @@ func TestALaterRunInheritsTheLease(t *testing.T) {
 		remembered *time.Duration
 		lasts      time.Duration
 	}{
-		"nothing is known":     {nil, config.Timing.LeaseTTL},
-		"a lease is left":      {new(config.Timing.LeaseTTL / 4), config.Timing.LeaseTTL / 4},
-		"a hold is left":       {new(3 * config.Timing.LeaseTTL), 3 * config.Timing.LeaseTTL},
-		"it is over":           {new(time.Duration), 0},
-		"more than ever lasts": {new(time.Hour), config.Timing.LeaseTTL + constants.MaxHold},
+		"no saved lease":     {nil, config.Timing.LeaseTTL},
+		"a lease is left":    {new(config.Timing.LeaseTTL / 4), config.Timing.LeaseTTL / 4},
+		"a hold is left":     {new(3 * config.Timing.LeaseTTL), 3 * config.Timing.LeaseTTL},
+		"expired":            {new(time.Duration), 0},
+		"beyond the maximum": {new(time.Hour), config.Timing.LeaseTTL + constants.MaxHold},
 	} {
 		config.Memory = remembered{tc.remembered}
 

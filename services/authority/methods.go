@@ -11,8 +11,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// number is the next of those with which this run of antlerd orders what it
-// says.
+// nextSeq returns the next sequence number of this run of antlerd.
 func (a *Authority) number() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -20,23 +19,21 @@ func (a *Authority) number() uint64 {
 	return a.sequence.Next()
 }
 
-// holding returns the epoch that this node holds, for a command that only the
-// holder may say.
+// heldEpoch returns the epoch that this node holds, for a command that only the holder may propose.
 func (a *Authority) holding(what fsm.Kind) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if !a.holds() {
-		return 0, fsm.Reject(fsm.ErrNotHolder, "%s: this node doesn't hold epoch %d, %q does", what, a.record.Epoch, a.record.Holder)
+		return 0, fsm.Reject(fsm.ErrNotHolder, "%s: this node does not hold epoch %d; the holder is %q", what, a.record.Epoch, a.record.Holder)
 	}
 
 	return a.record.Epoch, nil
 }
 
-// Outdate records that peer lacks what is written from now on. It is for DRBD's
-// fence handler: I/O is frozen until it returns, and may resume only if it
-// returns nil. It tries until the quorum has applied it, refused it, or ctx
-// ends.
+// Outdate records that peer will miss the writes from now on. DRBD's fence handler calls it while I/O is frozen, and
+// I/O may resume only if it returns nil. It retries until the quorum has applied or rejected the command, or ctx is
+// done.
 func (a *Authority) Outdate(ctx context.Context, peer string) error {
 	epoch, err := a.holding(fsm.KindOutdate)
 	if err != nil {
@@ -49,19 +46,17 @@ func (a *Authority) Outdate(ctx context.Context, peer string) error {
 			return s.Epoch == epoch && s.Observed[peer] >= seq && !s.IsUpToDate(peer)
 		})
 
-		// A MarkUpToDate that was drawn later won. The handler still waits, so the
-		// link is still down, and this observation is later yet.
+		// A MarkUpToDate with a later sequence number was applied first. The fence handler is still waiting, so the
+		// link is still down. Retry with a newer number.
 		if !errors.Is(err, fsm.ErrStaleObservation) || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// MarkUpToDate records that peer has everything. look must read afresh from the
-// kernel whether DRBD is connected to peer and both are UpToDate: it is called
-// after the number of this observation was drawn, so that an Outdate which the
-// kernel asks for afterwards always wins. Nothing is recorded if look says
-// false.
+// MarkUpToDate records that peer has every write, if check returns true. check must query the kernel, without a cache,
+// for whether DRBD is connected to peer and both disks are UpToDate. It is called after the sequence number is taken,
+// so an Outdate that the kernel requests later always takes precedence.
 func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error {
 	epoch, err := a.holding(fsm.KindMarkUpToDate)
 	if err != nil {
@@ -80,8 +75,7 @@ func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(con
 	})
 }
 
-// Formatted records that file system and metadata exist. Nobody ever formats
-// again after it.
+// Formatted records that the file system and the metadata exist. No node formats after that.
 func (a *Authority) Formatted(ctx context.Context) error {
 	epoch, err := a.holding(fsm.KindFormatted)
 	if err != nil {
@@ -91,11 +85,11 @@ func (a *Authority) Formatted(ctx context.Context) error {
 	return a.propose(ctx, fsm.Command{Kind: fsm.KindFormatted, Epoch: epoch, Node: a.config.Self}, fsm.State.Formatted)
 }
 
-// Release gives the epoch up. The caller has stopped the master and taken the
-// address off: another node may be granted the next epoch the moment this is
-// recorded, and waits for this one to unmount and demote. failed says that this
-// node could not serve, for the reason given. From the call on this node's lease
-// is void, whatever the quorum answers.
+// Release releases the epoch. The caller must have stopped mfsmaster and removed the floating address. Another node
+// may be granted the next epoch as soon as the release is recorded; it then waits for this node to unmount and demote.
+// failed means that this node could not serve, for the given reason.
+//
+// The call invalidates this node's lease, whatever the quorum answers.
 func (a *Authority) Release(ctx context.Context, reason string, failed bool) error {
 	epoch, err := a.holding(fsm.KindRelease)
 	if err != nil {
@@ -113,25 +107,23 @@ func (a *Authority) Release(ctx context.Context, reason string, failed bool) err
 
 	var rejection *fsm.Rejection
 	if err != nil && !errors.As(err, &rejection) {
-		// Nobody asks for it again: see finishRelease.
+		// The caller does not retry, so retryRelease does.
 		a.update(func() { a.unheardOf = c })
 	}
 
 	return err
 }
 
-// Leave tells the cluster that this node goes down, so that it is granted
-// nothing more, and this node to hand over what it serves.
+// BeginShutdown reports to the leader that this node is shutting down, so that it is granted no further epoch. If the
+// node is active, its controllers start a switchover.
 func (a *Authority) Leave() {
 	a.update(func() { a.report.Leaving = true })
 	a.kick()
 }
 
-// Hold asks the quorum to grant nothing for the time (at most MaxHold) beyond
-// the usual wait, for a planned restart of antlerd on the holder: what serves
-// goes on meanwhile, with nobody to stop it. So the caller restarts only if it
-// returns nil. A hold of 0 ends it; the next run of antlerd does that as soon as
-// it has a lease.
+// Hold asks the quorum to delay the next grant by d, at most constants.MaxHold, for a planned restart of antlerd on
+// the holder. During the restart mfsmaster keeps serving with no antlerd to stop it, so the caller may restart only if
+// Hold returns nil. A hold of 0 clears the hold; the next run of antlerd does that once it has a lease.
 func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 	epoch, err := a.holding(fsm.KindHold)
 	if err != nil {
@@ -150,17 +142,17 @@ func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 	a.remembering.Unlock()
 	a.rememberLease()
 
-	// With a lease that is valid after the hold was recorded, no leader has
-	// decided on a grant before it, and each one knows of it from now on.
+	// If the lease is still valid after the hold was recorded, no leader decided on a grant before the hold, and every
+	// leader sees the hold from now on.
 	if d > 0 && !a.LeaseValid() {
-		return fsm.Reject(fsm.ErrNotHolder, "hold epoch %d: the lease ended before it was recorded", epoch)
+		return fsm.Reject(fsm.ErrNotHolder, "hold epoch %d: the lease expired before the hold was recorded", epoch)
 	}
 
 	return nil
 }
 
-// SetTarget asks for a switchover to the node. It returns when the wish is
-// recorded; AuthorityStatus shows how it goes on.
+// SetTarget requests a switchover to the node. It returns once the request is recorded. AuthorityStatus shows the
+// progress.
 func (a *Authority) SetTarget(ctx context.Context, node string) error {
 	epoch := a.known().Epoch
 
@@ -169,9 +161,8 @@ func (a *Authority) SetTarget(ctx context.Context, node string) error {
 	})
 }
 
-// ForceGrant grants the next epoch to a replica that may lack acknowledged
-// writes. who and why are recorded. It is refused with ErrLeaseRunning while
-// the holder may serve.
+// ForceGrant grants the next epoch to a replica that may lack acknowledged writes. who and why go into the audit
+// trail. It fails with fsm.ErrLeaseRunning while the holder may still be serving.
 func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error {
 	epoch := a.known().Epoch + 1
 	c := fsm.Command{Kind: fsm.KindForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
@@ -179,8 +170,8 @@ func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Holder == node })
 }
 
-// Restore grants the next epoch to a node that has metadata of the version at
-// hand, to form the cluster anew from it. It is refused as ForceGrant is.
+// Restore grants the next epoch to a node that has metadata of the given version, to re-create the cluster's file
+// system from it. It is rejected in the same cases as ForceGrant.
 func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metadataID uint64, who, why string) error {
 	epoch := a.known().Epoch + 1
 	c := fsm.Command{
@@ -191,8 +182,8 @@ func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metad
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Holder == node })
 }
 
-// Discard gives up what only the node's replica has, so that it is filled from the
-// holder's. who and why are recorded.
+// Discard discards the writes that only the node's replica has, so that it is resynced from the holder. who and why go
+// into the audit trail.
 func (a *Authority) Discard(ctx context.Context, node, who, why string) error {
 	epoch := a.known().Epoch
 	c := fsm.Command{Kind: fsm.KindDiscard, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
@@ -200,8 +191,8 @@ func (a *Authority) Discard(ctx context.Context, node, who, why string) error {
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Discard == node })
 }
 
-// MoveReplica has another node hold the replica of from, which isn't the holder. who and
-// why are recorded.
+// MoveReplica moves a replica from one node, which must not be the holder, to another. who and why go into the audit
+// trail.
 func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) error {
 	c := fsm.Command{
 		Kind: fsm.KindMoveReplica, Epoch: a.known().Epoch, Peer: from, Node: to, ConsentID: rand.Text(),
@@ -211,13 +202,12 @@ func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) 
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.ConsentFor(to) == c.ConsentID })
 }
 
-// OtherReplica is the node beside this one that holds a replica, by the record as this node
-// knows it; "" for none.
+// OtherReplica returns the other node that holds a replica according to the known state, or "".
 func (a *Authority) OtherReplica() string {
 	return resources.OtherThan(a.config.Self, a.known().Replicas)
 }
 
-// Replaceable reports whether the other replica may serve, by the record as this node knows it.
+// PeerCanTakeOver reports whether the other replica is up to date according to the known state.
 func (a *Authority) Replaceable() bool {
 	record := a.known()
 	other := resources.OtherThan(a.config.Self, record.Replicas)
@@ -225,8 +215,8 @@ func (a *Authority) Replaceable() bool {
 	return other != "" && record.IsUpToDate(other)
 }
 
-// RecordVersion records the meta version and the metadata's id that this node
-// serves. ErrOldVersion and ErrForeignMetadata mean that it must stop serving.
+// RecordVersion records the version and ID of the metadata that this node serves. After fsm.ErrOldVersion or
+// fsm.ErrForeignMetadata the node must stop serving.
 func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error {
 	epoch, err := a.holding(fsm.KindRecordVersion)
 	if err != nil {
@@ -235,12 +225,11 @@ func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID u
 
 	c := fsm.Command{Kind: fsm.KindRecordVersion, Epoch: epoch, Node: a.config.Self, MetaVersion: metaVersion, MetadataID: metadataID}
 
-	// Twice the same is accepted twice, so a rejection is one.
+	// A repeated command is accepted again, so a rejection is never caused by a retry.
 	return a.propose(ctx, c, func(fsm.State) bool { return false })
 }
 
-// AcceptVersion lets older or other metadata be started. who and why are
-// recorded.
+// AcceptVersion allows older or foreign metadata to be started. who and why go into the audit trail.
 func (a *Authority) AcceptVersion(ctx context.Context, metaVersion, metadataID uint64, who, why string) error {
 	c := fsm.Command{
 		Kind: fsm.KindAcceptVersion, Epoch: a.known().Epoch, MetaVersion: metaVersion, MetadataID: metadataID,
@@ -261,9 +250,9 @@ func (a *Authority) LeaseValid() bool {
 	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch)
 }
 
-// MayServeUntil is until when what serves on this node may go on, by its lease or by
-// that of the last run of antlerd; zero if it may not now. It is what Status says, for
-// who must not depend on anybody who passes that on.
+// MayServeUntil returns the time until which mfsmaster may serve on this node, under this run's lease or the previous
+// run's. It returns the zero time if mfsmaster may not serve now. Status has the same information; this method is for
+// self-fencing, which must not depend on a controller to pass it on.
 func (a *Authority) MayServeUntil() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()

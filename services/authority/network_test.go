@@ -20,17 +20,16 @@ import (
 	"antler/services/authority"
 )
 
-// network drops all on links that are cut. Their connections stay open, as after a power
-// cut.
+// network drops all traffic on links that are cut. Their connections stay open, as after a power cut.
 type network struct {
 	mu sync.Mutex
-	// cut links, in both directions.
+	// cut has the links that are cut, in both directions.
 	cut map[[2]string]bool
-	// closed addresses refuse everybody.
+	// closed has the addresses that refuse connections.
 	closed map[string]bool
 }
 
-// close an address to everybody, or open it again.
+// close makes an address refuse connections, or accept them again.
 func (n *network) close(address string, closed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -52,7 +51,7 @@ func (n *network) isolate(node string, cut bool) {
 	}
 }
 
-// link cuts or heals one.
+// link cuts or heals one link.
 func (n *network) link(a, b string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,8 +84,8 @@ func (n *network) dialer(self string, members []authority.Member) func(context.C
 			}
 		}
 
-		// Not from where the nodes listen: a port taken by a connection could not be
-		// listened on again.
+		// Dial from an address that no node listens on. A restarted node could not listen on a port that a connection
+		// uses.
 		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
 		conn, err := from.DialContext(ctx, network, address)
 

@@ -16,11 +16,11 @@ import (
 	"antler/services/timing"
 )
 
-// busy is a machine that takes connections and has no time for a handshake.
+// stalledServer accepts TCP connections, but never completes a TLS handshake.
 type busy struct {
 	address string
 	dialed  atomic.Int32
-	// called has an entry once somebody has.
+	// called receives a value for each dial.
 	called chan struct{}
 }
 
@@ -41,10 +41,10 @@ func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, err
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 
-// briefly is less than a handshake with a busy machine takes.
+// shortTimeout expires before a handshake with a stalledServer completes.
 const briefly = 20 * time.Millisecond
 
-// With each handshake begun anew a busy machine would be busier.
+// Each restarted handshake would add to a busy node's load.
 func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
 	n2 := newBusy(t)
 	p := newPeers(Config{
@@ -68,19 +68,19 @@ func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
 	require.NoError(t, p.conns["n2"].Close())
 }
 
-// A machine whose power was cut answers nothing, and nothing says that it is gone.
+// A node that has lost power neither answers nor closes the connection.
 func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
-	late, refused := status.Error(codes.DeadlineExceeded, "no answer"), status.Error(codes.Unavailable, "this node doesn't lead")
+	late, refused := status.Error(codes.DeadlineExceeded, "no answer"), status.Error(codes.Unavailable, "this node is not the leader")
 
 	for name, tc := range map[string]struct {
 		ready bool
 		err   error
 		kept  bool
 	}{
-		"nobody answers":                    {true, late, false},
-		"it was still being made":           {false, late, true},
-		"the answer was no":                 {true, refused, true},
-		"somebody else was to be asked now": {true, status.Error(codes.Canceled, ""), true},
+		"timeout":                     {true, late, false},
+		"timeout while connecting":    {false, late, true},
+		"error response":              {true, refused, true},
+		"canceled by a leader change": {true, status.Error(codes.Canceled, ""), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeers(Config{ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Members: []Member{{Name: "n2", Address: "127.0.0.1:1"}}})
@@ -92,7 +92,7 @@ func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
 			c.failed(tc.err)
 			require.Equal(t, tc.kept, p.conns["n2"] == c.conn)
 
-			// Nor does a late word about the one before end the next.
+			// A late failure of the previous connection must not drop the next one.
 			next, err := p.call("n2")
 			require.NoError(t, err)
 
@@ -104,7 +104,7 @@ func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
 	}
 }
 
-// An antlerd that starts on a node whose master serves hasn't the time for it later.
+// An antlerd that starts next to a serving master has no time to connect later.
 func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
 	n2 := newBusy(t)
 	p := newPeers(Config{
@@ -126,7 +126,7 @@ func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
 	require.EqualValues(t, 1, n2.dialed.Load())
 }
 
-// Who already asks the new leader needn't ask again.
+// A call that already goes to the new leader is not canceled.
 func TestAnElectionEndsTheCallsToOthers(t *testing.T) {
 	p := newPeers(Config{ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Timing: timing.Default()})
 

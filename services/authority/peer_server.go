@@ -13,11 +13,11 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// Caller tells who makes a call: the name in a node's certificate. It returns a
-// gRPC status error for everybody who isn't a node of this cluster.
+// Caller returns the node name in the certificate of an RPC's caller. It returns a gRPC status error if the caller is
+// not a node of this cluster.
 type Caller func(ctx context.Context) (node string, err error)
 
-// PeerServer is the PeerService of this node.
+// PeerServer implements the PeerService of this node.
 type PeerServer struct {
 	antlerv1.UnimplementedPeerServiceServer
 
@@ -25,13 +25,12 @@ type PeerServer struct {
 	caller    Caller
 }
 
-// PeerServer returns the service for the other nodes. caller is asked on every
-// call.
+// PeerServer returns the service for the other nodes. It authenticates every call with caller.
 func (a *Authority) PeerServer(caller Caller) *PeerServer {
 	return &PeerServer{authority: a, caller: caller}
 }
 
-// node returns the caller if it is a member.
+// authenticate returns the caller's name, or an error if the caller is not a member.
 func (p *PeerServer) node(ctx context.Context) (string, error) {
 	name, err := p.caller(ctx)
 	if err != nil {
@@ -82,8 +81,8 @@ func (p *PeerServer) Renew(ctx context.Context, r *antlerv1.RenewRequest) (*antl
 	return answer, nil
 }
 
-// RenewStream implements antlerv1.PeerServiceServer. It ends when this node's part in the
-// authority does: a server that is to stop would wait for it.
+// RenewStream implements antlerv1.PeerServiceServer. It returns when the Authority stops, because a graceful stop of
+// the gRPC server would otherwise wait for it.
 func (p *PeerServer) RenewStream(stream antlerv1.PeerService_RenewStreamServer) error {
 	from, err := p.node(stream.Context())
 	if err != nil {
@@ -98,11 +97,11 @@ func (p *PeerServer) RenewStream(stream antlerv1.PeerService_RenewStreamServer) 
 	case err := <-hungUp:
 		return err
 	case <-p.authority.over:
-		return status.Error(codes.Unavailable, "antlerd stops")
+		return status.Error(codes.Unavailable, "antlerd is stopping")
 	}
 }
 
-// renewals answers one after the other until the sender hangs up.
+// serveRenewals answers renewals in order until the sender closes the stream.
 func (p *PeerServer) renewals(from string, stream antlerv1.PeerService_RenewStreamServer) error {
 	for {
 		request, err := stream.Recv()
@@ -181,8 +180,7 @@ func (p *PeerServer) AcceptStore(ctx context.Context, r *antlerv1.AcceptStoreReq
 	return &antlerv1.AcceptStoreResponse{}, nil
 }
 
-// answerPropose carries a command to the quorum, if this node leads and the
-// caller may say it.
+// servePropose submits a command to the quorum, if this node is the leader and the caller may propose the command.
 func (a *Authority) answerPropose(ctx context.Context, from string, r *antlerv1.ProposeRequest) (*antlerv1.ProposeResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
@@ -205,7 +203,7 @@ func (a *Authority) answerPropose(ctx context.Context, from string, r *antlerv1.
 	return answer, out.Err
 }
 
-// submit checks what only the leader can: who says it, and the lease.
+// submit applies a command after the checks that only the leader can make: the proposer and the lease.
 func (l *leadership) submit(ctx context.Context, from string, raw []byte) consensus.Result {
 	c, err := fsm.DecodeCommand(raw)
 	if err == nil {
@@ -227,8 +225,8 @@ func (l *leadership) submit(ctx context.Context, from string, raw []byte) consen
 	return l.applyRaw(ctx, raw)
 }
 
-// admit lets a node speak only for itself, nobody but this leader's own loop
-// consent or grant, and nobody force a grant while a lease may be valid.
+// admit enforces three rules. A node proposes the holder's commands only for itself. Only the leader's own loop
+// proposes a consent or a grant. No grant is forced while a lease may be valid.
 func (l *leadership) admit(from string, c fsm.Command) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -237,13 +235,13 @@ func (l *leadership) admit(from string, c fsm.Command) error {
 
 	switch c.Kind {
 	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore:
-		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the leader of the quorum, not proposed by %s", c.Kind, from)
+		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the Raft leader and cannot be proposed by %s", c.Kind, from)
 	case fsm.KindForceGrant, fsm.KindRestore:
 		if !l.lease.MayGrant(l.now(), record) {
-			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still serve: stop it first, or try again in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
+			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still be serving: stop it first, or retry in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
 		}
 
-		// With another epoch the record will reject it.
+		// If the command names the wrong epoch, the state machine rejects it.
 		l.lease.Close(c.Epoch - 1)
 
 		return nil
@@ -252,21 +250,20 @@ func (l *leadership) admit(from string, c fsm.Command) error {
 	}
 
 	if c.Node != from {
-		return fsm.Reject(fsm.ErrNotHolder, "%s for %s can't be proposed by %s", c.Kind, c.Node, from)
+		return fsm.Reject(fsm.ErrNotHolder, "%s for %s cannot be proposed by %s", c.Kind, c.Node, from)
 	}
 
 	if c.Kind == fsm.KindRelease && !l.lease.Release(c.Epoch, c.Run) {
-		return fsm.Reject(fsm.ErrStaleRun, "release epoch %d: antlerd on %s was started again since it said so", c.Epoch, from)
+		return fsm.Reject(fsm.ErrStaleRun, "release epoch %d: antlerd on %s has restarted since it sent the release", c.Epoch, from)
 	}
 
 	return nil
 }
 
-// forced is a grant by a person's word; see grant.
+// forceGrant applies a grant that the operator has forced. See grant.
 func (l *leadership) forced(ctx context.Context, c fsm.Command) consensus.Result {
-	// The caller may hang up. The outcome must be heard all the same: while it is
-	// unknown the epoch stays closed, and its holder gets no renewal for the rest of
-	// the term. Only a state machine that is stuck takes longer than this.
+	// Wait for the result even if the caller disconnects. While the outcome is unknown the epoch stays closed, and its
+	// holder gets no renewal for the rest of the term. Only a stuck state machine exceeds this timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forcedTimeouts*l.timing.ApplyTimeout)
 	defer cancel()
 
@@ -276,7 +273,6 @@ func (l *leadership) forced(ctx context.Context, c fsm.Command) consensus.Result
 	return out
 }
 
-// forcedTimeouts is how many times ApplyTimeout the outcome of a forced grant is waited
-// for: a command waits that long at most to be taken in, and a leader without a quorum
-// learns sooner that it leads no more.
+// forceGrantTimeoutFactor times ApplyTimeout is the timeout of a forced grant. A command waits at most one
+// ApplyTimeout to be enqueued, and a leader without a quorum steps down sooner than that.
 const forcedTimeouts = 3

@@ -22,11 +22,11 @@ import (
 	"antler/services/timing"
 )
 
-// window is the flow control window of a connection, in bytes: gRPC's own first one. What
-// nodes tell each other is a hundredth of it.
+// windowSize is the flow control window of a connection, in bytes. It is gRPC's initial value, about 100 times the
+// size of a message between nodes.
 const window = 64 << 10
 
-// peers are the connections to the other nodes' PeerService.
+// peers manages the connections to the PeerService of the other nodes.
 type peers struct {
 	tls     *tls.Config
 	dial    consensus.DialFunc
@@ -35,7 +35,7 @@ type peers struct {
 
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn
-	// asked are the calls under way that are of use only to the leader.
+	// leaderCalls are the calls in progress that only the leader can serve.
 	asked map[*asked]struct{}
 }
 
@@ -57,18 +57,18 @@ func newPeers(c Config) *peers {
 	return p
 }
 
-// call is a call's connection, as it was when the call began.
+// call is a PeerService client, with the connection and its state at the start of a call.
 type call struct {
 	antlerv1.PeerServiceClient
 
 	peers *peers
 	name  string
 	conn  *grpc.ClientConn
-	// ready: the connection was made.
+	// ready is true if the connection was established.
 	ready bool
 }
 
-// call the node. It connects on the first call.
+// call returns a client for one call to the node. The first call connects.
 func (p *peers) call(name string) (*call, error) {
 	conn, err := p.kept(name)
 	if err != nil {
@@ -78,16 +78,16 @@ func (p *peers) call(name string) (*call, error) {
 	return &call{antlerv1.NewPeerServiceClient(conn), p, name, conn, conn.GetState() == connectivity.Ready}, nil
 }
 
-// greet the nodes: a first call to one of them finds a connection, or one in the making.
+// preconnect starts connecting to the nodes, so that the first call finds a connection established or in progress.
 func (p *peers) greet(members []Member) {
 	for _, m := range members {
-		if conn, err := p.kept(m.Name); err == nil { // a call will say why not
+		if conn, err := p.kept(m.Name); err == nil { // a later call reports the error
 			conn.Connect()
 		}
 	}
 }
 
-// kept returns the connection to a node.
+// cachedConn returns the connection to a node, and creates it if needed.
 func (p *peers) kept(name string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,7 +108,7 @@ func (p *peers) kept(name string) (*grpc.ClientConn, error) {
 func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 	address, ok := p.members[name]
 	if !ok {
-		return nil, fmt.Errorf("call %s: it isn't a member in this node's configuration", name)
+		return nil, fmt.Errorf("call %s: it is not a member in this node's configuration", name)
 	}
 
 	config := p.tls.Clone()
@@ -120,16 +120,15 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 			return p.dial.WithTimeout(ctx, p.timing.ConnectTimeout, address)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			// A node that comes back is called again within a second.
+			// Reconnect to a returning node within a second.
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 			MinConnectTimeout: p.timing.HandshakeTimeout,
 		}),
-		// A window of a fixed size: to find one, gRPC pings the other side with nearly
-		// each answer.
+		// Use a fixed window. To size it dynamically, gRPC would ping the peer after almost every response.
 		grpc.WithStaticStreamWindowSize(window),
 		grpc.WithStaticConnWindowSize(window),
-		// A machine whose power was cut is noticed also where no call says so: one that
-		// is called again only when it leads must not be called over what is left.
+		// Detect a node that has lost power even when no call is in progress. A node that is next called when it
+		// becomes the leader must not be called over a dead connection.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}))
 	if err != nil {
 		return nil, fmt.Errorf("call %s at %s: %w", name, address, err)
@@ -138,9 +137,9 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
-// failed gives up a connection on which the call was not answered. Without it TCP
-// would try for minutes to reach a machine whose power was cut. One that was still
-// being made goes on: with each new one a busy machine would be busier.
+// failed drops the connection if the call timed out on it. TCP would otherwise retransmit for minutes to a node that
+// has lost power. A connection that was still being established is kept, because each new handshake adds to a busy
+// node's load.
 func (c *call) failed(err error) {
 	if !c.ready || status.Code(err) != codes.DeadlineExceeded {
 		return
@@ -159,7 +158,8 @@ func (c *call) failed(err error) {
 	}
 }
 
-// untilAnotherLeads is for a call to the node that is of use only to the leader.
+// leaderContext returns the context for a call that only the leader can serve. It is canceled after the timeout, or
+// when the leader changes to a node other than name.
 func (p *peers) untilAnotherLeads(ctx context.Context, name string, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithTimeout(ctx, limit)
 	c := &asked{name, end}
@@ -178,7 +178,7 @@ func (p *peers) untilAnotherLeads(ctx context.Context, name string, limit time.D
 	}
 }
 
-// leads ends the calls to others than the leader, "" if there is none.
+// leaderChanged cancels the leader calls to every node except the leader, which is "" if there is none.
 func (p *peers) leads(leader string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -200,5 +200,5 @@ func (p *peers) close() {
 		delete(p.conns, name)
 	}
 
-	_ = errors.Join(errs...) // closing a connection fails only if it is closed
+	_ = errors.Join(errs...) // Close fails only if the connection is already closed
 }

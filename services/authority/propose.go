@@ -10,15 +10,15 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// proposeAgain is the pause before a proposal that reached no leader, or whose
-// outcome is unknown, is made again.
+// proposeRetryInterval is the delay before the retry of a proposal that reached no leader, or whose outcome is
+// unknown.
 const proposeAgain = 100 * time.Millisecond
 
-// propose has a command applied. It returns nil as soon as done says that the
-// record holds its effect, a Rejection if it was rejected, and the error of ctx
-// when that ends first. Then it is unknown whether the command was, or will be,
-// applied. A command is proposed again while its outcome is unknown, so it must
-// be one that does no harm twice.
+// propose sends a command to the leader. It returns nil if the command was applied, or if done reports that the state
+// already has its effect; otherwise it returns the Rejection. If ctx is done first, it returns the context's error,
+// and the command may or may not be applied.
+//
+// propose retries while the outcome is unknown, so the command must be idempotent.
 func (a *Authority) propose(ctx context.Context, c fsm.Command, done func(fsm.State) bool) error {
 	raw, err := c.Encode()
 	if err != nil {
@@ -43,13 +43,13 @@ func (a *Authority) propose(ctx context.Context, c fsm.Command, done func(fsm.St
 
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s in epoch %d: the quorum has not answered (%w): %w", c.Kind, c.Epoch, last, ctx.Err())
+			return fmt.Errorf("%s in epoch %d: no answer from the quorum (%w): %w", c.Kind, c.Epoch, last, ctx.Err())
 		case <-time.After(proposeAgain):
 		}
 	}
 }
 
-// proposeOnce asks the leader, and whom it names instead.
+// proposeOnce sends the command to the known leader, and follows redirects.
 func (a *Authority) proposeOnce(ctx context.Context, raw []byte) (*antlerv1.ProposeResponse, error) {
 	to := a.knownLeader()
 
@@ -91,7 +91,7 @@ func (a *Authority) callPropose(ctx context.Context, to string, raw []byte) (*an
 	return answer, nil
 }
 
-// proposed takes over the record after the command, and says how it went.
+// handleProposeResponse adopts the state in the response, and returns the proposal's result.
 func (a *Authority) proposed(answer *antlerv1.ProposeResponse, done func(fsm.State) bool) error {
 	record := recordFromWire(answer.GetRecord())
 

@@ -8,9 +8,9 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// finishRelease has recorded what Release could not, as soon as the quorum answers. This node stopped serving
-// when it gave the epoch up, and it may be the only one that can: but nobody is granted the next epoch whom the
-// record still names as the holder of this one.
+// retryRelease proposes a release that Release could not commit, until the quorum answers. This node stopped serving
+// when it released the epoch, and may be the only node that can serve. But the leader does not grant the next epoch to
+// the node that the state still names as the holder.
 func (a *Authority) finishRelease(ctx context.Context) error {
 	for {
 		changed := a.Changed()
@@ -19,7 +19,7 @@ func (a *Authority) finishRelease(ctx context.Context) error {
 		if owed {
 			err := a.propose(ctx, c, released(c.Epoch))
 			if err != nil && ctx.Err() == nil {
-				a.config.Logger.Warn("release", zap.Error(err))
+				a.config.Logger.Warn("retry of a release failed", zap.Error(err))
 			}
 
 			a.update(func() { a.unheardOf = fsm.Command{} })
@@ -35,7 +35,7 @@ func (a *Authority) finishRelease(ctx context.Context) error {
 	}
 }
 
-// releaseOwed returns the release that the quorum has not answered, if there is one that still matters.
+// unrecordedRelease returns the pending release, and whether it still needs to be recorded.
 func (a *Authority) releaseOwed() (fsm.Command, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -43,7 +43,7 @@ func (a *Authority) releaseOwed() (fsm.Command, bool) {
 	return a.unheardOf, a.unheardOf.Kind == fsm.KindRelease && a.record.Epoch == a.unheardOf.Epoch && a.record.Holder != ""
 }
 
-// released tells whether nobody holds the epoch any more.
+// released returns a predicate that reports whether the epoch no longer has a holder.
 func released(epoch uint64) func(fsm.State) bool {
 	return func(s fsm.State) bool { return s.Epoch > epoch || s.Holder == "" }
 }

@@ -14,7 +14,8 @@ import (
 	"antler/services/authority/lease"
 )
 
-// renewForever sends this node's renewals to the leader until ctx ends.
+// renewLoop sends lease renewals to the leader until ctx is done. Every node sends them, because they carry its
+// report.
 func (a *Authority) renewForever(ctx context.Context) error {
 	to := &renewals{authority: a}
 	defer to.hangUp()
@@ -37,8 +38,8 @@ func (a *Authority) renewForever(ctx context.Context) error {
 	}
 }
 
-// renewAgain is the time from one renewal to the next. Who has no lease to
-// lengthen only shows that it is there; news are told at once.
+// renewInterval returns the time between renewals. A node without a lease to extend only needs to show that it is
+// alive; a changed report is sent immediately anyway.
 func (a *Authority) renewAgain() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -50,8 +51,8 @@ func (a *Authority) renewAgain() time.Duration {
 	return a.config.Timing.ReportInterval
 }
 
-// renew sends one renewal and takes over the answer. Without a known leader the
-// members are asked in turn who it is; ask counts.
+// renew sends one renewal and processes the answer. If no leader is known, it asks the members in turn, selected by
+// attempt.
 func (a *Authority) renew(ctx context.Context, renewals *renewals, ask int) {
 	to := a.knownLeader()
 	if to == "" {
@@ -61,7 +62,8 @@ func (a *Authority) renew(ctx context.Context, renewals *renewals, ask int) {
 	a.beginGuard()
 	a.config.Keep()
 
-	// What it says of the lease and of Raft counts from then on: see confirm.
+	// Read the send time before building the request: the lease and the Raft term in it count from this time. See
+	// confirmLeadership.
 	sent := a.config.Now()
 	request := a.request(to)
 
@@ -85,7 +87,7 @@ func (a *Authority) renew(ctx context.Context, renewals *renewals, ask int) {
 	}
 }
 
-// follow the leader that answered, as if its heartbeat had come.
+// observeLeader passes the leader's answer to the local Raft as a heartbeat.
 func (a *Authority) follow(leader string, answer *antlerv1.RenewResponse) {
 	a.mu.Lock()
 	q := a.quorum
@@ -96,7 +98,7 @@ func (a *Authority) follow(leader string, answer *antlerv1.RenewResponse) {
 	}
 }
 
-// request is this node's renewal now.
+// newRenewRequest builds this node's next renewal.
 func (a *Authority) request(to string) *antlerv1.RenewRequest {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -118,13 +120,12 @@ func (a *Authority) request(to string) *antlerv1.RenewRequest {
 	return request
 }
 
-// holds reports whether this node holds the current epoch and hasn't given it
-// up. The lock is held.
+// holdsLocked reports whether this node holds the current epoch and has not released it. The caller holds a.mu.
 func (a *Authority) holds() bool {
 	return a.record.Epoch > 0 && a.record.Holder == a.config.Self && !a.lease.Abandoned(a.record.Epoch)
 }
 
-// knownLeader is whom to ask: Raft's word where this node votes.
+// knownLeader returns the leader according to the local Raft, or else according to the last answer to a renewal.
 func (a *Authority) knownLeader() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -138,7 +139,7 @@ func (a *Authority) knownLeader() string {
 	return a.leader
 }
 
-// forgetLeader after it did not answer, so that others are asked who leads.
+// forgetLeader forgets a leader that did not answer, so that the other members are asked for the current one.
 func (a *Authority) forgetLeader(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -149,7 +150,7 @@ func (a *Authority) forgetLeader(name string) {
 	}
 }
 
-// renewed takes over an answer to the renewal that was sent at the given time.
+// handleRenewResponse processes the answer to a renewal that was sent at the given time.
 func (a *Authority) renewed(from string, epoch uint64, sent time.Time, answer *antlerv1.RenewResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -164,8 +165,8 @@ func (a *Authority) renewed(from string, epoch uint64, sent time.Time, answer *a
 
 	now := a.config.Now()
 	mayServe := func() bool { return a.holds() && a.lease.Valid(now, a.record.Epoch) }
-	// Most answers move nothing but the ends of the lease and of what was told, for
-	// which nobody has to wake up: see Status.
+	// Most answers only extend the lease and the contact with the quorum. That needs no notification, because Status
+	// returns the time of their expiry.
 	served, news := mayServe(), a.leader != from || a.reason != answer.GetReason() || !now.Before(a.answered.Add(a.config.Timing.LeaseTTL))
 
 	if answer.GetRenewed() {
@@ -185,7 +186,7 @@ func (a *Authority) renewed(from string, epoch uint64, sent time.Time, answer *a
 	}
 }
 
-// see a node as the leader does, and report whether that is news. The lock is held.
+// updateMemberLocked adopts the leader's view of a node, and reports whether it has changed. The caller holds a.mu.
 func (a *Authority) see(m *antlerv1.MemberView, now time.Time) (news bool) {
 	name := m.GetName()
 	news = a.alive[name] != m.GetAlive()
@@ -202,15 +203,15 @@ func (a *Authority) see(m *antlerv1.MemberView, now time.Time) (news bool) {
 	return news || !known || !reflect.DeepEqual(was.Report, view.Report)
 }
 
-// compareClocks of this node, and of the one that serves: the leader told it somewhere
-// between when the renewal was sent and now.
+// compareClocks computes the offset of this node's wall clock from the active node's. The leader read that clock
+// between the send time of the renewal and now.
 func (a *Authority) compareClocks(sent time.Time, answer *antlerv1.RenewResponse) {
 	ahead, serving := time.Duration(0), answer.GetRecord().GetHolder()
 
 	if at := answer.GetTime(); at != nil && serving != a.config.Self {
 		a.config.Heard(serving, at.AsTime())
 
-		// By the wall clock of now: it may have been set just before.
+		// Use the current wall clock, which OnActiveClock may just have set.
 		now := a.config.Now()
 		ahead = now.Add(-now.Sub(sent) / 2).Round(0).Sub(at.AsTime()).Round(time.Second)
 	}
@@ -221,8 +222,7 @@ func (a *Authority) compareClocks(sent time.Time, answer *antlerv1.RenewResponse
 	a.clockAhead = ahead
 }
 
-// rememberLease tells the next run of antlerd how long this one's lease lasts,
-// and the hold after it that this run has asked for.
+// saveLease saves the lease expiry for the next run of antlerd, extended by the hold that this run has requested.
 func (a *Authority) rememberLease() {
 	a.remembering.Lock()
 	defer a.remembering.Unlock()
@@ -231,16 +231,16 @@ func (a *Authority) rememberLease() {
 	left := a.lease.Until().Sub(a.config.Now())
 	a.mu.Unlock()
 
-	// Not under the lock that the lease's end is told under.
+	// Save without a.mu, so that the write cannot delay the reporting of the lease's expiry.
 	err := a.config.Memory.Remember(max(left, 0) + a.heldFor)
 	if err != nil && !a.forgets {
-		a.config.Logger.Warn("the next run of antlerd won't know how long this one's lease lasts", zap.Error(err))
+		a.config.Logger.Warn("cannot save the lease expiry for the next run of antlerd", zap.Error(err))
 	}
 
 	a.forgets = err != nil
 }
 
-// answerRenew answers a renewal, as the leader or by naming it.
+// serveRenew answers a lease renewal if this node is the leader, and otherwise redirects to the leader.
 func (a *Authority) answerRenew(ctx context.Context, from string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
 	l, leader := a.readyLeadership(ctx)
 	if l == nil {
@@ -273,10 +273,10 @@ func (a *Authority) answerRenew(ctx context.Context, from string, request *antle
 	return answer, nil
 }
 
-// readyLeadership waits while this node is elected and not ready yet: whoever asks has
-// just heard of the election, and would only come again later.
+// awaitLeadership is like leadership, but waits while this node is elected and not ready yet. The sender has just
+// learned of the election, and would otherwise have to retry later.
 func (a *Authority) readyLeadership(ctx context.Context) (*leadership, string) {
-	// One that takes much longer is better told of: the caller's own patience ends, too.
+	// If it takes much longer than expected, answer anyway, because the sender has a timeout too.
 	ctx, cancel := context.WithTimeout(ctx, 2*a.config.Timing.RaftTakeover)
 	defer cancel()
 
@@ -296,7 +296,7 @@ func (a *Authority) readyLeadership(ctx context.Context) (*leadership, string) {
 	}
 }
 
-// elected is Raft's word, with which a term begins before this node can lead.
+// elected reports whether Raft considers this node the leader, which is true before the node is ready to act as one.
 func (a *Authority) elected() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -304,8 +304,7 @@ func (a *Authority) elected() bool {
 	return a.quorum != nil && a.quorum.Raft.State() == raft.Leader
 }
 
-// leadership returns this node's term as the leader, or nil and who leads as far
-// as this node knows.
+// leadership returns this node's term as the leader, or nil, and the name of the known leader.
 func (a *Authority) leadership() (*leadership, string) {
 	known := a.knownLeader()
 
@@ -319,8 +318,8 @@ func (a *Authority) leadership() (*leadership, string) {
 	return a.leading, known
 }
 
-// renew extends the lease if the record says that the node holds the epoch. The
-// caller has had a quorum confirm the leadership since the renewal was sent.
+// renew extends the lease if the node holds the epoch according to the state. The caller must have confirmed the
+// leadership with a quorum since the renewal was sent.
 func (l *leadership) renew(node string, epoch, run uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -330,7 +329,7 @@ func (l *leadership) renew(node string, epoch, run uint64) bool {
 	return record.Epoch == epoch && record.Holder == node && l.lease.Renew(l.now(), epoch, run)
 }
 
-// note keeps what a node said, and decides again if that may change anything.
+// recordReport stores a node's report, and requests a new decision if the report can affect it.
 func (l *leadership) note(node string, r resources.Report, clock time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -344,7 +343,7 @@ func (l *leadership) note(node string, r resources.Report, clock time.Time) {
 	}
 }
 
-// view is what the leader tells everybody.
+// view returns the leader's view of the cluster, which is sent in the answer to every renewal.
 func (l *leadership) view(c Config) *antlerv1.RenewResponse {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,17 +12,17 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// renewals are this node's to the leader, one after the other on a stream: a call for
-// each would be most of what an idle node has to do. It isn't safe for concurrent use.
+// renewalStream sends this node's renewals to the leader, one at a time, on one gRPC stream. A unary call for each
+// would be most of an idle node's load. It is not safe for concurrent use.
 type renewals struct {
 	authority *Authority
-	// call has the stream's connection; nil where no stream is open.
+	// call has the stream's connection. It is nil while no stream is open.
 	call   *call
 	stream antlerv1.PeerService_RenewStreamClient
 	end    context.CancelFunc
 }
 
-// ask the node, with a request that may arrive twice.
+// send sends a renewal to the node and returns the answer. The request may be delivered twice.
 func (r *renewals) ask(ctx context.Context, to string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
 	ctx, cancel := r.authority.peers.untilAnotherLeads(ctx, to, r.authority.config.Timing.RenewTimeout)
 	defer cancel()
@@ -38,7 +38,7 @@ func (r *renewals) ask(ctx context.Context, to string, request *antlerv1.RenewRe
 		if err == nil || ctx.Err() != nil {
 			return answer, err
 		}
-		// It hung up after the last one, which says nothing about now.
+		// The stream was closed after the previous renewal. The node may still be up, so retry on a new stream.
 	}
 
 	if err := r.open(ctx, to); err != nil {
@@ -49,13 +49,13 @@ func (r *renewals) ask(ctx context.Context, to string, request *antlerv1.RenewRe
 
 	answer, err := r.exchange(ctx, request)
 	if status.Code(err) == codes.Unimplemented {
-		return one.Renew(ctx, request) // antlerd there is older
+		return one.Renew(ctx, request) // the node runs an older antlerd without RenewStream
 	}
 
 	return answer, err
 }
 
-// open a stream to the node.
+// open opens a stream to the node.
 func (r *renewals) open(ctx context.Context, to string) error {
 	r.hangUp()
 
@@ -71,7 +71,7 @@ func (r *renewals) open(ctx context.Context, to string) error {
 	if err != nil {
 		end()
 
-		return fmt.Errorf("renew at %s: %w", to, err)
+		return fmt.Errorf("send lease renewal to %s: %w", to, err)
 	}
 
 	r.call, r.stream, r.end = call, stream, end
@@ -79,14 +79,14 @@ func (r *renewals) open(ctx context.Context, to string) error {
 	return nil
 }
 
-// exchange sends a renewal and waits for its answer. After an error no stream is open.
+// exchange sends a renewal and waits for the answer. It closes the stream after an error.
 func (r *renewals) exchange(ctx context.Context, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
 	defer context.AfterFunc(ctx, r.end)()
 
 	err := r.stream.Send(&antlerv1.RenewStreamRequest{Renew: request})
 
 	var answer *antlerv1.RenewStreamResponse
-	if err == nil || errors.Is(err, io.EOF) { // the answer says why
+	if err == nil || errors.Is(err, io.EOF) { // after io.EOF, Recv returns the cause
 		answer, err = r.stream.Recv()
 	}
 
@@ -101,13 +101,13 @@ func (r *renewals) exchange(ctx context.Context, request *antlerv1.RenewRequest)
 	}
 
 	r.call.failed(err)
-	err = fmt.Errorf("renew at %s: %w", r.call.name, err)
+	err = fmt.Errorf("send lease renewal to %s: %w", r.call.name, err)
 	r.hangUp()
 
 	return nil, err
 }
 
-// hangUp ends the stream, if one is open.
+// close closes the stream, if one is open.
 func (r *renewals) hangUp() {
 	if r.call != nil {
 		r.end()

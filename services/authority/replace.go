@@ -16,38 +16,35 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// A voter that has lost its store may have promised what it no longer knows: a
-// vote, or an entry that was committed because it had it. So it comes back as a
-// new voter, in this order, each step of which can be repeated:
+// A voter that has lost its store may have made promises that it no longer knows of: a vote, or an acknowledgement
+// that let an entry commit. So it rejoins as a new voter, in these idempotent steps:
 //
-//  1. The quorum without it commits that it doesn't vote. That takes a majority
-//     of the others, which no majority with the old promises can get around.
-//  2. Every other voter writes down that the old store is nobody's any more, and
-//     the new one is this node's (AcceptStore). From then on the old store is
-//     refused by whichever voter it asks at its start (confirm): its disk may turn
-//     up again.
-//  3. The quorum commits that it votes. It begins like every voter, with the
-//     voters of its configuration and nothing else in its log.
+//  1. The other voters commit its removal. That needs a majority of the others, which no majority that relies on the
+//     old promises can bypass.
+//  2. Every other voter replaces the old store with the new one in its roster (AcceptStore). The old disk may
+//     reappear, but from then on any voter that it queries at startup refuses it (awaitStoreConfirmation).
+//  3. The quorum commits its addition as a voter. Like every new voter, it starts with a log that has only the voters
+//     of its configuration file.
 
-// Replacement is a voter that came back without its memory.
+// Replacement describes a voter that has returned without its store.
 type Replacement struct {
 	Node string
-	// Old is the store that the cluster remembers, New the one with which the
-	// node runs. They are the same where an earlier attempt got past step 2.
+	// Old is the store in the cluster's roster, and New is the store that the node has now. They are equal if an
+	// earlier attempt completed step 2.
 	Old, New string
 }
 
-// Replacement looks whether the node has lost its store. Its error is a Rejection
-// that says why it can't be replaced.
+// Replacement checks whether the node has lost its store. If the store cannot be replaced, the error is a Rejection
+// with the reason.
 func (a *Authority) Replacement(ctx context.Context, node string) (Replacement, error) {
 	return a.askReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node})
 }
 
-// ReplaceStore gives the node its vote back with its new store. forget names the
-// old one, which is given up for good; who and why are recorded.
+// ReplaceStore restores the node's vote with its new store. forget names the old store, which is retired permanently.
+// who and why go into the audit trail.
 func (a *Authority) ReplaceStore(ctx context.Context, node, forget, who, why string) error {
 	if forget == "" {
-		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: name the store to forget", node)
+		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: the ID of the store to forget is required", node)
 	}
 
 	_, err := a.askReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node, Forget: forget, Who: who, Why: why})
@@ -55,7 +52,7 @@ func (a *Authority) ReplaceStore(ctx context.Context, node, forget, who, why str
 	return err
 }
 
-// askReplace has the leader look, or do it.
+// requestReplace sends the request to the leader.
 func (a *Authority) askReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (Replacement, error) {
 	answer, err := askLeader(ctx, a, func(ctx context.Context, to string) (*antlerv1.ReplaceStoreResponse, error) {
 		if to == a.config.Self {
@@ -70,7 +67,7 @@ func (a *Authority) askReplace(ctx context.Context, request *antlerv1.ReplaceSto
 		return leader.ReplaceStore(ctx, request)
 	})
 	if err != nil {
-		return Replacement{}, fmt.Errorf("have %s replaced: %w", request.GetNode(), err)
+		return Replacement{}, fmt.Errorf("replace the store of %s: %w", request.GetNode(), err)
 	}
 
 	return replacementFrom(request.GetNode(), answer)
@@ -85,8 +82,7 @@ func replacementFrom(node string, answer *antlerv1.ReplaceStoreResponse) (Replac
 	return found, &fsm.Rejection{Code: fsm.ErrCannotReplace, Detail: answer.GetRefused()}
 }
 
-// answerReplace looks, and goes through the steps if the request names the store
-// to forget.
+// serveReplace checks whether the store can be replaced, and replaces it if the request names the store to forget.
 func (a *Authority) answerReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (*antlerv1.ReplaceStoreResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
@@ -109,20 +105,20 @@ func (a *Authority) answerReplace(ctx context.Context, request *antlerv1.Replace
 	return answer, err
 }
 
-// patient is for a person's question: a node that has just started is called again first.
+// waitForReady makes a call for an operator's request wait for a reconnect, in case the node has just started.
 var patient = grpc.WaitForReady(true)
 
-// replaceFirst is what comes before a replacement.
-const replaceFirst = "to put another machine in its place, power this one off for good, and start the other with the same configuration file, a blank disk for its replica, and the old disks with chunks"
+// replaceHardwareAdvice describes the steps that must precede a replacement.
+const replaceFirst = "to replace the machine, power it off permanently, and start the new one with the same configuration file, a blank disk for its replica, and the old chunk disks"
 
-// replaceable says which store would be given up for which, or why not.
+// checkReplaceable returns the old and the new store, and an error if the replacement is not possible.
 func (a *Authority) replaceable(ctx context.Context, l *leadership, node string) (Replacement, error) {
 	found := Replacement{Node: node, Old: a.rosterEntry(node)}
 	voters := a.voters()
 
 	i := slices.IndexFunc(voters, func(m Member) bool { return m.Name == node })
 	if i < 0 {
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is no voter, so it has no memory of the quorum: just start it", node)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is not a voter, so it has no Raft store: just start it", node)
 	}
 
 	if found.Old == "" {
@@ -130,40 +126,40 @@ func (a *Authority) replaceable(ctx context.Context, l *leadership, node string)
 	}
 
 	if node == a.config.Self {
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it leads the quorum, so it has lost nothing: %s", node, replaceFirst)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is the Raft leader, so it has lost nothing: %s", node, replaceFirst)
 	}
 
 	answer, err := a.hello(ctx, voters[i], patient)
 	if err != nil {
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it does not answer (%v): start it with the configuration of the node that it replaces", node, err)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is unreachable (%v): start it with the configuration of the node that it replaces", node, err)
 	}
 
 	found.New = answer.GetIncarnation()
 
 	switch {
 	case found.New == "":
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store cannot be used, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store is unusable, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
 	case found.New == found.Old && l.counts(node):
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceFirst)
 	case answer.GetTakenPart() && found.New != found.Old:
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store %s has taken part before and was given up: stop antlerd there, move %s away, start antlerd", node, found.New, a.config.Dir)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store %s has voted before and was retired: stop antlerd there, move %s away, start antlerd", node, found.New, a.config.Dir)
 	}
 
 	return found, a.othersReady(ctx, l, node)
 }
 
-// counts reports whether the node votes in Raft's configuration.
+// isVoter reports whether the node is a voter in Raft's configuration.
 func (l *leadership) counts(node string) bool {
 	return slices.ContainsFunc(l.quorum.Raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
 		return string(s.ID) == node && s.Suffrage == raft.Voter
 	})
 }
 
-// othersReady says which other voter is missing: each has to write the new store
-// down, and while the node is out of the quorum a majority of them must go on.
+// checkOtherVoters fails if another voter is unavailable. Each must record the new store, and a majority of them must
+// keep running while the node is out of the quorum.
 func (a *Authority) othersReady(ctx context.Context, l *leadership, node string) error {
 	if err := l.confirm(ctx, "", 0); err != nil {
-		return fmt.Errorf("%w: bring back enough of the other voters", err) // or another one leads now
+		return fmt.Errorf("%w: bring back a majority of the voters", err) // or the leadership has moved
 	}
 
 	for _, m := range a.voters() {
@@ -173,22 +169,22 @@ func (a *Authority) othersReady(ctx context.Context, l *leadership, node string)
 
 		answer, err := a.hello(ctx, m, patient)
 		if err == nil && !answer.GetTakenPart() {
-			err = errors.New("it doesn't vote")
+			err = errors.New("it does not vote")
 		}
 
 		if err != nil {
-			return fsm.Reject(fsm.ErrCannotReplace, "replace %s: %s must be there, and isn't (%v): every other voter has to forget the old store", node, m.Name, err)
+			return fsm.Reject(fsm.ErrCannotReplace, "replace %s: %s is required but unavailable (%v): every other voter must forget the old store", node, m.Name, err)
 		}
 	}
 
 	return nil
 }
 
-// replace goes through the steps.
+// replaceStore performs the steps described at the top of this file.
 func (a *Authority) replace(ctx context.Context, l *leadership, found Replacement, request *antlerv1.ReplaceStoreRequest) error {
-	// Once it is forgotten here, nobody can name another one.
+	// Once the roster has the new store, the old ID is no longer known, so a retry cannot be checked against it.
 	if request.GetForget() != found.Old && found.Old != found.New {
-		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: its old store is %s, not %s: look again before you decide", found.Node, found.Old, request.GetForget())
+		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: its old store is %s, not %s: check the store ID and retry", found.Node, found.Old, request.GetForget())
 	}
 
 	signed := l.apply(ctx, fsm.Command{
@@ -200,7 +196,7 @@ func (a *Authority) replace(ctx context.Context, l *leadership, found Replacemen
 
 	id := raft.ServerID(found.Node)
 	if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(id, 0, a.config.Timing.ApplyTimeout)); err != nil {
-		return fmt.Errorf("take %s out of the quorum: %w", found.Node, err)
+		return fmt.Errorf("remove %s from the quorum: %w", found.Node, err)
 	}
 
 	if err := a.acceptEverywhere(ctx, found.Node, found.New); err != nil {
@@ -211,12 +207,12 @@ func (a *Authority) replace(ctx context.Context, l *leadership, found Replacemen
 		return err
 	}
 
-	a.config.Logger.Info("a voter has a new store", zap.String("node", found.Node), zap.String("forgotten", found.Old), zap.String("who", request.GetWho()))
+	a.config.Logger.Info("replaced a voter's store", zap.String("node", found.Node), zap.String("forgotten", found.Old), zap.String("who", request.GetWho()))
 
 	return nil
 }
 
-// admitVoter has the node vote.
+// addVoter adds the node to Raft's configuration as a voter.
 func (a *Authority) admitVoter(ctx context.Context, l *leadership, name string) error {
 	address, err := a.parts().ServerAddr(raft.ServerID(name))
 	if err != nil {
@@ -224,14 +220,14 @@ func (a *Authority) admitVoter(ctx context.Context, l *leadership, name string) 
 	}
 
 	if err := consensus.Await(ctx, l.quorum.Raft.AddVoter(raft.ServerID(name), address, 0, a.config.Timing.ApplyTimeout)); err != nil {
-		return fmt.Errorf("take %s into the quorum: %w", name, err)
+		return fmt.Errorf("add %s to the quorum: %w", name, err)
 	}
 
 	return nil
 }
 
-// acceptEverywhere has all others that ever voted know the node by this store only, or by
-// none if it is empty.
+// updateRosters makes store the node's only valid store in the roster of every other voter that has ever voted. An
+// empty store removes the node's entry.
 func (a *Authority) acceptEverywhere(ctx context.Context, node, store string) error {
 	for _, m := range a.voters() {
 		if m.Name == node || a.rosterEntry(m.Name) == "" {
@@ -239,7 +235,7 @@ func (a *Authority) acceptEverywhere(ctx context.Context, node, store string) er
 		}
 
 		if err := a.acceptAt(ctx, m.Name, node, store); err != nil {
-			return fmt.Errorf("have %s write down which store of %s counts: %w", m.Name, node, err)
+			return fmt.Errorf("update the roster on %s with the store of %s: %w", m.Name, node, err)
 		}
 	}
 
@@ -261,10 +257,10 @@ func (a *Authority) acceptAt(ctx context.Context, at, node, store string) error 
 	return err
 }
 
-// accept notes the only valid store of another voter, or that it has none.
+// acceptStore saves the only valid store of another voter in the roster. An empty incarnation removes the entry.
 func (a *Authority) accept(node, incarnation string) error {
 	if node == "" || node == a.config.Self {
-		return fmt.Errorf("accept store %q of %q: not on %s", incarnation, node, a.config.Self)
+		return fmt.Errorf("accept store %q of %q: the node must be a voter other than %s", incarnation, node, a.config.Self)
 	}
 
 	a.writing.Lock()
@@ -275,7 +271,7 @@ func (a *Authority) accept(node, incarnation string) error {
 	a.mu.Unlock()
 
 	if id.Roster == nil {
-		return fmt.Errorf("accept the new store of %s: %s has not taken part itself", node, a.config.Self)
+		return fmt.Errorf("accept the new store of %s: %s has not joined the quorum yet", node, a.config.Self)
 	}
 
 	id.Roster = maps.Clone(id.Roster)

@@ -12,8 +12,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// TestReplaceALostStore: a voter that came back without its memory gets its vote
-// back by a person's word, and counts again; its old store never does.
+// A voter that has lost its store gets its vote back on the operator's request. Its old store is never accepted again.
 func TestReplaceALostStore(t *testing.T) {
 	t.Parallel()
 
@@ -26,17 +25,17 @@ func TestReplaceALostStore(t *testing.T) {
 	old := readFiles(t, dir)
 	require.NoError(t, os.RemoveAll(dir))
 
-	// It doesn't vote by itself, and nobody else's store can be given up.
+	// It does not vote on its own, and no other node's store can be replaced.
 	c.start(up, "n3")
-	s := c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+	s := c.await("n3", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 	require.Contains(t, s.Error, `"antlerctl node replace"`)
 	require.False(t, s.Voting)
 
 	_, err := c.nodes["n1"].Replacement(c.ctx(), "n2")
 	require.ErrorIs(t, err, fsm.ErrCannotReplace)
-	require.ErrorContains(t, err, "so it has lost nothing: to put another machine in its place, power this one off for good")
+	require.ErrorContains(t, err, "so it has lost nothing: to replace the machine, power it off permanently")
 
-	// Who leads may have found it gone, and tries again in a moment.
+	// The leader may have found n3 unreachable, and reconnects shortly.
 	var found authority.Replacement
 
 	require.Eventually(t, func() bool {
@@ -47,8 +46,8 @@ func TestReplaceALostStore(t *testing.T) {
 	require.NotEqual(t, found.Old, found.New)
 
 	err = c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.New, "ann", "new disk")
-	require.ErrorIs(t, err, fsm.ErrCannotReplace, "it must be the old store that is named")
-	require.ErrorIs(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "", ""), fsm.ErrCannotReplace, "nobody signed")
+	require.ErrorIs(t, err, fsm.ErrCannotReplace, "the request must name the old store")
+	require.ErrorIs(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "", ""), fsm.ErrCannotReplace, "no author and reason")
 
 	require.NoError(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "ann", "new disk"))
 	s = c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool {
@@ -56,18 +55,18 @@ func TestReplaceALostStore(t *testing.T) {
 	})
 	require.Equal(t, "ann", s.Audit[len(s.Audit)-1].Who)
 
-	// Its vote counts: with it, n1 alone is a quorum.
+	// Its vote counts: n1 and n3 form a quorum.
 	c.nodes["n2"].stop()
 	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
 	c.nodes["n3"].stop()
 
-	// The old disk turns up again: whoever is asked first knows better.
+	// The old disk reappears. The first voter that is queried refuses it.
 	kept := readFiles(t, dir)
 
 	restore(t, dir, old)
 	c.start(up, "n3")
-	s = c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
-	require.Contains(t, s.Error, "was given up for another one")
+	s = c.await("n3", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+	require.Contains(t, s.Error, "was retired in favor of store")
 	require.False(t, s.Voting)
 	c.nodes["n3"].stop()
 
@@ -76,8 +75,7 @@ func TestReplaceALostStore(t *testing.T) {
 	c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool { return s.Voting && s.HaveQuorum })
 }
 
-// TestReplaceNeedsEveryOtherVoter: while one of them could still let the old store
-// back in, nothing is changed.
+// Nothing is changed while an unreachable voter could still accept the old store.
 func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	t.Parallel()
 
@@ -95,7 +93,7 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	c.start(up, "n3")
 	c.nodes["n5"].stop()
 
-	c.await("n3", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" && !s.Voting })
+	c.await("n3", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" && !s.Voting })
 
 	c.await("n1", "has another leader", func(s resources.AuthorityStatusSpec) bool {
 		return s.HaveQuorum && s.Leader != "n3" && s.Leader != "n5"
@@ -103,5 +101,5 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 
 	_, err := c.nodes["n1"].Replacement(c.ctx(), "n3")
 	require.ErrorIs(t, err, fsm.ErrCannotReplace)
-	require.ErrorContains(t, err, "n5 must be there")
+	require.ErrorContains(t, err, "n5 is required but unavailable")
 }

@@ -11,16 +11,16 @@ import (
 	"antler/api/resources"
 )
 
-// Reporter takes this node's report.
+// Reporter receives this node's report. Authority implements it.
 type Reporter interface {
 	Report(r resources.Report)
 }
 
-// ReportController reports what ReplicaStatus, MasterStatus, ContainerStatus, AddressStatus,
-// StateDiskStatus and MetaloggerStatus say.
+// ReportController builds this node's report from ReplicaStatus, MasterStatus, ContainerStatus, AddressStatus,
+// StateDiskStatus and MetaloggerStatus. The report goes to the leader with each renewal.
 type ReportController struct {
 	Authority Reporter
-	// Version of antlerd.
+	// Version is the version of antlerd.
 	Version string
 }
 
@@ -61,7 +61,7 @@ func (c *ReportController) Run(ctx context.Context, r controller.Runtime, _ *zap
 	}
 }
 
-// BuildReport the report of this node from its resources.
+// BuildReport builds this node's report from its resources.
 func BuildReport(ctx context.Context, r controller.Reader, version string) (resources.Report, error) {
 	report := resources.Report{Version: version, Services: map[string]string{}}
 
@@ -85,7 +85,7 @@ func BuildReport(ctx context.Context, r controller.Reader, version string) (reso
 
 	processes, err := safe.ReaderListAll[*resources.ContainerStatus](ctx, r)
 	if err != nil {
-		return report, fmt.Errorf("list the processes: %w", err)
+		return report, fmt.Errorf("list container statuses: %w", err)
 	}
 
 	for p := range processes.All() {

@@ -18,7 +18,7 @@ import (
 	"antler/services/authority"
 )
 
-// reportChannel hands every report to the test.
+// reportChannel passes every report to the test.
 type reportChannel chan resources.Report
 
 func (l reportChannel) Report(r resources.Report) { l <- r }
@@ -81,10 +81,10 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 	require.Equal(t, "1.2", r.Version)
 
 	floating := resources.NewAddressStatus()
-	floating.TypedSpec().Held, floating.TypedSpec().Error = []string{"10.0.0.9"}, "somebody else claims it"
+	floating.TypedSpec().Held, floating.TypedSpec().Error = []string{"10.0.0.9"}, "address conflict"
 	require.NoError(t, st.Create(ctx, floating))
 	until(func(r resources.Report) bool {
-		return slices.Equal(r.Addresses, []string{"10.0.0.9"}) && r.AddressError == "somebody else claims it"
+		return slices.Equal(r.Addresses, []string{"10.0.0.9"}) && r.AddressError == "address conflict"
 	})
 
 	card := resources.NewStateDiskStatus()
@@ -97,7 +97,7 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 	require.NoError(t, st.Create(ctx, logger))
 	until(func(r resources.Report) bool { return r.Metalogger.MetaVersion == 8 })
 
-	// The controller may be waiting for somebody to take its report.
+	// The controller may be blocked on sending a report.
 	cancel()
 
 	done := make(chan struct{})

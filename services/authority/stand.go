@@ -11,35 +11,35 @@ import (
 	"antler/services/authority/consensus"
 )
 
-// When the leader dies, Raft needs one to three heartbeat timeouts to replace it: each
-// follower looks once in one to two of them, and none votes before it has missed the
-// leader itself. The lease of the node that serves would often end first. So that node
-// stands for election after LeaderSilence, and the others vote for it though they haven't
-// missed the leader yet: Raft has such an election for a leader that hands over
-// (TimeoutNow). It is as safe as any other. What it gives up is that a follower which is
-// alone in not hearing the leader can't depose it; but this one would have to stop what
-// it serves.
+// When the leader fails, Raft needs one to three heartbeat timeouts to replace it: each follower checks once in one to
+// two timeouts, and none votes before it has detected the failure itself. The active node's lease would often expire
+// first.
+//
+// So the holder campaigns after LeaderSilence, with the election that Raft provides for a leadership transfer
+// (TimeoutNow). In that election the other voters vote even if they have not detected the failure yet. It is as safe
+// as any other election. It gives up one property: normally a follower that alone has lost contact cannot depose the
+// leader. But this follower would otherwise have to stop serving.
 
-// silence is what this node saw when it stood.
+// leaderContact is this node's last contact with a leader, and its current term.
 type silence struct {
 	heard time.Time
 	term  uint64
 }
 
-// standForever looks after the leader until ctx ends.
+// campaignLoop monitors the contact with the leader until ctx is done, and campaigns if the lease is at risk.
 func (a *Authority) standForever(ctx context.Context, q *consensus.Node) {
 	timing := a.config.Timing
-	// The others are asked early, so that their answers are there in time.
-	AskAfter := timing.AskAfter()
+	// Send the pre-votes early, so that their answers arrive before LeaderSilence has passed.
+	preVoteDelay := timing.AskAfter()
 
 	var stood silence
 
 	for {
 		is := a.silence(q)
-		wait := AskAfter - a.config.Now().Sub(is.heard)
+		wait := preVoteDelay - a.config.Now().Sub(is.heard)
 
 		if wait <= 0 {
-			wait = timing.RenewInterval / 2 // so Raft's own patience isn't over before the next try
+			wait = timing.RenewInterval / 2 // retry before Raft's own heartbeat timeout expires
 
 			if is != stood && a.wouldStop(q) && a.othersAnswer(ctx, q) && a.staysSilent(ctx, q, is) && a.stand(q) {
 				stood = is
@@ -56,7 +56,7 @@ func (a *Authority) standForever(ctx context.Context, q *consensus.Node) {
 	}
 }
 
-// silence since the last sign of a leader: of Raft's, or an answer to a renewal.
+// lastLeaderContact returns the later of Raft's last contact and the last answered renewal.
 func (a *Authority) silence(q *consensus.Node) silence {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,7 +69,7 @@ func (a *Authority) silence(q *consensus.Node) silence {
 	return silence{heard, q.Raft.CurrentTerm()}
 }
 
-// wouldStop reports whether this node serves, and follows a leader without which it can't.
+// leaseAtRisk reports whether this node has a valid lease, and depends on another node as the leader to renew it.
 func (a *Authority) wouldStop(q *consensus.Node) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,10 +77,9 @@ func (a *Authority) wouldStop(q *consensus.Node) bool {
 	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch) && q.Raft.State() == raft.Follower
 }
 
-// othersAnswer reports whether this node and those that answer it are a quorum, without
-// the leader: a node that is cut off from all has nothing to gain, and would come back
-// with a term that deposes the leader which the others have. They are asked what Raft
-// asks before an election; it changes nothing at who answers.
+// quorumReachable reports whether this node and the voters that answer it form a quorum without the leader. An
+// isolated node gains nothing from a campaign, and would return with a higher term that deposes the working leader.
+// The probe is Raft's pre-vote request, which changes no state on the receiver.
 func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.config.Timing.RaftHeartbeat)
 	defer cancel()
@@ -117,8 +116,8 @@ func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
 	return true
 }
 
-// staysSilent waits until LeaderSilence is over, and reports whether nothing was heard and
-// this node still follows. If it doesn't, its Raft has begun an election of its own.
+// leaderStaysSilent waits until LeaderSilence has passed. It reports whether there was still no contact and the lease
+// is still at risk. If this node is no longer a follower, its Raft has started an election of its own.
 func (a *Authority) staysSilent(ctx context.Context, q *consensus.Node, is silence) bool {
 	timer := time.NewTimer(a.config.Timing.LeaderSilence - a.config.Now().Sub(is.heard))
 	defer timer.Stop()
@@ -132,15 +131,15 @@ func (a *Authority) staysSilent(ctx context.Context, q *consensus.Node, is silen
 	return a.silence(q) == is && a.wouldStop(q)
 }
 
-// stand for election, without asking first whether anybody would vote for this node.
+// campaign starts an election immediately, without a pre-vote.
 func (a *Authority) stand(q *consensus.Node) bool {
 	leader := q.Leader()
-	a.config.Logger.Info("standing for election: the leader of the quorum is silent, and the lease would end", zap.String("leader", leader))
+	a.config.Logger.Info("campaigning for Raft leadership: the leader is unreachable and the lease would expire", zap.String("leader", leader))
 
 	err := q.Transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
 		&raft.TimeoutNowRequest{RPCHeader: q.Header()}, &raft.TimeoutNowResponse{})
 	if err != nil {
-		a.config.Logger.Warn("stand for election", zap.Error(fmt.Errorf("tell this node's own Raft to stand: %w", err)))
+		a.config.Logger.Warn("campaign failed", zap.Error(fmt.Errorf("send TimeoutNow to the local Raft: %w", err)))
 
 		return false
 	}
@@ -153,8 +152,8 @@ func (a *Authority) stand(q *consensus.Node) bool {
 	return true
 }
 
-// hearAgain asks the leader in whose place this node stood whether it answers, each
-// UnheardFor. Until it does, it shall not lead again: it would be deposed again.
+// probeDeposedLeader probes the leader that this node has deposed, once per DeposedLeaderBackoff. It must not get the
+// leadership back until it answers, because it would be deposed again.
 func (a *Authority) hearAgain(q *consensus.Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

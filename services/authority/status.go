@@ -9,9 +9,8 @@ import (
 	"antler/services/authority/lease"
 )
 
-// Status is what this node knows now. until is when it will be another one
-// though nothing happens: a lease or an answer has its end. It is zero if there
-// is no such moment.
+// Status returns this node's current status. until is the next time at which the status changes without an event,
+// because the lease or the contact with the quorum expires. It is zero if there is no such time.
 func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -39,7 +38,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		Reason:     a.reason,
 	}
 
-	// What this node remembers may be from before its replica was moved.
+	// Until a leader has answered, the local state may predate a move of this node's replica.
 	if !a.answered.IsZero() {
 		s.OwnConsent = r.ConsentFor(a.config.Self)
 		s.Away = r.ConsentID != "" && s.OwnConsent == ""
@@ -48,7 +47,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 	ends := []time.Time{a.answered.Add(t.LeaseTTL), a.inherited}
 
 	if s.IsHolder {
-		// Without the monotonic reading: it is for people, and for YAML.
+		// Strip the monotonic reading: the value is for display and for YAML.
 		s.LeaseUntil = a.lease.Until().Round(0)
 		ends = append(ends, a.lease.Until())
 	}
@@ -72,14 +71,13 @@ func auditStatus(trail []fsm.Audit) []resources.Audit {
 	return out
 }
 
-// mayInherit reports whether a lease that the last run got may be the one that
-// counts: nothing is known yet, or this node is the holder and has not asked for a
-// lease of its own before. The lock is held.
+// mayInheritLocked reports whether the previous run's lease may still apply: no leader has answered yet, or this node
+// is the holder and has no lease of its own yet. The caller holds a.mu.
 func (a *Authority) mayInherit() bool {
 	return a.answered.IsZero() || a.holds() && a.lease.Until().IsZero()
 }
 
-// explain says what is wrong. The lock is held.
+// explainLocked fills in the error and the wait reason. The caller holds a.mu.
 func (a *Authority) explain(s *resources.AuthorityStatusSpec) {
 	if a.voteError != nil {
 		s.Error = a.voteError.Error()
@@ -90,11 +88,11 @@ func (a *Authority) explain(s *resources.AuthorityStatusSpec) {
 	}
 
 	if !s.HaveQuorum && !s.Starting && s.Reason == "" {
-		s.Reason = fmt.Sprintf("no quorum: %s hears from no leader: bring back enough of the voters, and check the network between them", a.config.Self)
+		s.Reason = fmt.Sprintf("no quorum: %s cannot reach a Raft leader: bring back a majority of the voters, and check the network between them", a.config.Self)
 	}
 }
 
-// member is a node as the leader told last. The lock is held.
+// memberStatusLocked returns the leader's last view of a node. The caller holds a.mu.
 func (a *Authority) member(m Member, haveQuorum bool) resources.MemberStatus {
 	alive := haveQuorum && a.alive[m.Name]
 
@@ -103,8 +101,8 @@ func (a *Authority) member(m Member, haveQuorum bool) resources.MemberStatus {
 	}
 }
 
-// lastSeen is told only of a node that isn't alive: of the others it would be old as
-// soon as it is written, and everybody who watches would wake up for it.
+// lastSeen returns the time of the last contact with a node that is not alive, and otherwise zero. For a live node the
+// value would be stale immediately, and each update would wake every watcher.
 func lastSeen(n lease.NodeView, alive bool) time.Time {
 	if alive {
 		return time.Time{}
@@ -113,7 +111,7 @@ func lastSeen(n lease.NodeView, alive bool) time.Time {
 	return n.LastSeen.Round(time.Second)
 }
 
-// Reports are what all nodes said last, by name.
+// Reports returns the last report of each node, by name.
 func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -129,7 +127,7 @@ func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 	return out
 }
 
-// next is the earliest moment after now, or zero.
+// earliestAfter returns the earliest of the times that is after now, or the zero time.
 func next(now time.Time, moments []time.Time) time.Time {
 	var first time.Time
 

@@ -14,16 +14,16 @@ import (
 	"antler/api/resources"
 )
 
-// StatusController writes AuthorityStatus and the NodeReports. The loss of the
-// lease is written when it happens, by a timer, and not at the next renewal.
+// StatusController writes AuthorityStatus and the NodeReports. A timer makes it publish the expiry of the lease when
+// that happens, not at the next renewal.
 type StatusController struct {
 	Authority *Authority
 	// Events may be nil.
 	Events events.Emitter
 
 	told resources.AuthorityStatusSpec
-	// written is what the resources say. Most of what comes changes nothing, and the
-	// runtime would copy and compare all of it each time.
+	// written and writtenReports cache the resources' content. Most updates change nothing, and the runtime would copy
+	// and compare the whole resource each time.
 	written        resources.AuthorityStatusSpec
 	writtenReports map[string]resources.NodeReportSpec
 }
@@ -114,8 +114,7 @@ func (c *StatusController) writeReports(ctx context.Context, r controller.Runtim
 	return nil
 }
 
-// tell writes down what happened since the last time. What was so when antlerd
-// started is no news.
+// emitEvents emits the events since the previous status. The state found at the start of antlerd causes none.
 func (c *StatusController) tell(s resources.AuthorityStatusSpec) {
 	was := c.told
 	c.told = s
@@ -129,8 +128,8 @@ func (c *StatusController) tell(s resources.AuthorityStatusSpec) {
 	}
 }
 
-// worthWriting reports whether anything changed besides times that move on with
-// each renewal. Everybody who watches would wake up for those.
+// statusChanged reports whether anything has changed, apart from the times that advance with each renewal. Writing
+// those would wake every watcher.
 func worthWriting(was, is resources.AuthorityStatusSpec) bool {
 	return !reflect.DeepEqual(withoutTimes(was), withoutTimes(is))
 }

@@ -41,8 +41,7 @@ func (r *recorder) seen() []string {
 	return append([]string(nil), r.kinds...)
 }
 
-// TestStatusFollowsTheLease: the status resource shows the lease when it comes,
-// and its loss when it happens, although nobody answers any more.
+// The status resource shows a new lease, and shows its expiry on time even though no leader answers.
 func TestStatusFollowsTheLease(t *testing.T) {
 	t.Parallel()
 

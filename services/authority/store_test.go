@@ -12,15 +12,14 @@ import (
 	"antler/services/authority"
 )
 
-// TestDamagedStoreDoesNotVoteAndHarmsNobody: whatever the disk did to the store
-// of one voter, that one doesn't vote and says so, and the others go on.
+// A voter with a corrupt store does not vote and reports why. The other voters continue.
 func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
 	c.formed()
-	// Before n2 is stopped, somebody else must lead, or the test waits for that.
-	c.await("n3", "n1 doesn't lead", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
+	// Wait until the leadership has moved before stopping n2, or the test would have to wait for that later.
+	c.await("n3", "n1 is not the leader", func(s resources.AuthorityStatusSpec) bool { return s.Leader != "" && s.Leader != "n1" })
 	c.nodes["n2"].stop()
 
 	dir := c.nodes["n2"].config.Dir
@@ -34,16 +33,16 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 	}{
 		{"garbage", func() error { return os.WriteFile(log, []byte("no log at all"), 0o600) }, "raft.db"},
 		{"zeros", func() error { return os.WriteFile(log, make([]byte, len(good[log])), 0o600) }, "raft.db"},
-		// bbolt doubles the file before it needs the new half, which may hold nothing.
-		{"a quarter of it", func() error { return os.Truncate(log, int64(len(good[log])/4)) }, "raft.db"},
-		{"all but its head", func() error { return os.Truncate(log, 8192) }, "raft.db"},
-		{"pages overwritten", func() error { return overwrite(log, 2*4096, 16*4096) }, "makes no sense"},
+		// bbolt doubles the file before it needs the new half, which may therefore be empty.
+		{"truncated to a quarter", func() error { return os.Truncate(log, int64(len(good[log])/4)) }, "raft.db"},
+		{"truncated to the meta pages", func() error { return os.Truncate(log, 8192) }, "raft.db"},
+		{"pages overwritten", func() error { return overwrite(log, 2*4096, 16*4096) }, "the store is corrupt"},
 		{"emptied", func() error { return os.Truncate(log, 0) }, "the log in"},
-		{"log gone", func() error { return os.Remove(log) }, "the log in"},
-		{"identity gone", func() error { return os.Remove(filepath.Join(dir, "identity.json")) }, "identity.json is missing"},
-		{"identity cut short", func() error { return os.Truncate(filepath.Join(dir, "identity.json"), 9) }, "identity.json"},
-		{"everything gone", func() error { return os.RemoveAll(dir) }, "another store than the one with which it voted"},
-		{"another cluster's", func() error { return otherCluster(dir, good) }, "belongs to cluster"},
+		{"log missing", func() error { return os.Remove(log) }, "the log in"},
+		{"identity missing", func() error { return os.Remove(filepath.Join(dir, "identity.json")) }, "identity.json is missing"},
+		{"identity truncated", func() error { return os.Truncate(filepath.Join(dir, "identity.json"), 9) }, "identity.json"},
+		{"directory missing", func() error { return os.RemoveAll(dir) }, "store is not the one with which it voted"},
+		{"store of another cluster", func() error { return otherCluster(dir, good) }, "belongs to cluster"},
 	} {
 		t.Run(damage.name, func(t *testing.T) {
 			c.t = t
@@ -51,12 +50,12 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 			require.NoError(t, damage.do())
 			c.start(up, "n2")
 
-			s := c.await("n2", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+			s := c.await("n2", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 			require.Contains(t, s.Error, damage.want)
 			require.False(t, s.Voting)
 
-			// It is still a member in everything else.
-			c.await("n2", "knows who holds", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Holder == "n1" })
+			// It is still a member in every other respect.
+			c.await("n2", "knows the holder", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Holder == "n1" })
 			c.nodes["n2"].stop()
 			restore(t, dir, good)
 		})
@@ -69,7 +68,7 @@ func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
 	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
 }
 
-// Two of one name would be one to the quorum, and both could serve.
+// The quorum cannot distinguish two nodes with the same name, and both could serve.
 func TestAnotherNodesStoreIsRefused(t *testing.T) {
 	t.Parallel()
 
@@ -89,14 +88,14 @@ func TestFlippedBitInACommandIsFound(t *testing.T) {
 
 	c := newCluster(t)
 	c.formed()
-	c.await("n2", "has it", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
+	c.await("n2", "has the grant", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
 	c.nodes["n2"].stop()
 
 	log := filepath.Join(c.nodes["n2"].config.Dir, "raft.db")
 	raw, err := os.ReadFile(log)
 	require.NoError(t, err)
 
-	// Every copy of the first grant's text, live or in a freed page.
+	// Corrupt every copy of the first grant, whether live or in a freed page.
 	changed := false
 
 	for i := range raw {
@@ -110,7 +109,7 @@ func TestFlippedBitInACommandIsFound(t *testing.T) {
 	require.NoError(t, os.WriteFile(log, raw, 0o600))
 	c.start(up, "n2")
 
-	s := c.await("n2", "says that it doesn't vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+	s := c.await("n2", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
 	require.Contains(t, s.Error, "checksum")
 }
 

@@ -16,14 +16,14 @@ import (
 	"antler/services/authority/lease"
 )
 
-// countRun of a voter, in what it remembers of its store.
+// startRun allocates this run's number in a voter's identity file. On a non-voter it archives any old store instead.
 func (a *Authority) countRun() (identity, error) {
 	if !a.self.Voter {
 		return identity{}, a.setAside()
 	}
 
 	if err := os.MkdirAll(a.config.Dir, 0o700); err != nil {
-		return identity{}, fmt.Errorf("make the directory of the Raft store: %w", err)
+		return identity{}, fmt.Errorf("create the Raft store directory: %w", err)
 	}
 
 	id, err := loadIdentity(a.config.Dir, a.config.ClusterID, a.config.Self, a.started)
@@ -39,13 +39,13 @@ func (a *Authority) countRun() (identity, error) {
 	return id, nil
 }
 
-// setAside what this node remembers from when it voted: see voters.go.
+// archiveStore moves away the store of a node that is no longer a voter. See voters.go.
 func (a *Authority) setAside() error {
 	left := a.config.Dir + ".left"
 
 	_, err := os.Lstat(filepath.Join(a.config.Dir, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it never voted
+		return nil // the node never voted
 	}
 
 	if err == nil {
@@ -57,21 +57,21 @@ func (a *Authority) setAside() error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("set aside the store with which this node voted: %w", err)
+		return fmt.Errorf("archive the Raft store of this former voter: %w", err)
 	}
 
-	a.config.Logger.Info("this node doesn't vote any more: its store is set aside", zap.String("to", left))
+	a.config.Logger.Info("this node is no longer a voter; archived its Raft store", zap.String("to", left))
 
 	return nil
 }
 
-// openStore opens a voter's store, which from then on is known by its identity.
+// openStore opens a voter's store. From then on, Hello reports the store's identity.
 func (a *Authority) openStore(id identity) (consensus.Store, error) {
-	// Before it has taken part there is nothing to remember. What a power cut
-	// left of the first attempt is made again.
+	// A node that has never joined Raft has nothing to preserve. Remove any log left by a first attempt that a power
+	// cut interrupted.
 	if id.Roster == nil {
 		if err := os.RemoveAll(filepath.Join(a.config.Dir, consensus.LogFile)); err != nil {
-			return consensus.Store{}, fmt.Errorf("start with a new Raft log: %w", err)
+			return consensus.Store{}, fmt.Errorf("remove the incomplete Raft log: %w", err)
 		}
 	}
 
@@ -88,7 +88,7 @@ func (a *Authority) openStore(id identity) (consensus.Store, error) {
 	return s, nil
 }
 
-// doNotVote keeps this node out of Raft. It goes on in everything else.
+// disableVoting keeps this node out of Raft. Everything else keeps running.
 func (a *Authority) doNotVote(err error) {
 	a.config.Logger.Error("this node does not vote", zap.Error(err))
 
@@ -99,7 +99,7 @@ func (a *Authority) doNotVote(err error) {
 	a.update(func() { a.voteError = err })
 }
 
-// vote joins the quorum and takes its part until ctx ends.
+// runVoter joins the quorum and runs Raft until ctx is done.
 func (a *Authority) vote(ctx context.Context, id identity) error {
 	s, err := a.openStore(id)
 	if err != nil {
@@ -134,7 +134,7 @@ func (a *Authority) vote(ctx context.Context, id identity) error {
 
 	wg.Go(func() { a.standForever(ctx, q) })
 	a.lead(ctx, q)
-	q.StopDialing() // who stands would wait for a connection
+	q.StopDialing() // a campaign could otherwise block on a connection
 	wg.Wait()
 
 	a.update(func() { a.quorum = nil })
@@ -155,7 +155,7 @@ func (a *Authority) voters() []Member {
 	return slices.DeleteFunc(slices.Clone(a.config.Members), func(m Member) bool { return !m.Voter })
 }
 
-// otherVoters than this node.
+// otherVoters returns the configured voters except this node.
 func (a *Authority) otherVoters() []Member {
 	return slices.DeleteFunc(a.voters(), func(m Member) bool { return m.Name == a.config.Self })
 }

@@ -12,38 +12,37 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// Who votes is Raft's own configuration. It begins with what the configuration of all
-// nodes says, and follows that later only by a person's word: nodes get a changed file one
-// after the other, and until the last one has it they don't agree.
+// The voters are defined by Raft's configuration. It starts as the voters of the configuration file, and follows a
+// changed file only on the operator's request. Nodes receive a new file one at a time, and disagree until the last one
+// has it.
 //
-// Who joins is written down by all others with its store, as a voter that comes back without
-// its memory is (replace.go). It learns the quorum's log before it gets its vote: a vote
-// of one that can't be reached, or has forgotten what was committed, would count against the
-// rest.
+// A joining node's store is first recorded by all other voters, as for a replaced store (replace_store.go). The node
+// then receives the log before it gets a vote. A voter that is unreachable, or lacks committed entries, would count
+// against the majority.
 //
-// Who leaves is forgotten by all others first. Its store remembers voters of a time that is
-// over, so it must vouch for nobody later: a node sets it aside once it doesn't vote by its
-// own configuration, and should it join again it begins anew.
+// A leaving node is first removed from the other voters' rosters. Its store has an outdated roster and must never
+// confirm another node's store. So a node archives its store once its own configuration no longer makes it a voter,
+// and starts with a new store if it joins again.
 
-// VoterChange is who votes in the quorum, and by how much that differs from the voters of
-// the configuration, or did: who joins, and who leaves. All are sorted.
+// VoterChange lists the voters of the quorum, and the nodes that must join or leave, or have done so, to match the
+// configuration file. All lists are sorted.
 type VoterChange struct{ Voters, Join, Leave []string }
 
-// VoterChange looks. With a Rejection, which says why it can't be done now, comes what
-// was found.
+// VoterChange returns the pending change without applying it. If the change is not possible now, it returns it
+// together with a Rejection that has the reason.
 func (a *Authority) VoterChange(ctx context.Context) (VoterChange, error) {
 	return a.askVoters(ctx, &antlerv1.AlignVotersRequest{})
 }
 
-// ChangeVoters has the quorum take over the voters of the configuration, and returns what
-// that changed. Who and why are recorded.
+// ChangeVoters applies the voters of the configuration file to the quorum, and returns the change. who and why go into
+// the audit trail.
 func (a *Authority) ChangeVoters(ctx context.Context, who, why string) (VoterChange, error) {
 	planned, err := a.VoterChange(ctx)
 	if err != nil {
 		return planned, err
 	}
 
-	// Where another leader had to go on, its answer has only what was left.
+	// If another leader had to finish the change, its response lists only the remaining part.
 	change, err := a.askVoters(ctx, &antlerv1.AlignVotersRequest{Apply: true, Who: who, Why: why})
 	change.Join, change.Leave = planned.Join, planned.Leave
 
@@ -66,7 +65,7 @@ func (a *Authority) askVoters(ctx context.Context, request *antlerv1.AlignVoters
 		return leader.AlignVoters(ctx, request)
 	})
 	if err != nil {
-		return VoterChange{}, fmt.Errorf("look who votes: %w", err)
+		return VoterChange{}, fmt.Errorf("request the voters from the leader: %w", err)
 	}
 
 	change := VoterChange{answer.GetVoters(), answer.GetJoin(), answer.GetLeave()}
@@ -77,7 +76,7 @@ func (a *Authority) askVoters(ctx context.Context, request *antlerv1.AlignVoters
 	return change, nil
 }
 
-// answerVoters looks, and goes through the steps if it is to.
+// serveAlignVoters computes the change, and applies it if requested.
 func (a *Authority) answerVoters(ctx context.Context, request *antlerv1.AlignVotersRequest) (*antlerv1.AlignVotersResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
@@ -93,7 +92,7 @@ func (a *Authority) answerVoters(ctx context.Context, request *antlerv1.AlignVot
 
 	change := l.difference(request.GetVoters())
 
-	// Who is to leave can't tell: it has the old configuration.
+	// A leader that is leaving cannot check the change, because it has the old configuration.
 	if !leaves {
 		err = a.alignVoters(ctx, l, change, request)
 	}
@@ -122,10 +121,10 @@ func (a *Authority) alignVoters(ctx context.Context, l *leadership, change Voter
 	return a.changeVoters(ctx, l, change, stores, request)
 }
 
-// handOver the leadership to the first of the nodes that can take it: this one is to leave
+// transferLeadership transfers the leadership to the first of the nodes that accepts it, because this node is leaving
 // the quorum.
 func (a *Authority) handOver(ctx context.Context, l *leadership, to []string) error {
-	failed := fmt.Errorf("%s leads the quorum and is to leave it, and none of %s can lead", a.config.Self, strings.Join(to, ", "))
+	failed := fmt.Errorf("%s is the Raft leader and must leave the quorum, but none of %s can take over the leadership", a.config.Self, strings.Join(to, ", "))
 
 	for _, v := range l.quorum.Voters() {
 		if !slices.Contains(to, string(v.ID)) {
@@ -143,7 +142,7 @@ func (a *Authority) handOver(ctx context.Context, l *leadership, to []string) er
 	return failed
 }
 
-// difference between who votes and who is to.
+// diffVoters compares Raft's voters with the wanted ones.
 func (l *leadership) difference(wanted []string) VoterChange {
 	change := VoterChange{Voters: l.voterNames()}
 
@@ -162,7 +161,7 @@ func (l *leadership) difference(wanted []string) VoterChange {
 	return change
 }
 
-// voterNames are those of the quorum, sorted.
+// voterNames returns the sorted names of Raft's voters.
 func (l *leadership) voterNames() []string {
 	var names []string
 	for _, v := range l.quorum.Voters() {
@@ -174,7 +173,7 @@ func (l *leadership) voterNames() []string {
 	return names
 }
 
-// namesOf the members, sorted.
+// namesOf returns the sorted names of the members.
 func namesOf(members []Member) []string {
 	names := make([]string, 0, len(members))
 	for _, m := range members {

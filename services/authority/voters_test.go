@@ -13,7 +13,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// configure gives a node another configuration, and starts it again.
+// configure restarts a node with another configuration.
 func (c *cluster) configure(name string, members []authority.Member) {
 	c.t.Helper()
 
@@ -26,7 +26,7 @@ func (c *cluster) configure(name string, members []authority.Member) {
 	c.start(up, name)
 }
 
-// TestMoreVotersAndFewer: three voters become five and three again, while n1 serves on.
+// The voters change from three to five and back, while n1 keeps serving.
 func TestMoreVotersAndFewer(t *testing.T) {
 	t.Parallel()
 
@@ -39,7 +39,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 
 	c.formed()
 
-	// New nodes have a vote only by their own configuration, and say so.
+	// The new nodes are voters only in their own configuration, and report that.
 	for _, name := range []string{"n5", "n6"} {
 		c.configure(name, five)
 	}
@@ -48,32 +48,32 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.await("n3", "votes again", votes)
 
 	_, err := c.nodes["n3"].VoterChange(c.ctx())
-	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "n1 and n2 don't know the new ones yet")
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "n1 and n2 do not have the new configuration yet")
 
 	c.configure("n2", five)
 	c.await("n2", "votes again", votes)
 	c.configure("n1", five)
 	c.await("n1", "votes again", votes)
-	c.await("n5", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return !s.Voting && s.Error != "" })
+	c.await("n5", "reports that it is a new voter", func(s resources.AuthorityStatusSpec) bool { return !s.Voting && s.Error != "" })
 
 	change, err := c.nodes["n2"].VoterChange(c.ctx())
 	require.NoError(t, err)
 	require.Equal(t, authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n5", "n6"}}, change)
 
 	_, err = c.nodes["n2"].ChangeVoters(c.ctx(), "", "")
-	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "nobody signed")
+	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters, "no author and reason")
 
-	// A vote that nobody could ask for would count against the rest.
+	// An unreachable voter would count against the majority.
 	c.network.close(five[3].RaftAddress, true)
 
-	change, err = c.nodes["n2"].ChangeVoters(c.ctx(), "ann", "more plugs to pull")
+	change, err = c.nodes["n2"].ChangeVoters(c.ctx(), "ann", "tolerate two failures")
 	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters)
-	require.ErrorContains(t, err, "n5 has not got the log of the quorum")
+	require.ErrorContains(t, err, "n5 did not receive the Raft log")
 	require.Equal(t, []string{"n1", "n2", "n3"}, change.Voters)
 
 	c.network.close(five[3].RaftAddress, false)
 
-	_, err = c.nodes["n2"].ChangeVoters(c.ctx(), "ann", "more plugs to pull")
+	_, err = c.nodes["n2"].ChangeVoters(c.ctx(), "ann", "tolerate two failures")
 	require.NoError(t, err)
 
 	for _, name := range []string{"n5", "n6"} {
@@ -85,7 +85,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, authority.VoterChange{Voters: []string{"n1", "n2", "n3", "n5", "n6"}}, change)
 
-	// Their votes count: of five, two may go.
+	// Their votes count: five voters tolerate two failures.
 	c.nodes["n2"].stop()
 	c.nodes["n3"].stop()
 	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
@@ -93,7 +93,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.await("n2", "votes again", votes)
 	c.await("n3", "votes again", votes)
 
-	// Back to three: those who leave stay members, so the others still reach them.
+	// Back to three. The leaving nodes remain members, so the others can still reach them.
 	fewer := slices.Clone(five)
 	fewer[3].Voter, fewer[4].Voter = false, false
 
@@ -110,10 +110,10 @@ func TestMoreVotersAndFewer(t *testing.T) {
 	c.nodes["n6"].stop()
 	c.nodes["n3"].stop()
 	require.NoError(t, c.nodes["n1"].MarkUpToDate(c.ctx(), "n2", func(context.Context) (bool, error) { return true, nil }), "n1 and n2 are a quorum of three")
-	require.Equal(t, uint64(1), c.await("n5", "hears of the quorum", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum }).Epoch)
+	require.Equal(t, uint64(1), c.await("n5", "reaches the quorum", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum }).Epoch)
 }
 
-// TestVoterThatLeftBeginsAnew: what it remembers of the others may be out of date.
+// The roster of a voter that has left may be outdated.
 func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	t.Parallel()
 
@@ -141,16 +141,16 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 	}
 
 	c.await("n1", "votes again", votes)
-	c.await("n5", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
-	c.await("n6", "is told that it left", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "left the quorum") })
+	c.await("n5", "reports that it is a new voter", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "is a new voter") })
+	c.await("n6", "learns that it has left", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "left the quorum") })
 
-	// Nor does its word count for anybody else.
+	// Its roster cannot confirm another node's store either.
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.nodes[name].stop()
 	}
 
 	c.start(up, "n1")
-	c.await("n1", "waits for one that votes", func(s resources.AuthorityStatusSpec) bool {
+	c.await("n1", "waits for a valid voter", func(s resources.AuthorityStatusSpec) bool {
 		return strings.Contains(s.Reason, "another voter to confirm")
 	})
 	c.start(up, "n2", "n3")
@@ -158,11 +158,11 @@ func TestVoterThatLeftBeginsAnew(t *testing.T) {
 
 	_, err = c.nodes["n1"].ChangeVoters(c.ctx(), "ann", "more")
 	require.ErrorIs(t, err, fsm.ErrCannotChangeVoters)
-	require.ErrorContains(t, err, "of n6 has taken part before and was given up")
+	require.ErrorContains(t, err, "of n6 has voted before and was retired")
 
 	c.configure("n6", three)
 	c.configure("n6", five)
-	c.await("n6", "says that it is new", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "new among the voters") })
+	c.await("n6", "reports that it is a new voter", func(s resources.AuthorityStatusSpec) bool { return strings.Contains(s.Error, "is a new voter") })
 
 	_, err = c.nodes["n1"].ChangeVoters(c.ctx(), "ann", "more")
 	require.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 	"antler/services/authority/lease"
 )
 
-// recordToWire and recordFromWire translate between the record and the API.
+// recordToWire and recordFromWire convert between the replicated state and its protobuf message, Record.
 
 func recordToWire(s fsm.State) *antlerv1.Record {
 	out := &antlerv1.Record{
@@ -116,7 +116,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 	}
 }
 
-// viewToWire says how long ago, because clocks of nodes don't agree.
+// viewToWire encodes the last contact as an age, because the nodes' clocks do not agree.
 func viewToWire(name string, n lease.NodeView, now time.Time, alive bool) *antlerv1.MemberView {
 	out := &antlerv1.MemberView{Name: name, Alive: alive}
 
@@ -136,7 +136,7 @@ func wallToWire(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-// wallFromWire is zero for an antlerd that tells no time.
+// wallFromWire returns the zero time if the sender reported no time.
 func wallFromWire(t *timestamppb.Timestamp) time.Time {
 	if t == nil {
 		return time.Time{}

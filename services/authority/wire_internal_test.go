@@ -10,7 +10,7 @@ import (
 	"antler/api/resources"
 )
 
-// What a node says of itself reaches the others, all of it.
+// Every field of a report survives the conversion to protobuf and back.
 func TestReportsCrossTheWireWhole(t *testing.T) {
 	var report resources.Report
 
@@ -18,7 +18,7 @@ func TestReportsCrossTheWireWhole(t *testing.T) {
 	require.Equal(t, report, reportFromWire(reportToWire(report)))
 }
 
-// fill gives every field a value that is not its zero.
+// fill sets every field to a non-zero value.
 func fill(t *testing.T, v reflect.Value) {
 	t.Helper()
 
@@ -52,6 +52,6 @@ func fill(t *testing.T, v reflect.Value) {
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(reflect.ValueOf("key"), element)
 	default:
-		require.Failf(t, "a field of a kind that is not filled", "%s", v.Type())
+		require.Failf(t, "unsupported field kind", "%s", v.Type())
 	}
 }

@@ -10,148 +10,132 @@ import (
 	"antler/api/constants"
 )
 
-// Timing is the one table of detection, lease and step times of the product.
-// The relations that make them safe or useful are in Validate, and tested.
+// Timing is the table of all failure detection, lease and failover times. Validate checks the inequalities that make
+// them safe and useful.
 //
-// The defaults are for small ARM nodes and hold under emulation on a noisy
-// host. What a client sees when the serving node's power is cut is
+// The defaults are for small ARM nodes, and also work under emulation on a noisy host. When the active node loses
+// power, a client waits for
 //
-//	GrantWait + commit + promote, mount, start + the client's own way back
+//	GrantWait + commit + promote, mount, start + the client's reconnect
 //	3.9 s     + 0.1 s
 //
-// of which `make bench-failover` measures each. GrantWait is as long as the 8 s
-// that are promised allow, if the rest takes what it did on a quiet machine under emulation:
-// with shorter times one that emulates three nodes on two processors lost its lease
-// for no other reason than being busy.
+// `make bench-failover` measures each term. GrantWait is the longest that the 8 s failover target allows, given the
+// other terms as measured under emulation on a quiet host. With shorter times, a host that emulates three nodes on two
+// CPUs lost the lease merely from load.
 type Timing struct {
-	// RenewInterval is how often the holder asks the leader for a longer lease,
-	// and sends its report with that. A missed one is made up for by the next, see
-	// Validate.
+	// RenewInterval is the interval between the holder's lease renewals, which also carry its report. The lease
+	// survives one lost renewal; see Validate.
 	RenewInterval time.Duration
-	// ReportInterval is how often the other nodes send their reports when nothing
-	// has changed.
+	// ReportInterval is the interval between the reports of the other nodes, when nothing has changed.
 	ReportInterval time.Duration
-	// RenewTimeout ends a renewal that is not answered, so that the next can go
-	// to another leader.
+	// RenewTimeout is the timeout of one renewal. After it, the next renewal can go to another leader.
 	RenewTimeout time.Duration
-	// AliveWithin is for how long after its last report a node counts as alive:
-	// a node that isn't is never granted an epoch.
+	// AliveWithin is how long a node counts as alive after its last report. Only a live node is granted an epoch.
 	AliveWithin time.Duration
 
-	// LeaseTTL is for how long the holder may serve, counted from when it sent
-	// the last renewal that was answered.
+	// LeaseTTL is how long the holder may serve, counted from when it sent the last renewal that was answered.
 	LeaseTTL time.Duration
-	// FenceDeadline is the time from the loss of the lease until mfsmaster is
-	// dead; a node that needs longer resets itself.
+	// FenceDeadline is the longest time from the expiry of the lease until mfsmaster has exited. A node that needs
+	// longer self-fences (resets).
 	FenceDeadline time.Duration
-	// ClockMargin is for clocks that drift and timers that fire late: 100 ppm of
-	// drift in LeaseTTL is 0.2 ms, so nearly all of it is for late timers.
+	// ClockMargin allows for clock drift and late timers. A drift of 100 ppm over LeaseTTL is under 0.3 ms, so nearly
+	// all of it is for late timers.
 	ClockMargin time.Duration
-	// GrantWait is what the leader waits before it grants a new epoch, counted
-	// from its last answer to the holder or from when it became leader,
-	// whichever is later.
+	// GrantWait is how long the leader waits before it grants a new epoch, counted from its last answer to the holder
+	// or from its own election, whichever is later.
 	GrantWait time.Duration
-	// RestartHold is how much longer than GrantWait the leader waits while
-	// antlerd on the holder is restarted on purpose, so that serving goes on
-	// meanwhile.
+	// RestartHold is added to GrantWait during a planned restart of antlerd on the holder, so that mfsmaster keeps
+	// serving.
 	RestartHold time.Duration
 
-	// WatchdogTimeout is after how long a node is reset on which antlerd is gone or
-	// hangs: what a Raspberry Pi's watchdog can do at most.
+	// WatchdogTimeout is the time after which the watchdog resets a node whose antlerd has exited or hangs. It is the
+	// maximum of a Raspberry Pi's watchdog.
 	WatchdogTimeout time.Duration
-	// DeadWait is how much longer than its guard lasts a node must not have been
-	// heard of before it is called dead. GuardMin is the shortest guard. See
-	// guard.go.
+	// DeadWait is how long a node must be unreachable beyond its guard's TTL before it is declared dead. GuardMin is
+	// the shortest guard TTL. See services/authority/fsm/guard.go.
 	DeadWait, GuardMin time.Duration
 
-	// RaftHeartbeat is Raft's heartbeat timeout (a follower without contact
-	// stands for election after one to three of it, since its timer of one to two isn't
-	// started anew by contact), RaftElection its election timeout. When the leader dies
-	// the holder must find the next one before its lease ends.
+	// RaftHeartbeat and RaftElection are Raft's heartbeat and election timeouts. A follower without contact campaigns
+	// after one to three heartbeat timeouts, because contact does not restart its timer of one to two. When the leader
+	// fails, the holder must find the next one before its lease expires.
 	RaftHeartbeat, RaftElection time.Duration
-	// LeaderSilence is for how long the holder hears nothing from the leader before it
-	// stands for election in its place (stand.go). Raft must not begin an election of its
-	// own before, which nobody would vote in yet. UnheardFor is for how long that leader
-	// isn't to lead again; after that it may as soon as it answers.
-	LeaderSilence, UnheardFor time.Duration
-	// HeartbeatInterval is how often the leader sends a heartbeat of its own accord. Each
-	// renewal has it send one: with a little more than RenewInterval there are no others
-	// as long as somebody serves.
+	// LeaderSilence is how long the holder waits without contact with the leader before it campaigns
+	// (services/authority/campaign.go). Raft must not start its own election earlier, because the other voters would
+	// not yet vote in it.
+	LeaderSilence time.Duration
+	// DeposedLeaderBackoff is how long a leader that the holder has deposed is not given the leadership back. After
+	// that, it is eligible as soon as it answers the holder.
+	UnheardFor time.Duration
+	// HeartbeatInterval is the interval between the heartbeats that the leader sends to a voter. Each renewal replaces
+	// one heartbeat, so with a value slightly above RenewInterval none is sent while the renewals arrive.
 	HeartbeatInterval time.Duration
-	// RaftLeaderLease: a leader without contact to a quorum steps down after it.
+	// RaftLeaderLease is the time after which a leader without contact with a quorum steps down.
 	RaftLeaderLease time.Duration
-	// RaftCommit is how late a follower may learn that the very last entry is
-	// committed. What matters is followed by another entry, see applyRaw.
+	// RaftCommit is Raft's commit timeout: the delay with which a follower may learn that the last entry is committed.
+	// The leader follows each command with a barrier entry to avoid this delay; see applyRaw in package authority.
 	RaftCommit time.Duration
-	// RaftTakeover is what a new leader needs from winning until it has applied
-	// everything before its term and can answer renewals.
+	// RaftTakeover is the time that a new leader needs, after its election, to apply all earlier entries and start
+	// answering renewals.
 	RaftTakeover time.Duration
-	// RaftIO ends a read or write on a Raft connection.
+	// RaftIO is the timeout of a read or write on a Raft connection.
 	RaftIO time.Duration
-	// ConnectTimeout ends an attempt to reach a node that doesn't answer at all, which
-	// may be off: to begin anew is quicker than TCP's own pauses once it is back.
+	// ConnectTimeout is the timeout of a TCP connection attempt. The node may be powered off; once it is back, a new
+	// attempt succeeds sooner than TCP's own retransmission backoff.
 	ConnectTimeout time.Duration
-	// HandshakeTimeout ends a connection to a node that doesn't speak TLS. Two small
-	// machines that are busy take seconds for a handshake.
+	// HandshakeTimeout is the timeout of a TLS handshake. One between two small, busy machines takes seconds.
 	HandshakeTimeout time.Duration
-	// ApplyTimeout ends the wait for a proposed command.
+	// ApplyTimeout is the timeout of a proposed command.
 	ApplyTimeout time.Duration
 
-	// TransferDelay: leadership is moved to where it is better placed that long
-	// after it came to a node or was last tried. Not at once: a takeover has better
-	// things to do.
+	// TransferDelay is the delay before the leadership is transferred to a better placed node, counted from the
+	// election, the start of the epoch or the last attempt. It keeps the transfer from competing with a failover.
 	TransferDelay time.Duration
-	// SwitchoverDeadline is the time in which the old holder must have released
-	// (it saves its metadata and stops cleanly first), or the wish is dropped.
+	// SwitchoverDeadline is the time in which the old holder must save its metadata, stop cleanly and release the
+	// epoch. After it, the switchover is canceled.
 	SwitchoverDeadline time.Duration
-	// SettleTime is what clients get in a switchover after mfsmaster has saved
-	// its metadata, which held them up, so that they are not held up twice in a
-	// row; DrainTime what requests on their way get to be answered: a new chunk
-	// takes a word with two chunkservers.
+	// SettleTime is the pause in a switchover after mfsmaster has saved its metadata. The save blocks clients, and the
+	// pause avoids blocking them twice in a row. DrainTime is the time for requests in flight to complete; creating a
+	// chunk needs an exchange with two chunkservers.
 	SettleTime, DrainTime time.Duration
-	// GiveUpBackOff is for how long a node that gave up isn't granted an epoch;
-	// it doubles with each failure in a row, up to GiveUpBackOffMax.
+	// FailureBackoff is how long a node is granted no epoch after it released one because of a failure. It doubles
+	// with each consecutive failure, up to FailureBackoffMax.
 	GiveUpBackOff, GiveUpBackOffMax time.Duration
 
-	// ReplicaPingInterval, ReplicaPingTimeout and ReplicaTimeout are DRBD's
-	// ping-int, ping-timeout and timeout: an idle link that died is noticed after
-	// the first two together. DRBD takes them in s, 0.1 s and 0.1 s.
+	// ReplicaPingInterval, ReplicaPingTimeout and ReplicaTimeout are DRBD's ping-int, ping-timeout and timeout, whose
+	// units are 1 s, 0.1 s and 0.1 s. DRBD detects the failure of an idle link after the sum of the first two.
 	ReplicaPingInterval, ReplicaPingTimeout, ReplicaTimeout time.Duration
 
-	// CompareAfter is when all of both replicas is compared, counted from when they were
-	// connected or made equal: a takeover has better things to do for the disks.
-	// CompareEvery is when that is done again (DRBD's guide asks for a month at most).
+	// VerifyDelay is the time from a connection or resync of the replicas until an online verify starts, so that it
+	// does not compete with a failover for the disks. VerifyInterval is the time until the next one; the DRBD user's
+	// guide recommends a month at most.
 	CompareAfter, CompareEvery time.Duration
 
-	// ProbeInterval and ProbeTimeout are of the question asked of mfsmaster over
-	// its own protocol; ProbesFailed in a row mean that it doesn't serve.
+	// ProbeInterval and ProbeTimeout apply to the health probe, which uses mfsmaster's own protocol. After
+	// ProbesFailed consecutive failures, mfsmaster counts as not serving.
 	ProbeInterval, ProbeTimeout time.Duration
 	ProbesFailed                int
 
-	// The deadlines of the steps of taking over, in order. A step that misses
-	// its own ends the attempt with a reason.
+	// The deadlines of the takeover steps, in order. A step that misses its deadline fails the takeover with a reason.
 	PromoteDeadline, FsckDeadline, MountDeadline, StartDeadline time.Duration
-	// ContainerDeadline is for making mfsmaster's container where containerd has yet
-	// to do it: a node that boots, or is busy with a resync, took most of a minute
-	// under emulation. LoadDeadline is for a start in which mfsmaster is at work all
-	// along: it loads the metadata of many files (1,000,000 took 11 to 16 s under
-	// emulation: `make bench-failover`). What misses one of these gives up.
+	// ContainerDeadline applies while containerd is still creating mfsmaster's container. Under emulation that took
+	// most of a minute on a node that was booting or resyncing. LoadDeadline applies while mfsmaster is continuously
+	// busy loading its metadata: 1,000,000 files took 11 to 16 s under emulation (`make bench-failover`). A holder
+	// that misses either deadline releases the epoch.
 	ContainerDeadline, LoadDeadline time.Duration
-	// StopDeadline is for a clean stop; after it comes SIGKILL.
+	// StopDeadline is the time for a clean stop, after which mfsmaster gets SIGKILL.
 	StopDeadline time.Duration
 
-	// ChunkserverWait is for how long clients' requests are kept from a master that has
-	// just started, for want of chunkservers to put copies on.
+	// ChunkserverWait is the longest time for which client requests to a newly started master are blocked, while too
+	// few chunkservers have registered for the configured copies.
 	ChunkserverWait time.Duration
-	// Patience is how many times as long as by default others are waited for: see Patient.
+	// Multiplier is the timeout multiplier that has been applied to the defaults. See Scaled.
 	Patience int
-	// VersionInterval is how often the holder has the meta version that it
-	// serves recorded. Metadata that is older than the last record is never
-	// started, so this bounds how old it can be.
+	// VersionInterval is the interval at which the holder records the metadata version that it serves. Metadata older
+	// than the recorded version is never started, so this bounds how stale it can be.
 	VersionInterval time.Duration
 }
 
-// Default returns the product's times.
+// Default returns the production values.
 func Default() Timing {
 	const ms = time.Millisecond
 
@@ -218,16 +202,16 @@ func Default() Timing {
 	}
 }
 
-// MaxPatience is what a node's guard leaves room for.
+// MaxMultiplier is the largest timeout multiplier that fits within the shortest guard.
 const MaxPatience = 4
 
-// Patient returns the table for nodes that stand still for longer than a lease lasts though nothing is
-// wrong: three emulated ones on two processors that others use as well. All by which they judge each
-// other takes n times as long, a failover too. Every node of the cluster must have the same: the leader
-// waits for the lease that it knows.
+// Scaled returns the table with all failure detection times, and therefore the failover time, multiplied by n (the
+// kernel parameter antler.patience). It is for healthy nodes that stall for longer than a lease, such as three
+// emulated nodes on two shared CPUs. All nodes must use the same multiplier, because the leader computes the lease
+// expiry from its own table.
 func (t Timing) Patient(n int) (Timing, error) {
 	if n < 1 || n > MaxPatience {
-		return t, fmt.Errorf("a patience of %d is none of 1 to %d", n, MaxPatience)
+		return t, fmt.Errorf("timeout multiplier %d is out of range: use 1 to %d", n, MaxPatience)
 	}
 
 	for _, d := range []*time.Duration{
@@ -245,15 +229,13 @@ func (t Timing) Patient(n int) (Timing, error) {
 	return t, t.Validate()
 }
 
-// rule is one relation of the table. If it isn't kept, broken says what may
-// happen.
+// rule is an inequality between the times. violation describes the consequence if it does not hold.
 type rule struct {
 	kept   bool
 	broken string
 }
 
-// Validate checks the relations between the times. It returns all that are
-// broken in one error.
+// Validate checks the inequalities between the times, and returns all violations in one error.
 func (t Timing) Validate() error {
 	var errs []error
 
@@ -264,64 +246,62 @@ func (t Timing) Validate() error {
 	}
 
 	if len(errs) > 0 {
-		return fmt.Errorf("check the table of times: %w", errors.Join(errs...))
+		return fmt.Errorf("validate timings: %w", errors.Join(errs...))
 	}
 
 	return nil
 }
 
-// safety are the relations without which two masters may serve.
+// safetyRules returns the inequalities that prevent two masters from serving at once.
 func (t Timing) safety() []rule {
 	return []rule{
-		{t.positive(), "every time must be more than zero"},
-		// The holder's lease ends LeaseTTL after it sent a renewal, which is before
-		// the leader answered it; mfsmaster is dead FenceDeadline later. The
-		// leader counts from its answer, so all that remains is the difference
-		// between two clocks and late timers.
+		{t.positive(), "every value must be positive"},
+		// The holder's lease expires LeaseTTL after it sent a renewal, which is before the leader answered it.
+		// mfsmaster has exited FenceDeadline later. The leader counts from its answer, so only clock drift and late
+		// timers remain.
 		{
 			t.GrantWait >= t.LeaseTTL+t.FenceDeadline+t.ClockMargin,
-			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin: the next holder could start while the last one's master runs",
+			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin: the next holder could start while the previous master is running",
 		},
-		// The hold is part of the record, so it ends for every leader alike.
+		// The hold is part of the replicated state, so it has the same length for every leader.
 		{
 			t.RestartHold <= constants.MaxHold,
-			"RestartHold > MaxHold: the quorum would refuse every planned restart",
+			"RestartHold > MaxHold: the quorum would reject every planned restart",
 		},
-		// antlerd hangs in the very moment in which it should reset its node, having
-		// fed the watchdog just before; or the reset takes as long as a master may
-		// to die.
+		// In the worst case antlerd feeds the watchdog, and then hangs just when it should reset the node. The reset
+		// is allowed as much time as a master has to exit.
 		{
 			t.DeadWait >= t.WatchdogTimeout+t.FenceDeadline+t.ClockMargin,
-			"DeadWait < WatchdogTimeout + FenceDeadline + ClockMargin: a volume could be given to another node while pods of its last one still write",
+			"DeadWait < WatchdogTimeout + FenceDeadline + ClockMargin: a volume could be attached to another node while pods on the previous node still write",
 		},
 		{
 			t.RaftLeaderLease <= t.RaftHeartbeat,
-			"RaftLeaderLease > RaftHeartbeat: two leaders would overlap for longer than they must",
+			"RaftLeaderLease > RaftHeartbeat: two leaders would overlap for longer than necessary",
 		},
 	}
 }
 
-// service are the relations without which the holder would stop for no reason,
-// or nobody would take over.
+// livenessRules returns the inequalities that keep a healthy holder serving, and let another node take over from a
+// failed one.
 func (t Timing) service() []rule {
 	probes := time.Duration(t.ProbesFailed) * (t.ProbeInterval + t.ProbeTimeout)
 
 	return []rule{
-		// The last renewal is up to one interval old when the leader dies; the holder
-		// stands for election after LeaderSilence and leads RaftTakeover later. If its log
-		// lacks what another's has, or the others' answers come too late, another one does,
-		// once all have missed the leader: after two heartbeat timeouts, more often than not.
+		// When the leader fails, the last renewal is up to one interval old. The holder campaigns after LeaderSilence,
+		// and is ready to lead RaftTakeover later. If its log is shorter than another voter's, or the other voters
+		// answer too late, another voter is elected once all have detected the failure. That usually takes two
+		// heartbeat timeouts.
 		{
 			t.LeaseTTL >= 2*t.RaftHeartbeat+t.RaftTakeover+t.RenewInterval,
-			"LeaseTTL < 2 RaftHeartbeat + RaftTakeover + RenewInterval: the death of the Raft leader would stop the master",
+			"LeaseTTL < 2 RaftHeartbeat + RaftTakeover + RenewInterval: a failure of the Raft leader would stop the master",
 		},
 		{
 			t.HeartbeatInterval < t.AskAfter() && t.LeaderSilence < t.RaftHeartbeat,
-			"3/4 LeaderSilence <= HeartbeatInterval, or LeaderSilence >= RaftHeartbeat: the holder would depose leaders for nothing, or stand too late",
+			"3/4 LeaderSilence <= HeartbeatInterval, or LeaderSilence >= RaftHeartbeat: the holder would depose healthy leaders, or campaign too late",
 		},
 		{
 			t.HeartbeatInterval > t.RenewInterval && 2*t.HeartbeatInterval < t.RaftLeaderLease,
-			"HeartbeatInterval outside RenewInterval .. RaftLeaderLease/2: heartbeats that nobody needs, or one lost heartbeat would end the leader's term",
+			"HeartbeatInterval outside RenewInterval .. RaftLeaderLease/2: heartbeats would not be coalesced, or one lost heartbeat would end the leader's term",
 		},
 		{
 			t.RenewTimeout+2*t.RenewInterval <= t.LeaseTTL,
@@ -335,44 +315,44 @@ func (t Timing) service() []rule {
 			t.GuardMin >= t.GrantWait+t.RestartHold,
 			"GuardMin < GrantWait + RestartHold: a failover or a restart of antlerd could reset nodes",
 		},
-		// DRBD promotes a replica that thinks its peer is still there and primary
-		// for as long as it thinks so: never.
+		// DRBD refuses to promote a replica while it considers the peer connected and primary.
 		{
 			t.ReplicaPingInterval+t.ReplicaPingTimeout < t.GrantWait,
-			"ReplicaPingInterval + ReplicaPingTimeout >= GrantWait: the next holder would be granted before its replica knows that the peer is gone, and could not promote",
+			"ReplicaPingInterval + ReplicaPingTimeout >= GrantWait: the next holder would be granted before DRBD detects the loss of its peer, and could not promote",
 		},
 		{
 			probes <= time.Duration(t.Patience)*3*time.Second,
-			"ProbesFailed * (ProbeInterval + ProbeTimeout) > 3 s: a master that hangs would be noticed too late to keep its promise",
+			"ProbesFailed * (ProbeInterval + ProbeTimeout) > 3 s: a master that hangs would be detected too late for the failover target",
 		},
 		{
 			2*t.StopDeadline+t.SettleTime+t.DrainTime < t.SwitchoverDeadline,
-			"2 StopDeadline + SettleTime + DrainTime >= SwitchoverDeadline: a switchover would be dropped while the master still saves or stops",
+			"2 StopDeadline + SettleTime + DrainTime >= SwitchoverDeadline: a switchover would be canceled while the master is still saving or stopping",
 		},
 		{
 			t.StartDeadline < t.ContainerDeadline && t.ContainerDeadline < t.LoadDeadline,
-			"not StartDeadline < ContainerDeadline < LoadDeadline: a start that gets on would be ended",
+			"not StartDeadline < ContainerDeadline < LoadDeadline: a start that makes progress would be aborted",
 		},
 		{
 			t.ConnectTimeout < t.HandshakeTimeout && t.RenewTimeout < t.HandshakeTimeout,
-			"HandshakeTimeout <= ConnectTimeout or RenewTimeout: busy nodes would begin handshakes that none of them ends",
+			"HandshakeTimeout <= ConnectTimeout or RenewTimeout: busy nodes would restart handshakes without ever completing one",
 		},
 		{
 			t.GiveUpBackOff <= t.GiveUpBackOffMax,
-			"GiveUpBackOff > GiveUpBackOffMax",
+			"FailureBackoff > FailureBackoffMax",
 		},
 		{
 			t.ApplyTimeout > t.RaftHeartbeat,
-			"ApplyTimeout <= RaftHeartbeat: commands would be given up in every election",
+			"ApplyTimeout <= RaftHeartbeat: commands would time out in every election",
 		},
 	}
 }
 
-// AskAfter is when the holder asks the others whether it would have a quorum without the
-// leader: early enough for their answers, and after the next heartbeat should be there.
+// PreVoteDelay returns the time without leader contact after which the holder checks whether it could reach a quorum
+// without the leader. It is later than the next heartbeat is due, and early enough for the answers to arrive within
+// LeaderSilence.
 func (t Timing) AskAfter() time.Duration { return t.LeaderSilence * 3 / 4 }
 
-// positive reports whether no time was left out.
+// positive reports whether every value is set.
 func (t Timing) positive() bool {
 	for _, d := range []time.Duration{
 		t.RenewInterval, t.ReportInterval, t.RenewTimeout, t.AliveWithin, t.LeaseTTL, t.FenceDeadline, t.ClockMargin,

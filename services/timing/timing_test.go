@@ -27,9 +27,8 @@ func TestPatientTimingIsValid(t *testing.T) {
 	}
 }
 
-// The promise: a power cut costs a client at most 8 s, if taking over needs no more
-// than 2.5 s and the client's own retry up to 1.2 s: it sends a SYN that
-// nobody answers again after 1 s (traffic.ClientGate).
+// A power cut must delay a client by at most 8 s, assuming that the takeover needs up to 2.5 s and the client's retry
+// up to 1.2 s. The client retransmits an unanswered SYN after 1 s (see the client gate in services/traffic).
 func TestDefaultTimingKeepsThePromise(t *testing.T) {
 	const takeOver, retry, commit = 2500 * time.Millisecond, 1200 * time.Millisecond, 100 * time.Millisecond
 
@@ -55,15 +54,15 @@ func TestTimingValidateNamesWhatIsBroken(t *testing.T) {
 		},
 		"election outlives the lease": {
 			func(tm *timing.Timing) { tm.RaftHeartbeat *= 2 },
-			"the death of the Raft leader would stop the master",
+			"a failure of the Raft leader would stop the master",
 		},
-		"stands too late": {
+		"campaign too late": {
 			func(tm *timing.Timing) { tm.LeaderSilence = tm.RaftHeartbeat },
-			"the holder would depose leaders for nothing, or stand too late",
+			"the holder would depose healthy leaders, or campaign too late",
 		},
-		"stands too early": {
+		"campaign too early": {
 			func(tm *timing.Timing) { tm.LeaderSilence = tm.HeartbeatInterval * 4 / 3 },
-			"the holder would depose leaders for nothing, or stand too late",
+			"the holder would depose healthy leaders, or campaign too late",
 		},
 		"one lost heartbeat": {
 			func(tm *timing.Timing) { tm.HeartbeatInterval = tm.RaftLeaderLease },
@@ -71,7 +70,7 @@ func TestTimingValidateNamesWhatIsBroken(t *testing.T) {
 		},
 		"heartbeats between renewals": {
 			func(tm *timing.Timing) { tm.HeartbeatInterval = tm.RenewInterval },
-			"heartbeats that nobody needs",
+			"heartbeats would not be coalesced",
 		},
 		"reports too rare": {
 			func(tm *timing.Timing) { tm.ReportInterval = time.Second },
@@ -81,37 +80,37 @@ func TestTimingValidateNamesWhatIsBroken(t *testing.T) {
 			func(tm *timing.Timing) { tm.RenewTimeout = tm.LeaseTTL },
 			"one lost renewal would stop the master",
 		},
-		"handshakes begun anew": {
+		"handshake timeout too short": {
 			func(tm *timing.Timing) { tm.HandshakeTimeout = tm.ConnectTimeout },
 			"HandshakeTimeout <= ConnectTimeout",
 		},
-		"left out": {
+		"missing value": {
 			func(tm *timing.Timing) { tm.VersionInterval = 0 },
-			"every time must be more than zero",
+			"every value must be positive",
 		},
 		"hold longer than accepted": {
 			func(tm *timing.Timing) { tm.RestartHold = constants.MaxHold + 1 },
 			"RestartHold > MaxHold",
 		},
-		"link death noticed after the grant": {
+		"link failure detected after the grant": {
 			func(tm *timing.Timing) { tm.ReplicaPingInterval = 10 * time.Second },
 			"could not promote",
 		},
-		"called dead before the watchdog is through": {
+		"declared dead before the watchdog fires": {
 			func(tm *timing.Timing) { tm.DeadWait = tm.WatchdogTimeout },
-			"while pods of its last one still write",
+			"while pods on the previous node still write",
 		},
 		"reset by a restart of antlerd": {
 			func(tm *timing.Timing) { tm.GuardMin = tm.RestartHold },
 			"could reset nodes",
 		},
-		"starts that are ended while they get on": {
+		"container deadline too short": {
 			func(tm *timing.Timing) { tm.ContainerDeadline = tm.StartDeadline },
-			"a start that gets on would be ended",
+			"a start that makes progress would be aborted",
 		},
-		"loads that get no longer than a container": {
+		"load deadline too short": {
 			func(tm *timing.Timing) { tm.LoadDeadline = tm.ContainerDeadline },
-			"a start that gets on would be ended",
+			"a start that makes progress would be aborted",
 		},
 		"slow probes": {
 			func(tm *timing.Timing) { tm.ProbesFailed = 3 },

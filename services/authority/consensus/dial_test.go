@@ -34,7 +34,7 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 	<-n2.called
 	require.EqualValues(t, 1, n2.dialed.Load())
 
-	// Nor does the end wait for a voter that doesn't answer.
+	// A shutdown does not wait for an unresponsive voter either.
 	s.dialNoMore()
 
 	_, err = s.Dial(raft.ServerAddress(n2.address), time.Hour)
@@ -42,11 +42,11 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-// busy is a machine that takes connections and has no time for a handshake.
+// stalledServer accepts TCP connections, but never completes a TLS handshake.
 type busy struct {
 	address string
 	dialed  atomic.Int32
-	// called has an entry once somebody has.
+	// called receives a value for each dial.
 	called chan struct{}
 }
 
@@ -67,5 +67,5 @@ func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, err
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 
-// briefly is less than a handshake with a busy machine takes.
+// shortTimeout expires before a handshake with a stalledServer completes.
 const briefly = 20 * time.Millisecond

@@ -9,44 +9,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// CoalescingTransport is Raft's, whose heartbeats are most of what an idle cluster's processors
-// would be busy with: one each tenth to fifth of the heartbeat timeout. But every node
-// sends renewals and gets answers, which tell as much:
+// CoalescingTransport is a Raft transport that coalesces heartbeats with lease renewals.
 //
-//   - A voter says in its renewal in which term its Raft follows the leader. The
-//     heartbeat to it that waits to be sent is answered with that.
-//   - The answer to a renewal says in which term who leads. The voter's Raft hears it as
-//     a heartbeat.
+// Raft sends a heartbeat every tenth to fifth of the heartbeat timeout, which would be most of an idle cluster's CPU
+// load. Every node already exchanges renewals with the leader, and they carry the same information:
 //
-// Where no renewals come, a heartbeat leaves `every` after the last.
+//   - A voter's renewal has the term in which it follows the leader. That acknowledges the pending heartbeat to the
+//     voter, which is then not sent.
+//   - The answer to a renewal has the leader and its term. The voter passes it to its Raft as a heartbeat.
 //
-// What is answered in this way was said at some time since the last renewal. For Raft's
-// own use of it, which is whether the leader has contact, that is as good as a heartbeat.
-// It isn't for raft.VerifyLeader, which takes it for said since it was asked: see confirm.
+// Without renewals, each heartbeat is sent one interval after the previous one.
+//
+// Such an acknowledgement was produced at some time since the previous renewal, possibly before Raft issued the
+// heartbeat. That is enough for Raft's check that the leader has contact with a quorum. It is not enough for
+// raft.VerifyLeader, which assumes that the acknowledgement was produced after the call. Use confirmLeadership in
+// package authority instead.
 type CoalescingTransport struct {
 	*raft.NetworkTransport
 
 	every time.Duration
-	// SendHeartbeat a heartbeat over the network.
+	// SendHeartbeat sends a heartbeat over the network immediately.
 	SendHeartbeat func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
-	// ended ends the pauses of a Raft that is to end.
+	// shutdown is closed when Raft is shutting down, and aborts the delayed heartbeats.
 	ended <-chan struct{}
-	// leads reports whether this node still leads in the term. It is set once there is a
-	// Raft to ask.
+	// isLeader reports whether this node is still the leader of the term. It is set once Raft has started.
 	leads atomic.Pointer[func(term uint64) bool]
 
 	mu sync.Mutex
-	// last contact with a node that counted as a heartbeat's.
+	// last is the time of the last heartbeat to each node, sent or coalesced.
 	last map[raft.ServerID]time.Time
 	held map[raft.ServerID]*heldBack
 
-	// hearing is held while this node's Raft hears a heartbeat that came with an answer.
+	// handlerMu is held while handler processes a heartbeat derived from the answer to a renewal.
 	hearing sync.Mutex
 	hear    func(raft.RPC)
 }
 
-// heldBack is a heartbeat that waits; answered is closed when the node has said in
-// another way that it follows in the heartbeat's term.
+// pendingHeartbeat is a delayed heartbeat. acked is closed when the node has confirmed by other means that it follows
+// this leader in the heartbeat's term.
 type heldBack struct {
 	term     uint64
 	answered chan struct{}
@@ -58,6 +58,8 @@ var (
 	_ raft.WithClose   = (*CoalescingTransport)(nil)
 )
 
+// NewCoalescingTransport wraps t. It sends at most one heartbeat to each node per interval, unless the previous one
+// failed. Closing shutdown aborts the delayed heartbeats.
 func NewCoalescingTransport(t *raft.NetworkTransport, every time.Duration, ended <-chan struct{}) *CoalescingTransport {
 	return &CoalescingTransport{
 		NetworkTransport: t, every: every, SendHeartbeat: t.AppendEntries, ended: ended,
@@ -86,22 +88,23 @@ func (t *CoalescingTransport) AppendEntries(
 
 	err = t.SendHeartbeat(id, target, request, response)
 	if err != nil {
-		t.forget(id) // Raft's own pauses after a failure are enough
+		t.forget(id) // Raft's own backoff after a failure is enough
 	}
 
 	return err
 }
 
-// IsHeartbeat: the same as Raft's own transport takes for one.
+// IsHeartbeat reports whether the request is a heartbeat, by the same fields as Raft's network transport.
 func IsHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && r.LeaderCommitIndex == 0
 }
 
-// ErrTermEnded is no fault: a heartbeat that was held back is not sent.
-var ErrTermEnded = errors.New("this term is over")
+// ErrTermEnded means that a heartbeat was not sent because this node no longer leads in its term. It does not indicate
+// a failure.
+var ErrTermEnded = errors.New("the leader's term has ended")
 
-// pause until the next heartbeat to the node is due, or answered. One of a term that
-// ended meanwhile must not leave: it would keep others from electing a leader.
+// delay blocks until the next heartbeat to the node is due or acknowledged. A heartbeat whose term has ended meanwhile
+// must not be sent, because it would keep the other voters from electing a leader.
 func (t *CoalescingTransport) pause(id raft.ServerID, term uint64) (answered bool, err error) {
 	due, held := t.hold(id, term)
 
@@ -122,7 +125,7 @@ func (t *CoalescingTransport) pause(id raft.ServerID, term uint64) (answered boo
 	return t.letGo(id, held), nil
 }
 
-// hold a heartbeat to the node back until it is due.
+// addPending registers a delayed heartbeat to the node, and returns the time until it is due.
 func (t *CoalescingTransport) hold(id raft.ServerID, term uint64) (due time.Duration, held *heldBack) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -133,7 +136,7 @@ func (t *CoalescingTransport) hold(id raft.ServerID, term uint64) (due time.Dura
 	return t.every - time.Since(t.last[id]), held
 }
 
-// letGo of a heartbeat, and report whether it was answered already.
+// removePending unregisters a delayed heartbeat, and reports whether it was already acknowledged.
 func (t *CoalescingTransport) letGo(id raft.ServerID, held *heldBack) (answered bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,7 +153,7 @@ func (t *CoalescingTransport) letGo(id raft.ServerID, held *heldBack) (answered 
 	return false
 }
 
-// AckHeartbeat takes note of a node's word that it follows this one in the term.
+// AckHeartbeat records that the node follows this leader in the term. It completes a delayed heartbeat of that term.
 func (t *CoalescingTransport) AckHeartbeat(id raft.ServerID, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +166,7 @@ func (t *CoalescingTransport) AckHeartbeat(id raft.ServerID, term uint64) {
 	}
 }
 
-// forget the last heartbeat to the node: the next leaves at once.
+// resetDelay makes the next heartbeat to the node due immediately.
 func (t *CoalescingTransport) forget(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,7 +183,7 @@ func (t *CoalescingTransport) SetHeartbeatHandler(handler func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(handler)
 }
 
-// heard is for what a leader says in an answer to a renewal.
+// deliver passes a heartbeat, derived from the answer to a renewal, to this node's Raft.
 func (t *CoalescingTransport) heard(heartbeat *raft.AppendEntriesRequest) {
 	t.hearing.Lock()
 	defer t.hearing.Unlock()
@@ -190,7 +193,7 @@ func (t *CoalescingTransport) heard(heartbeat *raft.AppendEntriesRequest) {
 	}
 }
 
-// deaf is this node's Raft from here on to what comes with answers.
+// stopDelivery makes all later calls of deliver do nothing.
 func (t *CoalescingTransport) deaf() {
 	t.hearing.Lock()
 	defer t.hearing.Unlock()

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// paused is for how long a heartbeat of the first term is held back.
+// heartbeatDelay returns the time for which a heartbeat of term 1 is delayed.
 func paused(t *CoalescingTransport, id raft.ServerID) time.Duration {
 	begun := time.Now()
 	if _, err := t.pause(id, 1); err != nil {
@@ -29,17 +29,17 @@ func TestHeartbeatsThatNobodyWaitsForArePaced(t *testing.T) {
 		const every = 500 * time.Millisecond
 
 		tr := NewCoalescingTransport(nil, every, nil)
-		require.Zero(t, paused(tr, "n2"), "the first")
-		require.Zero(t, paused(tr, "n3"), "each node has its own")
+		require.Zero(t, paused(tr, "n2"), "the first heartbeat is not delayed")
+		require.Zero(t, paused(tr, "n3"), "each node has its own interval")
 		require.Equal(t, every, paused(tr, "n2"))
 
 		time.Sleep(every / 2)
-		require.Equal(t, every/2, paused(tr, "n2"), "counted from the last")
+		require.Equal(t, every/2, paused(tr, "n2"), "the interval counts from the previous heartbeat")
 	})
 }
 
-// A voter's renewals say what its answers to heartbeats would: none is sent to it. As soon
-// as they don't come, or are of another term, heartbeats are sent as before.
+// A voter's renewals acknowledge the heartbeats to it, so none is sent. Heartbeats resume as soon as the renewals stop
+// or are for another term.
 func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every, renewal = 500 * time.Millisecond, 400 * time.Millisecond
@@ -63,7 +63,7 @@ func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
 
 		_, took := heartbeat(7)
 		require.Zero(t, took)
-		require.Equal(t, 1, sent, "the first")
+		require.Equal(t, 1, sent, "the first heartbeat is sent")
 
 		for range 3 {
 			time.AfterFunc(renewal, func() { tr.AckHeartbeat("n2", 7) })
@@ -82,9 +82,9 @@ func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
 
 		_, took = heartbeat(7)
 		require.Equal(t, every, took)
-		require.Equal(t, 2, sent, "that was another term, or another node")
+		require.Equal(t, 2, sent, "an acknowledgement for another term or node has no effect")
 
-		tr.AckHeartbeat("n2", 7) // while no heartbeat waits
+		tr.AckHeartbeat("n2", 7) // no heartbeat is pending
 
 		_, took = heartbeat(7)
 		require.Equal(t, every, took)
@@ -92,10 +92,10 @@ func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
 	})
 }
 
-// Raft is told of a leader by what comes with an answer, until it ends.
+// Raft receives the heartbeats derived from renewal answers until it shuts down.
 func TestWhatComesWithAnAnswerIsHeard(t *testing.T) {
 	tr := NewCoalescingTransport(raft.NewNetworkTransport(&stream{done: make(chan struct{})}, 1, time.Second, io.Discard), time.Hour, nil)
-	tr.heard(&raft.AppendEntriesRequest{Term: 1}) // there is no Raft yet
+	tr.heard(&raft.AppendEntriesRequest{Term: 1}) // Raft has not started yet
 
 	var heard []uint64
 
@@ -105,7 +105,7 @@ func TestWhatComesWithAnAnswerIsHeard(t *testing.T) {
 		require.True(t, IsHeartbeat(request))
 
 		heard = append(heard, request.Term)
-		r.Respond(nil, nil) // nobody waits for it
+		r.Respond(nil, nil) // must not block, although the response is never read
 	})
 
 	tr.heard(&raft.AppendEntriesRequest{Term: 2})
@@ -122,8 +122,8 @@ func TestHeartbeatAfterOneThatFailedLeavesAtOnce(t *testing.T) {
 	require.Less(t, paused(tr, "n2"), time.Minute)
 }
 
-// A heartbeat that is held back and leaves when its term is over would make its sender the
-// leader again for those who have lost it.
+// A delayed heartbeat that is sent after its term has ended would make its sender the leader again for the voters that
+// have lost it.
 func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ended := make(chan struct{})
@@ -143,7 +143,7 @@ func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
 		}
 
 		require.NoError(t, ask("n2", 1))
-		require.ErrorIs(t, ask("n3", 0), ErrTermEnded, "a former term")
+		require.ErrorIs(t, ask("n3", 0), ErrTermEnded, "an earlier term")
 
 		waited := make(chan error, 1)
 		go func() { waited <- ask("n2", 1) }()
@@ -156,11 +156,11 @@ func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
 		require.NoError(t, ask("n2", 1))
 
 		close(ended)
-		require.ErrorIs(t, ask("n2", 1), ErrTermEnded, "Raft is to end")
+		require.ErrorIs(t, ask("n2", 1), ErrTermEnded, "Raft is shutting down")
 	})
 }
 
-// At a warning's level it would look like a fault each time the leadership moves.
+// As a warning, it would look like a failure at every leadership change.
 func TestHeartbeatThatIsNotSentIsNoNews(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	logger := NewLogger(zap.New(core))

@@ -13,9 +13,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Logger hands what Raft logs to zap. Raft tells much at info that is of
-// use only to those who debug Raft, so its info is our debug; its warnings about
-// an unreachable peer come several times a second, so they are our info.
+// Logger is an hclog.Logger that writes to zap, with each level lowered by one. Raft's info messages are useful only
+// for debugging Raft, and its warnings about an unreachable peer repeat several times a second.
 type Logger struct {
 	zap  *zap.Logger
 	name string
@@ -24,10 +23,11 @@ type Logger struct {
 
 var _ hclog.Logger = (*Logger)(nil)
 
-// raftRepeats is how often a minute the same message is logged. For as long as a node is away Raft says so each second, and
-// what had led to it would soon be gone from the console and from the journal.
+// maxRepeats is the number of times per minute that the same message is logged. Raft reports an unreachable node every
+// second, which would soon push the cause out of the console and the journal.
 const raftRepeats = 3
 
+// NewLogger returns a rate-limited Logger that writes to logger.
 func NewLogger(logger *zap.Logger) *Logger {
 	sampled := zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(core, time.Minute, raftRepeats, 0)
@@ -40,7 +40,7 @@ func NewLogger(logger *zap.Logger) *Logger {
 func (l *Logger) Log(level hclog.Level, msg string, args ...any) {
 	ours := zapLevel(level)
 	if slices.ContainsFunc(args, isOver) {
-		ours = zapcore.DebugLevel // a heartbeat that was rightly not sent
+		ours = zapcore.DebugLevel // a heartbeat that was deliberately not sent
 	}
 
 	if entry := l.zap.Check(ours, msg); entry != nil {

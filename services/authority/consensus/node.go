@@ -16,7 +16,7 @@ import (
 // Peer is a node's name, which is its Raft server ID, and its Raft address as host:port.
 type Peer struct{ Name, Address string }
 
-// Node is this voter's part in Raft.
+// Node is a running Raft voter.
 type Node struct {
 	Self      Peer
 	Raft      *raft.Raft
@@ -26,10 +26,10 @@ type Node struct {
 	Transport *CoalescingTransport
 }
 
-// Config are what a quorum is made of.
+// Config configures a Node.
 type Config struct {
 	Self Peer
-	// Members are all nodes, voters those of them that the configuration has vote.
+	// Members are all nodes of the configuration file, and Voters are those that it lists as voters.
 	Members, Voters      []Peer
 	Dir                  string
 	Timing               timing.Timing
@@ -37,12 +37,12 @@ type Config struct {
 	ServerTLS, ClientTLS *tls.Config
 	Dial                 DialFunc
 	Logger               *zap.Logger
-	// OnChange is called after each change of the record.
+	// OnChange is called after each change of the state.
 	OnChange func()
 }
 
-// Start takes part in Raft: from here on this node votes. The caller has made
-// sure that this node has not lost an earlier store (bootstrap.go).
+// Start starts Raft; from then on this node votes. The caller must have verified that this node has not lost an
+// earlier store (bootstrap.go in package authority).
 func (p Config) Start(s Store) (q *Node, err error) {
 	defer catchFault(&err, "start Raft from the store in "+p.Dir)()
 
@@ -67,8 +67,7 @@ func (p Config) Start(s Store) (q *Node, err error) {
 	return q, nil
 }
 
-// Bootstrap writes the first configuration to an empty store: the same one on
-// all voters.
+// Bootstrap writes the initial Raft configuration to an empty store. All voters write the same one.
 func (p Config) Bootstrap(s Store) error {
 	var configuration raft.Configuration
 	for _, m := range p.Voters {
@@ -79,7 +78,7 @@ func (p Config) Bootstrap(s Store) error {
 	}
 
 	if err := raft.BootstrapCluster(p.config(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
-		return fmt.Errorf("write the first Raft configuration to %s: %w", p.Dir, err)
+		return fmt.Errorf("write the initial Raft configuration to %s: %w", p.Dir, err)
 	}
 
 	return nil
@@ -95,18 +94,18 @@ func (p Config) config() *raft.Config {
 	config.Logger = NewLogger(p.Logger)
 	config.NoLegacyTelemetry = true
 	config.ShutdownOnRemove = false
-	// The record is small and changes about once per VersionInterval.
+	// The state is small, and changes about once per VersionInterval.
 	config.SnapshotThreshold = 1024
 	config.TrailingLogs = 512
 
 	return config
 }
 
-// cached keeps the last entries in memory, where followers need them.
+// cachedLog keeps the most recent entries in memory, for replication to followers.
 func (p Config) cached(s Store) raft.LogStore {
 	cache, err := raft.NewLogCache(64, s.log)
 	if err != nil {
-		return s.log // only for a size below 1
+		return s.log // fails only for a capacity below 1
 	}
 
 	return cache
@@ -121,8 +120,7 @@ func (p Config) names() map[raft.ServerAddress]string {
 	return names
 }
 
-// ServerAddr implements raft.ServerAddressProvider: the configuration file says
-// where a node is, not the log.
+// ServerAddr implements raft.ServerAddressProvider. Addresses come from the configuration file, not from the log.
 func (p Config) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	for _, m := range p.Members {
 		if m.Name == string(id) {
@@ -130,13 +128,13 @@ func (p Config) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 		}
 	}
 
-	return "", fmt.Errorf("find the address of %s: it isn't in this node's configuration", id)
+	return "", fmt.Errorf("look up the Raft address of %s: it is not in this node's configuration", id)
 }
 
-// Shutdown stops taking part. It returns when Raft and its connections have ended.
+// Shutdown stops Raft and closes the store. It returns once Raft and its connections have stopped.
 func (q *Node) Shutdown() error {
-	// The others would miss this leader first, and then hold an election: meanwhile a lease
-	// may end. The next one is told to stand now. It takes an election timeout at most.
+	// Transfer the leadership first, which takes at most an election timeout. Otherwise the other voters would have to
+	// detect the loss of the leader and hold an election, and a lease could expire meanwhile.
 	if q.Raft.State() == raft.Leader {
 		_ = q.Raft.LeadershipTransfer().Error()
 	}
@@ -151,14 +149,14 @@ func (q *Node) Shutdown() error {
 // StopDialing fails all pending and future connection attempts, and the heartbeats that are being delayed.
 func (q *Node) StopDialing() { q.stream.dialNoMore() }
 
-// Leader is the name of the leader that this voter knows, or "".
+// Leader returns the name of the leader that this voter knows, or "".
 func (q *Node) Leader() string {
 	_, id := q.Raft.LeaderWithID()
 
 	return string(id)
 }
 
-// Voters of Raft's configuration.
+// Voters returns the voters in Raft's configuration.
 func (q *Node) Voters() []raft.Server {
 	var voters []raft.Server
 
@@ -171,14 +169,14 @@ func (q *Node) Voters() []raft.Server {
 	return voters
 }
 
-// IsLeaderInTerm reports whether this node is the leader of the term. Terms only grow: one that is
-// the current one now was so before.
+// IsLeaderInTerm reports whether this node is the leader of the term. It reads the term after the role: terms only
+// increase, so a term that is still current was also current at the first read.
 func (q *Node) IsLeaderInTerm(term uint64) bool {
 	return q.Raft.State() == raft.Leader && q.Raft.CurrentTerm() == term
 }
 
-// ObserveLeader has this node's Raft hear what an answer says of the leader and its term. In
-// another term, or where it doesn't follow, it needs a heartbeat of Raft's own.
+// ObserveLeader passes the leader and term from the answer to a renewal to Raft, as a heartbeat. It does nothing
+// unless this node already follows that leader in that term; any change needs a real heartbeat.
 func (q *Node) ObserveLeader(leader string, term uint64) {
 	address, known := q.Raft.LeaderWithID()
 	if string(known) != leader || q.Raft.State() != raft.Follower || q.Raft.CurrentTerm() != term {
@@ -191,10 +189,10 @@ func (q *Node) ObserveLeader(leader string, term uint64) {
 	})
 }
 
-// PreVote asks whether the voter would vote for this node. It says no as long as it
-// hears the leader: what counts is that it answers, and is in no later term, in which it
-// may have voted. That its log isn't longer than this node's isn't known: if it is, the
-// leader is deposed, and this node not elected.
+// PreVote sends a pre-vote request to the voter, and returns nil if the voter answers and is not in a later term, in
+// which it may already have voted. Whether the vote is granted is ignored, because a voter refuses while it has
+// contact with the leader. So it is unknown whether the voter's log is longer than this node's. If it is, a campaign
+// deposes the leader without electing this node.
 func (q *Node) PreVote(v raft.Server) error {
 	index, term := q.Raft.LastIndex(), q.Raft.CurrentTerm()
 
@@ -203,18 +201,19 @@ func (q *Node) PreVote(v raft.Server) error {
 	err := q.Transport.RequestPreVote(v.ID, v.Address,
 		&raft.RequestPreVoteRequest{RPCHeader: q.Header(), Term: term, LastLogIndex: index}, &answer)
 	if err == nil && answer.Term > term {
-		err = fmt.Errorf("%s is in term %d, this node in %d", v.ID, answer.Term, term)
+		err = fmt.Errorf("%s is in term %d, but this node is in term %d", v.ID, answer.Term, term)
 	}
 
 	return err
 }
 
+// Header returns the header for an RPC from this node.
 func (q *Node) Header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(q.Self.Name), Addr: []byte(q.Self.Address)}
 }
 
-// Await waits for what Raft says, and no longer than ctx lasts: what was handed
-// to its state machine in the moment in which Raft is shut down is never answered.
+// Await waits for the future until ctx is done. The limit is needed because Raft never completes an entry that it
+// passed to the state machine at the moment of its shutdown.
 func Await(ctx context.Context, future raft.Future) error {
 	answered := make(chan error, 1)
 

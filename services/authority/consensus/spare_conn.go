@@ -12,21 +12,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A survivor of the leader's death has to ask the others for their votes at once.
-// A TLS handshake takes a small machine longer than everything else about an
-// election, so one connection to each voter is kept ready; also to this node itself,
-// which may tell itself to stand (stand.go).
+// When the leader fails, a surviving voter must request votes immediately. On a small machine a TLS handshake takes
+// longer than the rest of an election, so the stream keeps a spare connection to each voter. That includes this node,
+// which sends TimeoutNow to itself to campaign (campaign.go in package authority).
 
-// readyConn is a connection that nobody uses yet.
+// idleConn is an established connection that is not in use yet.
 type readyConn struct {
 	net.Conn
-	// ended is closed when the reader has ended, err is why.
+	// readDone is closed when the monitoring read has returned, with err as its result.
 	ended chan struct{}
 	err   error
 }
 
-// newReadyConn watches over the connection: the other side sends nothing before
-// it is asked, so whatever a read returns is the end.
+// newIdleConn monitors the connection with a read. The server sends nothing before a request, so any result of the
+// read means that the connection is dead.
 func newReadyConn(conn net.Conn) *readyConn {
 	r := &readyConn{Conn: conn, ended: make(chan struct{})}
 
@@ -39,7 +38,7 @@ func newReadyConn(conn net.Conn) *readyConn {
 	return r
 }
 
-// take ends the watch, and reports whether the connection can be used.
+// take stops the monitoring, and reports whether the connection is usable.
 func (r *readyConn) take() bool {
 	err := r.SetReadDeadline(time.Unix(1, 0))
 	<-r.ended
@@ -53,19 +52,19 @@ func (r *readyConn) take() bool {
 	return r.SetReadDeadline(time.Time{}) == nil
 }
 
-// retryReady is the pause after a voter could not be reached, or hung up.
+// redialInterval is the delay before a retry, after a voter was unreachable or closed the connection.
 const retryReady = 500 * time.Millisecond
 
-// spare is where connections to a voter are made, one after the other.
+// spare supplies connections to one voter, one at a time.
 type spare struct {
 	ready chan *readyConn
-	// trouble is why the last attempt failed; nil if it didn't.
+	// lastErr is the error of the last connection attempt, or nil if it succeeded.
 	trouble atomic.Pointer[error]
 }
 
 func newSpare() *spare { return &spare{ready: make(chan *readyConn)} }
 
-// keepReady has a connection to the voter ready until ctx ends.
+// maintainSpare keeps a spare connection to the voter until ctx is done.
 func (s *stream) keepReady(ctx context.Context, address raft.ServerAddress) {
 	for ctx.Err() == nil {
 		conn, err := s.connect(ctx, address)
@@ -90,7 +89,7 @@ func (p *spare) tried(err error) {
 	}
 }
 
-// late is why there is no connection yet.
+// timeoutCause returns the reason why no connection is available yet.
 func (p *spare) late() error {
 	if err := p.trouble.Load(); err != nil {
 		return *err
@@ -99,7 +98,7 @@ func (p *spare) late() error {
 	return os.ErrDeadlineExceeded
 }
 
-// offer the connection until it is taken; false if it ended before.
+// offer blocks until Dial takes the connection. It returns false if the connection dies or ctx is done first.
 func (s *stream) offer(ctx context.Context, address raft.ServerAddress, conn net.Conn) bool {
 	ready := newReadyConn(conn)
 
@@ -115,11 +114,11 @@ func (s *stream) offer(ctx context.Context, address raft.ServerAddress, conn net
 	return false
 }
 
-// dialFormer reaches a node that the configuration has vote no more, and the quorum has
-// not let go yet.
+// dialFormerVoter dials a node that is no longer a voter in the configuration file, but is still in Raft's
+// configuration.
 func (s *stream) dialFormer(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.names[address] == "" {
-		return nil, fmt.Errorf("dial Raft at %s: no node of the configuration has this address", address)
+		return nil, fmt.Errorf("dial Raft address %s: no configured node has this address", address)
 	}
 
 	ctx, cancel := context.WithTimeout(s.dialing, timeout)
@@ -128,8 +127,8 @@ func (s *stream) dialFormer(address raft.ServerAddress, timeout time.Duration) (
 	return s.connect(ctx, address)
 }
 
-// Dial implements raft.StreamLayer: it waits for what keepReady makes. To give up a
-// handshake that takes a busy machine long, and begin another, would keep it busy.
+// Dial implements raft.StreamLayer. It waits for a connection from maintainSpare. A timeout does not abort the
+// handshake in progress, because restarting a slow handshake would add to the load of a busy machine.
 func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	spare, votes := s.spare[address]
 	if !votes {

@@ -11,7 +11,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// StateMachine is the record as Raft applies it on this voter.
+// StateMachine is the raft.FSM around fsm.State.
 type StateMachine struct {
 	// onChange is called after each change, without the lock held.
 	onChange func()
@@ -26,7 +26,7 @@ var _ raft.FSM = (*StateMachine)(nil)
 // NewStateMachine returns a state machine with the zero state. It calls onChange after each command and each restore.
 func NewStateMachine(onChange func()) *StateMachine { return &StateMachine{onChange: onChange} }
 
-// Result is what Apply returns through Raft's future.
+// Result is the response of a Raft apply future: the state and log index after the command, and the error, if any.
 type Result struct {
 	State fsm.State
 	Index uint64
@@ -49,11 +49,11 @@ func (r *StateMachine) apply(entry *raft.Log) Result {
 
 	r.index = entry.Index
 
-	// A grant is proposed by a leader that knows, in its memory, that the last
-	// lease is over. If it lost the leadership and won it again before the
-	// proposal got into the log, others may have extended that lease between.
+	// A leader proposes a grant because its in-memory lease tracking shows that the last lease has expired. If it lost
+	// and regained the leadership before the proposal entered the log, another leader may have extended that lease in
+	// between.
 	if err == nil && grants(c.Kind) && c.Term != entry.Term {
-		err = fsm.Reject(fsm.ErrStaleTerm, "%s of epoch %d to %s was decided in Raft term %d, this is %d", c.Kind, c.Epoch, c.Node, c.Term, entry.Term)
+		err = fsm.Reject(fsm.ErrStaleTerm, "%s of epoch %d to %s was decided in Raft term %d, but logged in term %d", c.Kind, c.Epoch, c.Node, c.Term, entry.Term)
 	}
 
 	if err == nil {
@@ -63,12 +63,12 @@ func (r *StateMachine) apply(entry *raft.Log) Result {
 	return Result{State: r.state, Index: r.index, Err: err}
 }
 
-// grants reports whether a command of the kind makes somebody the holder.
+// isGrant reports whether a command of this kind starts an epoch.
 func grants(k fsm.Kind) bool {
 	return k == fsm.KindGrant || k == fsm.KindForceGrant || k == fsm.KindRestore
 }
 
-// Read returns the record and the index of the last command in it.
+// Read returns the state and the log index of the last applied command.
 func (r *StateMachine) Read() (fsm.State, uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,7 +92,7 @@ func (r *StateMachine) Snapshot() (raft.FSMSnapshot, error) {
 func (r *StateMachine) Restore(from io.ReadCloser) error {
 	raw, err := io.ReadAll(from)
 	if err := errors.Join(err, from.Close()); err != nil {
-		return fmt.Errorf("restore the record: %w", err)
+		return fmt.Errorf("restore Raft snapshot: %w", err)
 	}
 
 	state, index, err := fsm.DecodeState(raw)
@@ -109,13 +109,13 @@ func (r *StateMachine) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// encoded is a snapshot on its way to the disk.
+// encodedSnapshot is a snapshot that is ready to be persisted.
 type encoded []byte
 
 // Persist implements raft.FSMSnapshot.
 func (e encoded) Persist(sink raft.SnapshotSink) error {
 	if _, err := sink.Write(e); err != nil {
-		return errors.Join(fmt.Errorf("write a snapshot of the record: %w", err), sink.Cancel())
+		return errors.Join(fmt.Errorf("write Raft snapshot: %w", err), sink.Cancel())
 	}
 
 	return sink.Close()

@@ -20,8 +20,7 @@ func entry(t *testing.T, index, term uint64, c fsm.Command) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: raw}
 }
 
-// A leader that lost its term and won another one before its grant got into the
-// log decided with a memory that is out of date.
+// A leader that lost its term and won another before its grant entered the log has decided on stale lease information.
 func TestGrantCountsOnlyInTheTermInWhichItWasDecided(t *testing.T) {
 	for _, kind := range []fsm.Kind{fsm.KindForceGrant, fsm.KindRestore} {
 		r := &StateMachine{onChange: func() {}}

@@ -18,25 +18,23 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// LogFile is Raft's log in the store's directory; snapshots lie beside it.
+// LogFile is the name of the Raft log in the store's directory. The snapshots are in the same directory.
 const LogFile = "raft.db"
 
-// ReplaceAdvice ends every error about a store that can't be used.
-const ReplaceAdvice = `this node doesn't vote; the others go on. Its replica and chunks are not affected. To let it vote again, a person takes it out of the cluster and back in with a new store: "antlerctl node replace"`
+// ReplaceAdvice is appended to every error about an unusable store.
+const ReplaceAdvice = `this node does not vote; the other voters continue, and its replica and chunks are not affected. To restore its vote, give it a new store with "antlerctl node replace"`
 
-// Store is a voter's memory: Raft's log and votes, and snapshots of the record.
+// Store is a voter's persistent Raft state: the log, the term and vote, and the snapshots.
 type Store struct {
 	log       *raftboltdb.BoltStore
 	snapshots *raft.FileSnapshotStore
 }
 
-// OpenStore opens the store in dir, after having read all of it.
+// OpenStore checks the entire log in dir, and opens the store.
 //
-// What that finds: a file that was cut short, pages that aren't what the page
-// above them says, log entries that are missing or whose command was changed
-// (their checksum). What it can't find: a changed term or vote, which have no
-// checksum. A disk that fails later, while the log is mapped into memory, ends
-// antlerd; the next start finds it.
+// The check detects a truncated file, pages that are inconsistent with their parent page, missing log entries, and
+// corrupted commands (by their checksum). It cannot detect a corrupted term or vote, which have no checksum. If the
+// disk fails later, while the log is memory-mapped, antlerd crashes and the next start detects the damage.
 func OpenStore(dir string, logger hclog.Logger) (s Store, err error) {
 	defer catchFault(&err, "read the Raft store in "+dir)()
 
@@ -70,8 +68,8 @@ func (s Store) Close() error {
 	return s.log.Close()
 }
 
-// catchFault turns a panic of bbolt, or the fault of reading past the end of a
-// mapped file, into an error. Use: defer catchFault(&err, doing)().
+// catchFault converts a panic in bbolt, or a fault from reading past the end of a mapped file, into an error. Use it
+// as: defer catchFault(&err, operation)().
 func catchFault(err *error, doing string) func() {
 	before := debug.SetPanicOnFault(true)
 
@@ -79,15 +77,15 @@ func catchFault(err *error, doing string) func() {
 		debug.SetPanicOnFault(before)
 
 		if r := recover(); r != nil {
-			*err = fmt.Errorf("%s: its content makes no sense: %v: %s", doing, r, ReplaceAdvice)
+			*err = fmt.Errorf("%s: the store is corrupt: %v: %s", doing, r, ReplaceAdvice)
 		}
 	}
 }
 
-// checkLog reads the whole log without changing it.
+// checkLog reads the whole log without modifying it.
 func checkLog(path string) error {
-	// An empty file is made into a new log, as a missing one; whether this node
-	// may start with one is seen later (bootstrap.go).
+	// A missing or empty file becomes a new log. Package authority decides later whether this node may start with an
+	// empty log (bootstrap.go).
 	if info, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil
 	}
@@ -100,8 +98,7 @@ func checkLog(path string) error {
 		return walk(tx)
 	})
 
-	// Of a file that is all there: then its list of free pages can be read as well,
-	// in this goroutine, as walk says.
+	// Once the file is known to be complete, load its freelist too. That happens in this goroutine; see walk.
 	if err == nil {
 		err = inspect(path, true, checkPages)
 	}
@@ -113,7 +110,7 @@ func checkLog(path string) error {
 	return checkEntries(path)
 }
 
-// inspect lets look at the log without changing it.
+// inspect calls check in a read-only transaction.
 func inspect(path string, freePages bool, look func(*bbolt.Tx) error) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: freePages, Timeout: time.Second})
 	if err != nil {
@@ -126,8 +123,8 @@ func inspect(path string, freePages bool, look func(*bbolt.Tx) error) error {
 	return errors.Join(err, db.Close())
 }
 
-// checkPages is bbolt's own check, to its end: it goes on reading the file after what
-// it has found, and must not when that is closed.
+// checkPages runs bbolt's consistency check and returns the first error. It drains the channel, because the check
+// keeps reading the file after an error and must finish before the file is closed.
 func checkPages(tx *bbolt.Tx) error {
 	var found error
 	for err := range tx.Check() {
@@ -137,7 +134,7 @@ func checkPages(tx *bbolt.Tx) error {
 	return found
 }
 
-// checkSize finds a file that was cut short before a page past its end is read.
+// checkSize detects a truncated file, before a page past its end is read.
 func checkSize(path string, want int64) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -145,14 +142,14 @@ func checkSize(path string, want int64) error {
 	}
 
 	if info.Size() < want {
-		return fmt.Errorf("it has %d bytes and should have %d", info.Size(), want)
+		return fmt.Errorf("file is truncated: %d bytes, want %d", info.Size(), want)
 	}
 
 	return nil
 }
 
-// walk touches every page in this goroutine, where a fault is caught: Check
-// does so in one of its own, where it would end the process.
+// walk reads every page in this goroutine, where catchFault catches a fault. tx.Check reads them in a goroutine of its
+// own, where a fault would crash the process.
 func walk(tx *bbolt.Tx) error {
 	return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 		return b.ForEach(func(_, _ []byte) error { return nil })
@@ -189,18 +186,18 @@ func checkEntry(log raft.LogStore, index uint64) error {
 	}
 
 	if entry.Index != index {
-		return fmt.Errorf("it says it is entry %d", entry.Index)
+		return fmt.Errorf("entry has index %d", entry.Index)
 	}
 
 	if entry.Type == raft.LogConfiguration {
-		raft.DecodeConfiguration(entry.Data) // panics, see catchFault
+		raft.DecodeConfiguration(entry.Data) // panics on corrupt data; see catchFault
 	}
 
 	if entry.Type != raft.LogCommand {
 		return nil
 	}
 
-	// A command of a later version is fine here, a broken one isn't.
+	// A command of a later version is accepted here; a corrupt one is not.
 	if _, err := fsm.DecodeCommand(entry.Data); errors.Is(err, fsm.ErrMalformed) {
 		return err
 	}

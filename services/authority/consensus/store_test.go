@@ -18,8 +18,7 @@ import (
 	"antler/services/timing"
 )
 
-// TestDamagedListOfFreePagesIsFound: bbolt would panic over it in a goroutine of its
-// own, at each start of antlerd.
+// Without the check, bbolt would panic in a goroutine of its own at every start of antlerd.
 func TestDamagedListOfFreePagesIsFound(t *testing.T) {
 	dir, logger := t.TempDir(), NewLogger(zaptest.NewLogger(t))
 
@@ -42,11 +41,11 @@ func TestDamagedListOfFreePagesIsFound(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, raw, 0o600))
 
 	_, err = OpenStore(dir, logger)
-	require.ErrorContains(t, err, "its content makes no sense: invalid freelist page")
+	require.ErrorContains(t, err, "the store is corrupt: invalid freelist page")
 }
 
-// freeList is the number of the page with the list, out of the newer of bbolt's two
-// meta pages (internal/common/meta.go there).
+// freeList returns the page number of the freelist, from the newer of bbolt's two meta pages (internal/common/meta.go
+// in bbolt).
 func freeList(raw []byte, page int) uint64 {
 	const header, list, transaction = 16, 32, 48
 
@@ -60,7 +59,7 @@ func freeList(raw []byte, page int) uint64 {
 	return binary.NativeEndian.Uint64(newer[list:])
 }
 
-// TestDamagedSnapshotDoesNotVote: one that can't be read whole is not gone on without.
+// Raft must not start without a snapshot that exists but is unreadable.
 func TestDamagedSnapshotDoesNotVote(t *testing.T) {
 	for name, damage := range map[string]func(raw []byte) []byte{
 		"a flipped bit": func(raw []byte) []byte {
@@ -68,7 +67,7 @@ func TestDamagedSnapshotDoesNotVote(t *testing.T) {
 
 			return raw
 		},
-		"cut short": func(raw []byte) []byte { return raw[:len(raw)/2] },
+		"truncated": func(raw []byte) []byte { return raw[:len(raw)/2] },
 		"emptied":   func([]byte) []byte { return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,14 +86,14 @@ func TestDamagedSnapshotDoesNotVote(t *testing.T) {
 			require.ErrorContains(t, err, "snapshots")
 			require.ErrorContains(t, err, ReplaceAdvice)
 
-			// It was that, and nothing else.
+			// The corruption was the only cause.
 			require.NoError(t, os.WriteFile(states[0], raw, 0o600))
 			require.NoError(t, takePart(t, dir, func(*Node) {}))
 		})
 	}
 }
 
-// takePart is the only voter with the store in dir, until it leads and do has returned.
+// runSoleVoter starts a sole voter on the store in dir, calls do once it is the leader, and shuts it down.
 func takePart(t *testing.T, dir string, do func(*Node)) error {
 	t.Helper()
 
@@ -123,7 +122,7 @@ func takePart(t *testing.T, dir string, do func(*Node)) error {
 	select {
 	case <-q.Raft.LeaderCh():
 	case <-time.After(30 * time.Second):
-		require.Fail(t, "the only voter doesn't lead")
+		require.Fail(t, "the sole voter did not become the leader")
 	}
 
 	require.NoError(t, q.Raft.Barrier(0).Error())

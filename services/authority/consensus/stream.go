@@ -15,37 +15,37 @@ import (
 	"antler/services/timing"
 )
 
-// stream is Raft's connections: TLS in both directions, and the name in the
-// other side's certificate is the node's that was meant to be called.
+// stream is the raft.StreamLayer. It uses mutual TLS, and verifies that the server's certificate names the node that
+// was dialed.
 type stream struct {
 	net.Listener
 
 	dial   DialFunc
-	self   raft.ServerAddress // as the others know this node
+	self   raft.ServerAddress // the address advertised to other nodes
 	client *tls.Config
 	names  map[raft.ServerAddress]string
 	timing timing.Timing
 
 	ready chan net.Conn
-	// spare has a connection that is ready to each voter, see keepReady.
+	// spare has an established connection to each voter. See maintainSpare.
 	spare map[raft.ServerAddress]*spare
-	// dialing ends before Raft does, which waits for what it has asked of others.
+	// dialing is canceled before Raft stops, because Raft waits for its pending requests to other nodes.
 	dialing    context.Context
 	dialNoMore context.CancelFunc
 
 	stop  context.CancelFunc
 	close func() error
 	done  <-chan struct{}
-	// wg counts what runs here, and the connections that Raft has accepted.
+	// wg counts the stream's goroutines and the connections that Raft has accepted.
 	wg sync.WaitGroup
 }
 
 var _ raft.StreamLayer = (*stream)(nil)
 
-// DialFunc makes a connection.
+// DialFunc opens a connection, like net.Dialer.DialContext.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// WithTimeout gives up where nobody answers at all.
+// WithTimeout opens a TCP connection, and fails if the address does not answer within the timeout.
 func (d DialFunc) WithTimeout(ctx context.Context, timeout time.Duration, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -53,7 +53,7 @@ func (d DialFunc) WithTimeout(ctx context.Context, timeout time.Duration, addres
 	return d(ctx, "tcp", address)
 }
 
-// newStream accepts connections on the listener until it is closed.
+// newStream returns a stream that accepts connections on the listener until it is closed.
 func newStream(p Config) *stream {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &stream{
@@ -65,13 +65,13 @@ func newStream(p Config) *stream {
 	s.dialing, s.dialNoMore = context.WithCancel(ctx)
 
 	for _, v := range p.Voters {
-		// The only voter there is never has to tell itself anything.
+		// A sole voter never sends a request to itself.
 		if v.Name != p.Self.Name || len(p.Voters) > 1 {
 			s.spare[raft.ServerAddress(v.Address)] = newSpare()
 		}
 	}
 
-	// Raft closes it, and so does who made it.
+	// Both Raft and the stream's owner call Close.
 	s.close = sync.OnceValue(s.Listener.Close)
 	s.wg.Go(func() { s.accept(ctx, p.ServerTLS) })
 
@@ -94,7 +94,7 @@ func (s *stream) accept(ctx context.Context, config *tls.Config) {
 		}
 
 		if err != nil {
-			// Out of file descriptors, most likely: it passes.
+			// Most likely the process is out of file descriptors, which is temporary. Retry.
 			select {
 			case <-ctx.Done():
 				return
@@ -107,14 +107,14 @@ func (s *stream) accept(ctx context.Context, config *tls.Config) {
 	}
 }
 
-// handshake happens before Raft sees the connection: Raft would wait for the
-// first byte without a limit.
+// handshake completes the TLS handshake before Raft gets the connection, because Raft would wait for the first byte
+// without a timeout.
 func (s *stream) handshake(life context.Context, conn *tls.Conn) {
 	ctx, cancel := context.WithTimeout(life, s.timing.HandshakeTimeout)
 	defer cancel()
 
 	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = conn.Close() // the caller sees why, and logs it
+		_ = conn.Close() // the dialing node sees the cause and logs it
 
 		return
 	}
@@ -128,7 +128,7 @@ func (s *stream) handshake(life context.Context, conn *tls.Conn) {
 	}
 }
 
-// acceptedConn is a connection on which Raft answers another voter.
+// acceptedConn is a connection on which Raft serves another voter's requests.
 type acceptedConn struct {
 	net.Conn
 
@@ -136,9 +136,8 @@ type acceptedConn struct {
 	close func() error
 }
 
-// accepted counts the connection until whoever answers on it is done with it.
-// The end of the stream ends it, but does not count as that: Raft writes to the
-// store while it answers.
+// track counts the connection in wg until Raft closes it. Closing the stream closes the underlying connection but does
+// not release the count, because Raft may still be writing to the store for a request.
 func (s *stream) accepted(life context.Context, conn *tls.Conn) acceptedConn {
 	s.wg.Add(1)
 
@@ -153,8 +152,8 @@ func (s *stream) accepted(life context.Context, conn *tls.Conn) acceptedConn {
 	})}
 }
 
-// Read implements net.Conn. The end of the stream is none of the other side's faults,
-// which Raft would log.
+// Read implements net.Conn. After the stream is closed it returns io.EOF, so that Raft does not log the shutdown as a
+// peer's error.
 func (c acceptedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil && c.ended() != nil {
@@ -177,11 +176,11 @@ func (s *stream) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr implements net.Listener. Raft tells it to the others as this node's, so
-// it is never the unspecified address that the listener may be bound to.
+// Addr implements net.Listener. Raft advertises the result to other nodes, so it is the configured address, never the
+// unspecified address that the listener may be bound to.
 func (s *stream) Addr() net.Addr { return advertised(s.self) }
 
-// advertised is an address as the configuration has it.
+// advertised is a configured Raft address as a net.Addr.
 type advertised raft.ServerAddress
 
 // Network implements net.Addr.
@@ -190,8 +189,7 @@ func (advertised) Network() string { return "tcp" }
 // String implements net.Addr.
 func (a advertised) String() string { return string(a) }
 
-// Close implements net.Listener. When it returns nobody answers any more: the
-// store may be closed.
+// Close implements net.Listener. When it returns, no request is being served and the store may be closed.
 func (s *stream) Close() error {
 	s.stop()
 	err := s.close()
@@ -200,7 +198,7 @@ func (s *stream) Close() error {
 	return err
 }
 
-// connect to the voter, and see that it is who it should be.
+// connect dials a voter and verifies its certificate.
 func (s *stream) connect(ctx context.Context, address raft.ServerAddress) (net.Conn, error) {
 	name := s.names[address]
 	config := s.client.Clone()
@@ -208,7 +206,7 @@ func (s *stream) connect(ctx context.Context, address raft.ServerAddress) (net.C
 
 	plain, err := s.dial.WithTimeout(ctx, s.timing.ConnectTimeout, string(address))
 	if err != nil {
-		return nil, fmt.Errorf("dial Raft of %s at %s: %w", name, address, err)
+		return nil, fmt.Errorf("dial the Raft port of %s at %s: %w", name, address, err)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, s.timing.HandshakeTimeout)
@@ -216,7 +214,7 @@ func (s *stream) connect(ctx context.Context, address raft.ServerAddress) (net.C
 
 	conn := tls.Client(plain, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("dial Raft of %s at %s: %w", name, address, err), plain.Close())
+		return nil, errors.Join(fmt.Errorf("dial the Raft port of %s at %s: %w", name, address, err), plain.Close())
 	}
 
 	return conn, nil

@@ -12,9 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCloseWaitsForWhoAnswers: Raft answers on each connection in a goroutine that
-// nobody else waits for, and writes to the store meanwhile. A store that is closed
-// under it would end antlerd with a panic.
+// Raft serves each connection in a goroutine that it does not wait for, and writes to the store there. Closing the
+// store meanwhile would make antlerd panic.
 func TestCloseWaitsForWhoAnswers(t *testing.T) {
 	life, stop := context.WithCancel(t.Context())
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,12 +28,12 @@ func TestCloseWaitsForWhoAnswers(t *testing.T) {
 	answered := false
 
 	go func() {
-		_, err := conn.Read(make([]byte, 1)) // until Close ends the connection
-		answered = errors.Is(err, io.EOF)    // what is still written to the store
+		_, err := conn.Read(make([]byte, 1)) // blocks until Close closes the connection
+		answered = errors.Is(err, io.EOF)    // stands for a write to the store
 		_ = conn.Close()
 	}()
 
 	require.NoError(t, s.Close())
 	require.True(t, answered)
-	require.NoError(t, conn.Close(), "a second time changes nothing")
+	require.NoError(t, conn.Close(), "Close is idempotent")
 }

@@ -6,31 +6,29 @@ import (
 	"antler/api/constants"
 )
 
-// The safety argument, for the record alone (that a holder stops before the
-// next one starts is lease.go's):
+// Safety argument for the state machine. (Package lease shows that a holder stops before the next one starts.)
 //
-//  1. An epoch has one holder: Grant makes exactly the next epoch, so of two
-//     grants decided in the same epoch the second is rejected.
-//  2. A holder has every acknowledged write: Grant asks for a place in UpToDate.
-//     Replicas start there together, blank and so equal. While a replica is
-//     there, the holder's DRBD acknowledges nothing that isn't on both, except
-//     after Outdate took the replica out: the I/O stays frozen until then.
-//  3. A replica comes back by MarkUpToDate only, said by the holder of the
-//     current epoch about an observation later than the last Outdate. The number
-//     is drawn before the kernel is asked, and starts anew with each epoch, in
-//     which all numbers are one node's. Without it, a MarkUpToDate delayed on
-//     its way could overtake the Outdate that followed it, and let a replica
-//     serve without the writes that were acknowledged after the link was cut.
-//  4. A former holder says nothing: each of its commands names its epoch.
-//  5. Only a person breaks 2 (ForceGrant), starts older metadata (AcceptVersion)
-//     or both (Restore), and signs for it. Discard breaks none: what is given up
-//     is on a replica that isn't in UpToDate.
-//  6. MoveReplica takes a replica out as Outdate does, for good. Its disk may come
-//     back, and DRBD would compare what the two remember, which says nothing of what the
-//     holder and a third have written since: hence the new consent (State.ConsentFor).
+//  1. An epoch has one holder. Grant creates exactly the next epoch, so the second of two grants decided in the same
+//     epoch is rejected.
+//  2. A holder has every acknowledged write, because Grant requires the node to be in UpToDate. The replicas enter
+//     UpToDate together, blank and therefore identical. While a replica is in UpToDate, the holder's DRBD acknowledges
+//     only writes that are on both replicas. If it loses the peer, I/O stays frozen until Outdate has removed the peer
+//     from UpToDate.
+//  3. A replica returns to UpToDate only through MarkUpToDate, which the holder of the current epoch proposes for an
+//     observation later than the last Outdate. The sequence number is taken before the kernel is queried. The
+//     comparison restarts with each epoch, within which all numbers come from one node. Without the number, a delayed
+//     MarkUpToDate could be applied after the Outdate that followed it, and a replica could serve without the writes
+//     that were acknowledged after the link was cut.
+//  4. A former holder cannot change the state, because each of its commands names its epoch.
+//  5. Only the operator can violate 2 (ForceGrant), start older metadata (AcceptVersion) or do both (Restore), and
+//     each of these is audited. Discard violates nothing: the discarded writes are on a replica that is not in
+//     UpToDate.
+//  6. MoveReplica removes a replica as Outdate does, but permanently. The removed disk may return. DRBD would then
+//     compare the history of the two disks, which does not reflect what the holder and a third replica have written
+//     since. A moved replica therefore needs a new consent (State.ConsentFor).
 
-// Apply returns the record after the command, or the unchanged record and a
-// Rejection. Every command is valid in every state; nothing panics.
+// Apply returns the state after the command, or the unchanged state and a Rejection. It is defined for every command
+// in every state, and never panics.
 func (s State) Apply(c Command) (State, error) {
 	next := s.Clone()
 	if err := next.apply(c); err != nil {
@@ -46,7 +44,7 @@ func (s *State) apply(c Command) error {
 	}
 
 	if s.Phase == PhaseNone {
-		return Reject(ErrNoConsent, "%s: the cluster isn't formed yet", c.Kind)
+		return Reject(ErrNoConsent, "%s: the cluster is not formed yet", c.Kind)
 	}
 
 	switch c.Kind {
@@ -83,14 +81,14 @@ func (s *State) apply(c Command) error {
 	case KindDead:
 		return s.dead(c)
 	case KindReplaceStore:
-		// Only a record of who decided it: who votes is Raft's own configuration.
+		// Only the audit trail changes. The voters are in Raft's configuration.
 		return s.sign(c)
 	}
 
 	return Reject(ErrUnknownCommand, "unknown command %q: upgrade this node", c.Kind)
 }
 
-// consent starts the cluster's life with equal, blank replicas.
+// consent starts the bootstrap of the cluster, with blank and therefore identical replicas.
 func (s *State) consent(c Command) error {
 	if s.Phase != PhaseNone {
 		return Reject(ErrAlreadyConsented, "consent %s: the cluster already has consent %s", c.ConsentID, s.ConsentID)
@@ -98,7 +96,7 @@ func (s *State) consent(c Command) error {
 
 	replicas := slices.Compact(slices.Sorted(slices.Values(c.Replicas)))
 	if c.ConsentID == "" || len(replicas) == 0 || len(replicas) != len(c.Replicas) || replicas[0] == "" {
-		return Reject(ErrMalformed, "consent %q: needs an id and distinct replicas, not %q", c.ConsentID, c.Replicas)
+		return Reject(ErrMalformed, "consent %q: an ID and distinct replicas are required, got replicas %q", c.ConsentID, c.Replicas)
 	}
 
 	s.Phase, s.ConsentID, s.ClusterID = PhaseForming, c.ConsentID, c.ClusterID
@@ -107,14 +105,14 @@ func (s *State) consent(c Command) error {
 	return nil
 }
 
-// formatted ends forming: the holder has made file system and metadata.
+// formatted completes the bootstrap: the holder has created the file system and the metadata.
 func (s *State) formatted(c Command) error {
 	if err := s.fromHolder(c); err != nil {
 		return err
 	}
 
 	if s.Phase == PhaseFormed {
-		return Reject(ErrAlreadyFormatted, "%s formatted: file system and metadata exist already", c.Node)
+		return Reject(ErrAlreadyFormatted, "record formatting by %s: the file system and the metadata already exist", c.Node)
 	}
 
 	s.Phase = PhaseFormed
@@ -122,15 +120,15 @@ func (s *State) formatted(c Command) error {
 	return nil
 }
 
-// grant makes the next epoch. Its number is a compare-and-swap on the epoch in
-// which it was decided.
+// grant starts the next epoch. The command's epoch number makes it a compare-and-swap on the epoch in which it was
+// decided.
 func (s *State) grant(c Command) error {
 	if err := s.nextEpoch(c); err != nil {
 		return err
 	}
 
 	if !s.IsUpToDate(c.Node) {
-		return Reject(ErrNotUpToDate, "grant epoch %d to %s: it may lack acknowledged writes; up to date are %q", c.Epoch, c.Node, s.UpToDate)
+		return Reject(ErrNotUpToDate, "grant epoch %d to %s: its replica may lack acknowledged writes; the up-to-date replicas are %q", c.Epoch, c.Node, s.UpToDate)
 	}
 
 	s.begin(c)
@@ -138,15 +136,14 @@ func (s *State) grant(c Command) error {
 	return nil
 }
 
-// release says that the holder has stopped serving and won't start again in
-// this epoch.
+// release records that the holder has stopped serving and will not serve again in this epoch.
 func (s *State) release(c Command) error {
 	if err := s.fromHolder(c); err != nil {
 		return err
 	}
 
 	if c.Seq < s.HoldSeq {
-		return Reject(ErrStaleObservation, "release epoch %d: wish %d is older than the hold %d, which is on record", c.Epoch, c.Seq, s.HoldSeq)
+		return Reject(ErrStaleObservation, "release epoch %d: request %d is older than the recorded hold request %d", c.Epoch, c.Seq, s.HoldSeq)
 	}
 
 	streak := 0
@@ -160,21 +157,20 @@ func (s *State) release(c Command) error {
 	return nil
 }
 
-// hold makes the next grant wait longer, for a planned restart of antlerd on the
-// holder; 0 ends it. It is in the record because the next leader has to wait
-// too, and numbered so that the end of an earlier hold can't overtake a later
-// one.
+// hold delays the next grant, for a planned restart of antlerd on the holder. A hold of 0 clears it. The hold is
+// replicated because the next leader must wait too. It has a sequence number so that a delayed request to clear an
+// earlier hold cannot clear a later one.
 func (s *State) hold(c Command) error {
 	if err := s.fromHolder(c); err != nil {
 		return err
 	}
 
 	if c.HoldMS < 0 || c.HoldMS > constants.MaxHold.Milliseconds() {
-		return Reject(ErrHoldTooLong, "hold epoch %d for %d ms: 0 to %s are possible", c.Epoch, c.HoldMS, constants.MaxHold)
+		return Reject(ErrHoldTooLong, "hold epoch %d for %d ms: the hold must be between 0 and %s", c.Epoch, c.HoldMS, constants.MaxHold)
 	}
 
 	if c.Seq <= s.HoldSeq {
-		return Reject(ErrStaleObservation, "hold epoch %d: wish %d is not later than %d, which is on record", c.Epoch, c.Seq, s.HoldSeq)
+		return Reject(ErrStaleObservation, "hold epoch %d: request %d is not later than the recorded request %d", c.Epoch, c.Seq, s.HoldSeq)
 	}
 
 	s.HoldMS, s.HoldSeq = c.HoldMS, c.Seq
@@ -182,8 +178,7 @@ func (s *State) hold(c Command) error {
 	return nil
 }
 
-// outdate takes a replica out of UpToDate: from now on writes are acknowledged
-// that it doesn't have.
+// outdate removes a replica from UpToDate. From now on, writes are acknowledged without it.
 func (s *State) outdate(c Command) error {
 	if err := s.observed(c); err != nil {
 		return err
@@ -199,8 +194,8 @@ func (s *State) outdate(c Command) error {
 	return nil
 }
 
-// markUpToDate puts a replica into UpToDate: DRBD told the holder that it has
-// everything, and acknowledges nothing without it again.
+// markUpToDate adds a replica to UpToDate. DRBD has reported to the holder that the replica has every write, and again
+// acknowledges no write without it.
 func (s *State) markUpToDate(c Command) error {
 	if err := s.observed(c); err != nil {
 		return err
@@ -217,17 +212,17 @@ func (s *State) markUpToDate(c Command) error {
 	return nil
 }
 
-// setTarget asks the holder to hand over to Node.
+// setTarget requests a switchover to Node.
 func (s *State) setTarget(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
 		return s.stale(c)
 	case !s.IsReplica(c.Node):
-		return Reject(ErrNotReplica, "switch over to %s: it holds no replica; replicas are on %q", c.Node, s.Replicas)
+		return Reject(ErrNotReplica, "switch over to %s: the node holds no replica; the replicas are on %q", c.Node, s.Replicas)
 	case c.Node == s.Holder:
-		return Reject(ErrHolder, "switch over to %s: it holds epoch %d already", c.Node, s.Epoch)
+		return Reject(ErrHolder, "switch over to %s: the node already holds epoch %d", c.Node, s.Epoch)
 	case !s.IsUpToDate(c.Node):
-		return Reject(ErrNotUpToDate, "switch over to %s: its replica is not up to date: wait for the end of its resync", c.Node)
+		return Reject(ErrNotUpToDate, "switch over to %s: its replica is not up to date: wait for the resync to finish", c.Node)
 	}
 
 	s.Target = c.Node
@@ -235,7 +230,7 @@ func (s *State) setTarget(c Command) error {
 	return nil
 }
 
-// clearTarget drops the wish.
+// clearTarget cancels the switchover request.
 func (s *State) clearTarget(c Command) error {
 	if c.Epoch != s.Epoch {
 		return s.stale(c)
@@ -246,19 +241,19 @@ func (s *State) clearTarget(c Command) error {
 	return nil
 }
 
-// recordVersion keeps the highest meta version served. It also ends the
-// holder's streak of failures: it serves.
+// recordVersion records the highest metadata version served. The holder is evidently serving, so its failure streak is
+// reset.
 func (s *State) recordVersion(c Command) error {
 	if err := s.fromHolder(c); err != nil {
 		return err
 	}
 
 	if c.MetaVersion < s.MetaVersion {
-		return Reject(ErrOldVersion, "%s serves meta version %d, but %d was served before: stop it and see \"antlerctl metadata sources\"", c.Node, c.MetaVersion, s.MetaVersion)
+		return Reject(ErrOldVersion, "%s serves metadata version %d, but version %d was served before: stop it and see \"antlerctl metadata sources\"", c.Node, c.MetaVersion, s.MetaVersion)
 	}
 
 	if s.MetadataID != 0 && c.MetadataID != s.MetadataID {
-		return Reject(ErrForeignMetadata, "%s serves metadata %x, but this cluster's is %x: stop it and see \"antlerctl metadata sources\"", c.Node, c.MetadataID, s.MetadataID)
+		return Reject(ErrForeignMetadata, "%s serves metadata ID %x, but this cluster's ID is %x: stop it and see \"antlerctl metadata sources\"", c.Node, c.MetadataID, s.MetadataID)
 	}
 
 	s.MetaVersion, s.MetadataID = c.MetaVersion, c.MetadataID
@@ -271,7 +266,7 @@ func (s *State) recordVersion(c Command) error {
 	return nil
 }
 
-// acceptVersion is a person's word that older or other metadata may be started.
+// acceptVersion records the operator's decision that older or foreign metadata may be started.
 func (s *State) acceptVersion(c Command) error {
 	if c.Epoch != s.Epoch {
 		return s.stale(c)
@@ -286,15 +281,15 @@ func (s *State) acceptVersion(c Command) error {
 	return nil
 }
 
-// forceGrant is a person's word that the writes which only other replicas have
-// are given up.
+// forceGrant records the operator's decision to grant the next epoch to Node, and to lose the writes that only other
+// replicas have.
 func (s *State) forceGrant(c Command) error {
 	if err := s.nextEpoch(c); err != nil {
 		return err
 	}
 
 	if !s.IsReplica(c.Node) {
-		return Reject(ErrNotReplica, "force epoch %d to %s: it holds no replica; replicas are on %q", c.Epoch, c.Node, s.Replicas)
+		return Reject(ErrNotReplica, "force-grant epoch %d to %s: the node holds no replica; the replicas are on %q", c.Epoch, c.Node, s.Replicas)
 	}
 
 	if err := s.sign(c); err != nil {
@@ -307,13 +302,12 @@ func (s *State) forceGrant(c Command) error {
 	return nil
 }
 
-// restore is a person's word that all replicas are given up for metadata of the
-// given version, which the node has at hand. The cluster is formed anew from it:
-// until Formatted the node may make a file system, on a blank device only, and
-// puts nothing but that metadata there.
+// restore records the operator's decision to discard all replicas in favor of metadata of the given version, which is
+// available on Node. The cluster returns to PhaseForming. Until Formatted, the node may create a file system, on a
+// blank device only, and writes only that metadata to it.
 func (s *State) restore(c Command) error {
 	if c.MetaVersion == 0 || c.MetadataID == 0 {
-		return Reject(ErrMalformed, "restore on %s: needs the version and the id of the metadata", c.Node)
+		return Reject(ErrMalformed, "restore on %s: the metadata version and ID are required", c.Node)
 	}
 
 	if err := s.forceGrant(c); err != nil {
@@ -325,21 +319,20 @@ func (s *State) restore(c Command) error {
 	return nil
 }
 
-// discard is a person's word that what only this replica has is given up, while
-// another node serves: it is to be filled from that one. The word is good for
-// this epoch only, in which the node can't write anything new that is its own.
+// discard records the operator's decision to discard the writes that only this replica has, and to resync it from the
+// holder. The decision applies to the current epoch only, in which the node cannot make new writes of its own.
 func (s *State) discard(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
 		return s.stale(c)
 	case !s.IsReplica(c.Node):
-		return Reject(ErrNotReplica, "discard what %s has: it holds no replica; replicas are on %q", c.Node, s.Replicas)
+		return Reject(ErrNotReplica, "discard the changes on %s: the node holds no replica; the replicas are on %q", c.Node, s.Replicas)
 	case s.Holder == "":
-		return Reject(ErrNotHolder, "discard what %s has: nobody holds epoch %d, so there is nothing to fill it from", c.Node, s.Epoch)
+		return Reject(ErrNotHolder, "discard the changes on %s: epoch %d has no holder to resync from", c.Node, s.Epoch)
 	case c.Node == s.LastHolder || c.Node == s.Holder:
-		return Reject(ErrHolder, "discard what %s has: it holds epoch %d", c.Node, s.Epoch)
+		return Reject(ErrHolder, "discard the changes on %s: the node holds epoch %d", c.Node, s.Epoch)
 	case s.IsUpToDate(c.Node):
-		return Reject(ErrUpToDate, "discard what %s has: it has every acknowledged write", c.Node)
+		return Reject(ErrUpToDate, "discard the changes on %s: its replica has every acknowledged write", c.Node)
 	}
 
 	if err := s.sign(c); err != nil {
@@ -351,22 +344,22 @@ func (s *State) discard(c Command) error {
 	return nil
 }
 
-// moveReplica is a person's word that Node is to hold a replica in the place of Peer. It
-// is filled from the holder's.
+// moveReplica records the operator's decision to move the replica from Peer to Node. The new replica is resynced from
+// the holder.
 func (s *State) moveReplica(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
 		return s.stale(c)
 	case c.Node == "" || c.ConsentID == "":
-		return Reject(ErrMalformed, "move the replica of %s to %q: needs a node and a consent", c.Peer, c.Node)
+		return Reject(ErrMalformed, "move the replica of %s to %q: a destination node and a consent ID are required", c.Peer, c.Node)
 	case !s.IsReplica(c.Peer):
-		return Reject(ErrNotReplica, "move the replica of %s: it holds none; replicas are on %q", c.Peer, s.Replicas)
+		return Reject(ErrNotReplica, "move the replica of %s: the node holds no replica; the replicas are on %q", c.Peer, s.Replicas)
 	case s.IsReplica(c.Node):
-		return Reject(ErrReplica, "move the replica of %s to %s: that holds one already", c.Peer, c.Node)
+		return Reject(ErrReplica, "move the replica of %s to %s: the destination already holds a replica", c.Peer, c.Node)
 	case s.Holder == "" || !s.Formatted():
-		return Reject(ErrNotHolder, "move the replica of %s: nobody serves, so there is nothing to fill another one from", c.Peer)
+		return Reject(ErrNotHolder, "move the replica of %s: there is no active node to resync the new replica from", c.Peer)
 	case c.Peer == s.Holder:
-		return Reject(ErrHolder, "move the replica of %s: it holds epoch %d: switch over first", c.Peer, s.Epoch)
+		return Reject(ErrHolder, "move the replica of %s: the node holds epoch %d: switch over first", c.Peer, s.Epoch)
 	}
 
 	if err := s.sign(c); err != nil {

@@ -2,7 +2,7 @@ package fsm
 
 import "maps"
 
-// fromHolder lets only the holder of the current epoch through.
+// checkHolder rejects a command unless it comes from the holder of the current epoch.
 func (s *State) fromHolder(c Command) error {
 	if c.Epoch != s.Epoch {
 		return s.stale(c)
@@ -15,29 +15,29 @@ func (s *State) fromHolder(c Command) error {
 	return nil
 }
 
-// observed lets only the holder through, and only what it saw of another
-// replica after everything that is on record about it.
+// checkObservation rejects a command unless it comes from the holder, refers to another replica, and is later than
+// every recorded observation of that replica.
 func (s *State) observed(c Command) error {
 	if err := s.fromHolder(c); err != nil {
 		return err
 	}
 
 	if c.Peer == s.Holder {
-		return Reject(ErrHolder, "%s %s: a holder says this of its peer, not of itself", c.Kind, c.Peer)
+		return Reject(ErrHolder, "%s %s: the command applies to the holder's peer, not to the holder", c.Kind, c.Peer)
 	}
 
 	if !s.IsReplica(c.Peer) {
-		return Reject(ErrNotReplica, "%s %s: it holds no replica; replicas are on %q", c.Kind, c.Peer, s.Replicas)
+		return Reject(ErrNotReplica, "%s %s: the node holds no replica; the replicas are on %q", c.Kind, c.Peer, s.Replicas)
 	}
 
 	if c.Seq <= s.Observed[c.Peer] {
-		return Reject(ErrStaleObservation, "%s %s: observation %d is not later than %d, which is on record", c.Kind, c.Peer, c.Seq, s.Observed[c.Peer])
+		return Reject(ErrStaleObservation, "%s %s: observation %d is not later than the recorded observation %d", c.Kind, c.Peer, c.Seq, s.Observed[c.Peer])
 	}
 
 	return nil
 }
 
-// nextEpoch lets only a grant through that was decided in the current epoch.
+// checkNextEpoch rejects a grant unless it was decided in the current epoch.
 func (s *State) nextEpoch(c Command) error {
 	if c.Epoch == 0 || c.Epoch-1 != s.Epoch {
 		return s.stale(c)
@@ -47,21 +47,20 @@ func (s *State) nextEpoch(c Command) error {
 }
 
 func (s *State) stale(c Command) error {
-	return Reject(ErrStaleEpoch, "%s by or for %s names epoch %d; the record is in epoch %d", c.Kind, c.Node, c.Epoch, s.Epoch)
+	return Reject(ErrStaleEpoch, "%s by or for %s names epoch %d, but the current epoch is %d", c.Kind, c.Node, c.Epoch, s.Epoch)
 }
 
-// begin starts the epoch of the command. What was asked of the last one is over,
-// and the new holder numbers what it says from the start: what others said in
-// earlier epochs is rejected for its epoch.
+// beginEpoch starts the command's epoch. It clears the requests and sequence numbers of the previous epoch. That is
+// safe because a command from an earlier epoch is rejected for its epoch number.
 func (s *State) begin(c Command) {
 	s.Epoch, s.Holder, s.LastHolder = c.Epoch, c.Node, c.Node
 	s.Target, s.HoldMS, s.HoldSeq, s.Observed, s.Discard = "", 0, 0, nil, ""
 }
 
-// sign keeps who gave a person's command, and why.
+// audit appends an operator command to the audit trail. It rejects a command without an author or a reason.
 func (s *State) sign(c Command) error {
 	if c.Who == "" || c.Why == "" {
-		return Reject(ErrNobodySigned, "%s: say who decides it and why", c.Kind)
+		return Reject(ErrNobodySigned, "%s: an author and a reason are required", c.Kind)
 	}
 
 	s.Audit = append(s.Audit, Audit{Kind: c.Kind, Node: c.Node, Epoch: c.Epoch, Who: c.Who, Why: c.Why, At: c.At})
@@ -72,7 +71,7 @@ func (s *State) sign(c Command) error {
 	return nil
 }
 
-// with returns the map with one more entry; a nil map becomes one.
+// with returns a copy of m in which key is set to value. m may be nil.
 func with[V any](m map[string]V, key string, value V) map[string]V {
 	m = maps.Clone(m)
 	if m == nil {

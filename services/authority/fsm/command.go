@@ -6,22 +6,22 @@ import (
 	"hash/crc32"
 )
 
-// CommandVersion is the version of the commands' meaning. A command of another
-// version is rejected by every node alike: a new meaning gets a new version, and
-// is proposed only after every voter knows it.
+// CommandVersion is the version of the commands' semantics. Every node rejects a command of another version. A change
+// of semantics needs a new version, which may be proposed only after every voter supports it.
 const CommandVersion = 1
 
-// maxCommandSize in bytes. Nothing legal comes near; it keeps garbage out of
-// the log.
+// maxCommandSize is the size limit of a command, in bytes. Valid commands are far smaller; the limit keeps garbage out
+// of the log.
 const maxCommandSize = 64 << 10
 
-// Kind is what a command asks for.
+// Kind is the type of a command.
 type Kind string
 
-// The kinds of commands and who says them: the leader (Consent, Grant,
-// ClearTarget, Guard, Dead), the holder about itself and its peer (Formatted, Release, Hold,
-// Outdate, MarkUpToDate, RecordVersion), or a person (SetTarget, ForceGrant,
-// AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica).
+// Command kinds, by the party that proposes them:
+//
+//   - The leader: Consent, Grant, ClearTarget, Guard, Dead.
+//   - The holder, about itself and its peer: Formatted, Release, Hold, Outdate, MarkUpToDate, RecordVersion.
+//   - The operator: SetTarget, ForceGrant, AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica.
 const (
 	KindConsent       Kind = "consent"
 	KindFormatted     Kind = "formatted"
@@ -43,19 +43,17 @@ const (
 	KindDead          Kind = "dead"
 )
 
-// Command is one entry of the log. Which fields a kind uses is said where it is
-// applied, in fsm.go.
+// Command is an entry of the Raft log. apply.go and guard.go show which fields each kind uses.
 type Command struct {
 	Version int    `json:"v"`
 	Kind    Kind   `json:"kind"`
 	Epoch   uint64 `json:"epoch,omitempty"`
-	// Term is the Raft term in which a grant was decided: in another one its
-	// reasons don't hold.
+	// Term is the Raft term in which a grant was decided. The decision is invalid in any other term.
 	Term uint64 `json:"term,omitempty"`
-	// Node is who speaks, or who is granted or wanted.
+	// Node is the proposer, or the node that the command grants to or refers to.
 	Node string `json:"node,omitempty"`
-	// Run is the run of antlerd on Node that says it, Seq numbers what it says;
-	// see Sequence.
+	// Run identifies the run of antlerd on Node that proposes the command, and Seq orders that run's commands. See
+	// lease.Sequence.
 	Run uint64 `json:"run,omitempty"`
 	Seq uint64 `json:"seq,omitempty"`
 
@@ -69,20 +67,20 @@ type Command struct {
 	Reason string `json:"reason,omitempty"`
 	HoldMS int64  `json:"holdMS,omitempty"`
 
-	// Boot of Node that a guard is for, and TTLMS how long it lasts, in ms.
+	// Boot is the boot ID of Node that a guard applies to. TTLMS is the guard's TTL in milliseconds.
 	Boot  string `json:"boot,omitempty"`
 	TTLMS int64  `json:"ttlMS,omitempty"`
 
 	MetaVersion uint64 `json:"metaVersion,omitempty"`
 	MetadataID  uint64 `json:"metadataID,omitempty"`
 
-	// Who, Why and At (Unix seconds) sign a person's command.
+	// Who, Why and At (Unix seconds) are the author, reason and time of an operator command.
 	Who string `json:"who,omitempty"`
 	Why string `json:"why,omitempty"`
 	At  int64  `json:"at,omitempty"`
 }
 
-// Encode returns the command as it stands in the log.
+// Encode encodes the command for the Raft log: a checksum, a space and JSON.
 func (c Command) Encode() ([]byte, error) {
 	c.Version = CommandVersion
 
@@ -92,22 +90,22 @@ func (c Command) Encode() ([]byte, error) {
 	}
 
 	if len(text) > maxCommandSize {
-		return nil, Reject(ErrMalformed, "encode command %s: %d bytes, at most %d", c.Kind, len(text), maxCommandSize)
+		return nil, Reject(ErrMalformed, "encode command %s: size of %d bytes exceeds the limit of %d", c.Kind, len(text), maxCommandSize)
 	}
 
 	return fmt.Appendf(nil, "%08x %s", checksum(text), text), nil
 }
 
-// checksumSize is that of the hexadecimal checksum and the space after it.
+// checksumSize is the length of the hexadecimal checksum and the following space.
 const checksumSize = 9
 
-// checksum lets a voter notice, before it takes part, that its disk has changed
-// a command (store.go): bbolt doesn't.
+// checksum lets a voter detect a command that was corrupted on disk before it joins Raft (consensus.OpenStore). bbolt
+// does not detect that.
 func checksum(text []byte) uint32 {
 	return crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli))
 }
 
-// DecodeCommand is the reverse of Encode. Its error is a Rejection.
+// DecodeCommand decodes the output of Encode. Its error is a Rejection.
 func DecodeCommand(raw []byte) (Command, error) {
 	if len(raw) < checksumSize || len(raw) > maxCommandSize+checksumSize {
 		return Command{}, Reject(ErrMalformed, "decode command: %d bytes, want %d to %d", len(raw), checksumSize, maxCommandSize)
@@ -115,7 +113,7 @@ func DecodeCommand(raw []byte) (Command, error) {
 
 	text := raw[checksumSize:]
 	if string(raw[:checksumSize]) != fmt.Sprintf("%08x ", checksum(text)) {
-		return Command{}, Reject(ErrMalformed, "decode command: the checksum is wrong")
+		return Command{}, Reject(ErrMalformed, "decode command: checksum mismatch")
 	}
 
 	var c Command
@@ -124,7 +122,7 @@ func DecodeCommand(raw []byte) (Command, error) {
 	}
 
 	if c.Version != CommandVersion {
-		return Command{}, Reject(ErrUnknownCommand, "decode command %q: version %d, this node knows %d: upgrade it", c.Kind, c.Version, CommandVersion)
+		return Command{}, Reject(ErrUnknownCommand, "decode command %q: version is %d, but this node supports %d: upgrade this node", c.Kind, c.Version, CommandVersion)
 	}
 
 	return c, nil

@@ -13,7 +13,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// step is a command and what the record said to it.
+// step is a command and its result.
 type step struct {
 	command fsm.Command
 	before  fsm.State
@@ -21,8 +21,8 @@ type step struct {
 	err     error
 }
 
-// TestRandomHistories plays random commands, most of them nearly right, and
-// checks what must hold between any two records, and over the whole history.
+// TestRandomHistories applies random commands, most of them nearly valid, and checks the invariants of each transition
+// and of the whole history.
 func TestRandomHistories(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var history []step
@@ -52,7 +52,7 @@ func checkStep(t *rapid.T, s step) {
 
 		require.ErrorAs(t, s.err, &rejection)
 		require.NotEmpty(t, rejection.Code)
-		require.Equal(t, s.before, s.after, "a rejected command changed the record")
+		require.Equal(t, s.before, s.after, "a rejected command changed the state")
 
 		return
 	}
@@ -82,15 +82,15 @@ func checkStep(t *rapid.T, s step) {
 	for n, g := range s.after.Guards {
 		before := s.before.Guards[n]
 		require.True(t, !g.Dead || before.Dead || s.command.Kind == fsm.KindDead && before == fsm.Guard{Boot: s.command.Boot, TTLMS: s.command.TTLMS},
-			"dead by nobody's word, or by what was concluded from another boot")
+			"declared dead without a Dead command, or by one for another boot")
 	}
 
-	require.True(t, s.after.Discard == "" || s.after.Discard != s.after.LastHolder && !s.after.IsUpToDate(s.after.Discard), "what counts is given up")
-	require.True(t, s.after.Discard == "" || s.after.Discard == s.before.Discard || s.command.Kind == fsm.KindDiscard, "given up by nobody's word")
+	require.True(t, s.after.Discard == "" || s.after.Discard != s.after.LastHolder && !s.after.IsUpToDate(s.after.Discard), "discarded the holder or an up-to-date replica")
+	require.True(t, s.after.Discard == "" || s.after.Discard == s.before.Discard || s.command.Kind == fsm.KindDiscard, "discarded without a Discard command")
 }
 
-// checkOutdated: between Outdate(peer, seq) and MarkUpToDate(peer, later seq)
-// nobody but a person grants to peer.
+// checkOutdated checks that between Outdate(peer, seq) and MarkUpToDate(peer, later seq), only the operator can grant
+// to peer.
 func checkOutdated(t *rapid.T, history []step) {
 	outdated := map[string]uint64{}
 
@@ -103,7 +103,7 @@ func checkOutdated(t *rapid.T, history []step) {
 		case fsm.KindOutdate:
 			outdated[c.Peer] = c.Seq
 		case fsm.KindMoveReplica:
-			// It may come back within the epoch.
+			// The replica may be moved back within the epoch.
 			outdated[c.Peer] = s.before.Observed[c.Peer]
 			outdated[c.Node] = s.before.Observed[c.Node]
 		case fsm.KindMarkUpToDate:
@@ -121,16 +121,16 @@ func checkOutdated(t *rapid.T, history []step) {
 	}
 }
 
-// forget the numbers, but not who is outdated: they start anew in each epoch.
+// resetSequences resets the sequence numbers, which restart in each epoch. The replicas stay outdated.
 func forget(outdated map[string]uint64) {
 	for n := range outdated {
 		outdated[n] = 0
 	}
 }
 
-// checkReplicasHaveTheWrites models what the record is for. The holder writes
-// between any two commands; a write reaches the replicas that are UpToDate; a
-// replica that is marked gets all. Then no grant may lose a write.
+// checkNoWriteIsLost models the purpose of the state machine. The holder writes between any two commands. A write
+// reaches the replicas in UpToDate, and a replica that is marked up to date receives all writes. No grant may lose a
+// write.
 func checkReplicasHaveTheWrites(t *rapid.T, history []step) {
 	written, has := 0, map[string]int{}
 
@@ -140,7 +140,7 @@ func checkReplicasHaveTheWrites(t *rapid.T, history []step) {
 			case fsm.KindMarkUpToDate:
 				has[c.Peer] = written
 			case fsm.KindForceGrant, fsm.KindRestore:
-				written = has[c.Node] // given up by a person
+				written = has[c.Node] // discarded by the operator
 			case fsm.KindGrant:
 				require.Equal(t, written, has[c.Node], "epoch %d was granted to a replica without all writes", c.Epoch)
 			}
@@ -197,7 +197,7 @@ func drawKind(t *rapid.T) fsm.Kind {
 	}).Draw(t, "kind")
 }
 
-// formed returns a record in epoch 1 held by n1, with replicas on n1 and n2.
+// formed returns a state in which n1 holds epoch 1, with replicas on n1 and n2.
 func formed(t *testing.T, more ...fsm.Command) fsm.State {
 	t.Helper()
 
@@ -229,16 +229,16 @@ func TestRejections(t *testing.T) {
 		command fsm.Command
 		want    fsm.Code
 	}{
-		"before consent":        {fsm.State{}, fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n1"}, fsm.ErrNoConsent},
-		"second consent":        {formed(t), fsm.Command{Kind: fsm.KindConsent, ConsentID: "d", Replicas: []string{"n1"}}, fsm.ErrAlreadyConsented},
-		"consent to nobody":     {fsm.State{}, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c"}, fsm.ErrMalformed},
-		"format twice":          {formed(t), fsm.Command{Kind: fsm.KindFormatted, Epoch: 1, Node: "n1"}, fsm.ErrAlreadyFormatted},
-		"second grant of two":   {formed(t), fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n2"}, fsm.ErrStaleEpoch},
-		"grant from the future": {formed(t), fsm.Command{Kind: fsm.KindGrant, Epoch: 3, Node: "n2"}, fsm.ErrStaleEpoch},
-		"grant to outdated":     {formed(t, outdated), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}, fsm.ErrNotUpToDate},
-		"delayed mark":          {formed(t, outdated), fsm.Command{Kind: fsm.KindMarkUpToDate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 4}, fsm.ErrStaleObservation},
-		"outdate by the peer":   {formed(t), fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n2", Peer: "n1", Seq: 1}, fsm.ErrNotHolder},
-		"outdate oneself":       {formed(t), fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n1", Peer: "n1", Seq: 1}, fsm.ErrHolder},
+		"before consent":           {fsm.State{}, fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n1"}, fsm.ErrNoConsent},
+		"second consent":           {formed(t), fsm.Command{Kind: fsm.KindConsent, ConsentID: "d", Replicas: []string{"n1"}}, fsm.ErrAlreadyConsented},
+		"consent without replicas": {fsm.State{}, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c"}, fsm.ErrMalformed},
+		"format twice":             {formed(t), fsm.Command{Kind: fsm.KindFormatted, Epoch: 1, Node: "n1"}, fsm.ErrAlreadyFormatted},
+		"second grant of an epoch": {formed(t), fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n2"}, fsm.ErrStaleEpoch},
+		"grant skips an epoch":     {formed(t), fsm.Command{Kind: fsm.KindGrant, Epoch: 3, Node: "n2"}, fsm.ErrStaleEpoch},
+		"grant to outdated":        {formed(t, outdated), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}, fsm.ErrNotUpToDate},
+		"delayed mark-up-to-date":  {formed(t, outdated), fsm.Command{Kind: fsm.KindMarkUpToDate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 4}, fsm.ErrStaleObservation},
+		"outdate by the peer":      {formed(t), fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n2", Peer: "n1", Seq: 1}, fsm.ErrNotHolder},
+		"outdate the holder":       {formed(t), fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n1", Peer: "n1", Seq: 1}, fsm.ErrHolder},
 		"former holder": {
 			formed(t, fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}),
 			fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 9}, fsm.ErrStaleEpoch,
@@ -247,13 +247,13 @@ func TestRejections(t *testing.T) {
 			formed(t, fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"}),
 			outdated, fsm.ErrNotHolder,
 		},
-		"switch to a witness":  {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n3"}, fsm.ErrNotReplica},
-		"switch to outdated":   {formed(t, outdated), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n2"}, fsm.ErrNotUpToDate},
-		"switch to holder":     {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n1"}, fsm.ErrHolder},
-		"force without a name": {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, fsm.ErrNobodySigned},
-		"force without why":    {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, fsm.ErrNobodySigned},
-		"force a witness":      {formed(t), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n3", Who: "ann", Why: "fire"}, fsm.ErrNotReplica},
-		"delayed end of a hold": {
+		"switch to a witness":     {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n3"}, fsm.ErrNotReplica},
+		"switch to outdated":      {formed(t, outdated), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n2"}, fsm.ErrNotUpToDate},
+		"switch to holder":        {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n1"}, fsm.ErrHolder},
+		"force without an author": {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, fsm.ErrNobodySigned},
+		"force without a reason":  {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, fsm.ErrNobodySigned},
+		"force a witness":         {formed(t), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n3", Who: "ann", Why: "fire"}, fsm.ErrNotReplica},
+		"delayed clearing of a hold": {
 			formed(t, fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 9, Seq: 2}),
 			fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", Seq: 1}, fsm.ErrStaleObservation,
 		},
@@ -261,36 +261,36 @@ func TestRejections(t *testing.T) {
 			formed(t, fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 9, Seq: 2}),
 			fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1", Seq: 1}, fsm.ErrStaleObservation,
 		},
-		"discard what counts":        {formed(t), discard("n2", 1), fsm.ErrUpToDate},
-		"discard what is served":     {formed(t, outdated), discard("n1", 1), fsm.ErrHolder},
-		"discard a witness":          {formed(t, outdated), discard("n3", 1), fsm.ErrNotReplica},
-		"discard in an epoch before": {formed(t, outdated), discard("n2", 0), fsm.ErrStaleEpoch},
-		"discard with nothing to fill it from": {
+		"discard an up-to-date replica": {formed(t), discard("n2", 1), fsm.ErrUpToDate},
+		"discard the holder":            {formed(t, outdated), discard("n1", 1), fsm.ErrHolder},
+		"discard a witness":             {formed(t, outdated), discard("n3", 1), fsm.ErrNotReplica},
+		"discard in a stale epoch":      {formed(t, outdated), discard("n2", 0), fsm.ErrStaleEpoch},
+		"discard without a holder": {
 			formed(t, outdated, fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"}), discard("n2", 1), fsm.ErrNotHolder,
 		},
-		"discard without a name": {
+		"discard without an author": {
 			formed(t, outdated), fsm.Command{Kind: fsm.KindDiscard, Epoch: 1, Node: "n2", Why: "fire"}, fsm.ErrNobodySigned,
 		},
-		"move what serves":          {formed(t), move("n1", "n3", 1), fsm.ErrHolder},
-		"move what isn't there":     {formed(t), move("n3", "n4", 1), fsm.ErrNotReplica},
-		"move to the other one":     {formed(t), move("n2", "n1", 1), fsm.ErrReplica},
-		"move in an epoch before":   {formed(t), move("n2", "n3", 0), fsm.ErrStaleEpoch},
-		"move before there is data": {apply(t, fsm.State{}, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2"}}, fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n1"}), move("n2", "n3", 1), fsm.ErrNotHolder},
-		"move with nothing to fill it from": {
+		"move the holder":         {formed(t), move("n1", "n3", 1), fsm.ErrHolder},
+		"move from a non-replica": {formed(t), move("n3", "n4", 1), fsm.ErrNotReplica},
+		"move to a replica":       {formed(t), move("n2", "n1", 1), fsm.ErrReplica},
+		"move in a stale epoch":   {formed(t), move("n2", "n3", 0), fsm.ErrStaleEpoch},
+		"move before formatting":  {apply(t, fsm.State{}, fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2"}}, fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n1"}), move("n2", "n3", 1), fsm.ErrNotHolder},
+		"move without a holder": {
 			formed(t, fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"}), move("n2", "n3", 1), fsm.ErrNotHolder,
 		},
-		"move without a name": {
+		"move without an author": {
 			formed(t), fsm.Command{Kind: fsm.KindMoveReplica, Epoch: 1, Peer: "n2", Node: "n3", ConsentID: "d", Why: "fire"}, fsm.ErrNobodySigned,
 		},
-		"grant to one that moved away": {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}, fsm.ErrNotUpToDate},
-		"grant to one that is new":     {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n3"}, fsm.ErrNotUpToDate},
-		"hold for an hour":             {formed(t), fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 3_600_000}, fsm.ErrHoldTooLong},
-		"unknown":                      {formed(t), fsm.Command{Kind: "make-coffee"}, fsm.ErrUnknownCommand},
+		"grant to the source of a move":      {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}, fsm.ErrNotUpToDate},
+		"grant to the destination of a move": {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n3"}, fsm.ErrNotUpToDate},
+		"hold for an hour":                   {formed(t), fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 3_600_000}, fsm.ErrHoldTooLong},
+		"unknown kind":                       {formed(t), fsm.Command{Kind: "make-coffee"}, fsm.ErrUnknownCommand},
 		"version goes backward": {
 			formed(t, fsm.Command{Kind: fsm.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 9, MetadataID: 7}),
 			fsm.Command{Kind: fsm.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 8, MetadataID: 7}, fsm.ErrOldVersion,
 		},
-		"other metadata": {
+		"foreign metadata": {
 			formed(t, fsm.Command{Kind: fsm.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 9, MetadataID: 7}),
 			fsm.Command{Kind: fsm.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 10, MetadataID: 8}, fsm.ErrForeignMetadata,
 		},
@@ -308,7 +308,7 @@ func discard(node string, epoch uint64) fsm.Command {
 }
 
 func move(from, to string, epoch uint64) fsm.Command {
-	return fsm.Command{Kind: fsm.KindMoveReplica, Epoch: epoch, Peer: from, Node: to, ConsentID: "for " + to, Who: "ann", Why: "n2 is to go"}
+	return fsm.Command{Kind: fsm.KindMoveReplica, Epoch: epoch, Peer: from, Node: to, ConsentID: "for " + to, Who: "ann", Why: "retire n2"}
 }
 
 func TestAReplicaThatMovedAwayCountsForNothing(t *testing.T) {
@@ -317,10 +317,10 @@ func TestAReplicaThatMovedAwayCountsForNothing(t *testing.T) {
 	require.Equal(t, []string{"n1"}, moved.UpToDate)
 	require.Equal(t, "c", moved.ConsentFor("n1"))
 	require.Equal(t, "for n3", moved.ConsentFor("n3"))
-	require.Empty(t, moved.ConsentFor("n2"), "its disk is not to be attached again")
+	require.Empty(t, moved.ConsentFor("n2"), "its disk must not be attached again")
 
 	back := apply(t, moved, fsm.Command{Kind: fsm.KindMarkUpToDate, Epoch: 1, Node: "n1", Peer: "n3", Seq: 1}, move("n3", "n2", 1))
-	require.Equal(t, "for n2", back.ConsentFor("n2"), "what it made under the first consent is void")
+	require.Equal(t, "for n2", back.ConsentFor("n2"), "the replica created under the first consent is invalid")
 	require.Empty(t, back.ConsentFor("n3"))
 }
 
@@ -434,12 +434,12 @@ func TestCommandThatTheDiskChangedIsNoticed(t *testing.T) {
 	}
 }
 
-// signed puts the checksum of the log before a command.
+// withChecksum prefixes a command with its log checksum.
 func signed(text string) []byte {
 	return fmt.Appendf(nil, "%08x %s", crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)), text)
 }
 
-// FuzzDecodeAndApply: no bytes make a voter panic, in any state.
+// FuzzDecodeAndApply checks that no input makes a voter panic, in any state.
 func FuzzDecodeAndApply(f *testing.F) {
 	f.Add(`{"v":1,"kind":"grant","epoch":2,"node":"n2"}`, []byte(`{"v":1,"state":{"phase":"formed","epoch":1}}`))
 	f.Add(`{"v":1,"kind":"outdate","epoch":1,"node":"n1","peer":"n2","seq":1}`, []byte(`{"v":1,"state":{"phase":"formed","epoch":1,"holder":"n1","replicas":["n1","n2"]}}`))

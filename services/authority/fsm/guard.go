@@ -2,53 +2,47 @@ package fsm
 
 import "time"
 
-// The argument for a node that is called dead. Its pods may write to their
-// volumes for as long as it runs, whether or not anybody hears of it, so that it
-// isn't heard of is not enough:
+// Safety argument for declaring a node dead. A node's pods can write to their volumes for as long as it runs, even if
+// it is unreachable. Unreachability alone is therefore not enough:
 //
-//  1. A node gives its word (Guard) before anything may be concluded from its
-//     silence: unless a leader answers it, it is reset TTL after it sent the last
-//     renewal that was answered. The word is bound to the boot: nothing but a
-//     reset, or the record, ends it, and the next run of antlerd keeps it
-//     (GuardMemory). The watchdog resets a node on which antlerd doesn't.
-//  2. The leader has the quorum confirm that it still leads before it answers
-//     such a renewal, as with the holder's. So no answer is given by a former
-//     leader once the next one counts.
-//  3. The leader counts from when it last heard of the node, or from when it
-//     became leader: later than the node does. It waits TTL as it stands in the
-//     record, and DeadWait for the watchdog. A node keeps the shorter one of what
-//     it offers and what is in the record.
-//  4. Dead is recorded for a boot. A node that finds itself dead in the boot that
-//     it is in has slept through its own reset, and is reset at once.
+//  1. A node guarantees to self-fence (Guard) before anything is concluded from its silence. Unless a leader answers
+//     it, the node resets TTL after it sent the last renewal that was answered. The guard is bound to the boot: only a
+//     reset or a change of the replicated state ends it, and the next run of antlerd honors it (authority.GuardStore).
+//     If antlerd fails to reset the node, the watchdog does.
+//  2. The leader confirms its leadership with a quorum before it answers such a renewal, as it does for the holder. So
+//     a former leader gives no answer once the next leader has started counting.
+//  3. The leader counts from its last contact with the node, or from its own election, both of which are later than
+//     the time from which the node counts. It waits for the recorded TTL, plus DeadWait for the watchdog. The node
+//     uses the shorter of the TTL that it offers and the recorded TTL (lease.GuardTTL).
+//  4. Dead is recorded for one boot. A node that finds its current boot recorded as dead was paused past its own
+//     reset, and resets immediately.
 
-// MaxGuard is the longest guard that the record accepts. All voters must agree on
-// it.
+// MaxGuard is the longest guard TTL that the state machine accepts. All voters must agree on it.
 const MaxGuard = time.Hour
 
-// Guard is a node's word that it resets itself when it hears nothing of the
-// quorum.
+// Guard is a node's guarantee to self-fence (reset) when it loses contact with the quorum.
 type Guard struct {
-	// Boot of the node for which it is given.
+	// Boot is the boot ID that the guard applies to.
 	Boot string `json:"boot"`
-	// TTLMS is after how long without an answer the node is reset, in ms; 0 is no
-	// such word.
+	// TTLMS is the time without an answer from a leader after which the node resets, in milliseconds. 0 means no
+	// guard.
 	TTLMS int64 `json:"ttlMS"`
-	// Dead: the node was not heard of for so long that it surely was reset, or is
-	// without power. It ends when another boot of it is heard of.
+	// Dead is true if the node was unreachable for so long that it must have been reset or powered off. It is cleared
+	// when the node reports from another boot.
 	Dead bool `json:"dead,omitempty"`
 }
 
-// TTL is TTLMS as a duration.
+// TTL returns TTLMS as a duration.
 func (g Guard) TTL() time.Duration { return time.Duration(g.TTLMS) * time.Millisecond }
 
-// guard records a node's word, or that it gives none any more.
+// guard records a node's guard, or removes it if the TTL is 0.
 func (s *State) guard(c Command) error {
 	if c.Node == "" || c.Boot == "" || c.TTLMS < 0 || c.TTLMS > MaxGuard.Milliseconds() {
-		return Reject(ErrMalformed, "guard %q in boot %q for %d ms: needs a node and its boot, and 0 to %s", c.Node, c.Boot, c.TTLMS, MaxGuard)
+		return Reject(ErrMalformed, "record guard of %q in boot %q for %d ms: a node, a boot ID and a TTL between 0 and %s are required", c.Node, c.Boot, c.TTLMS, MaxGuard)
 	}
 
 	if g := s.Guards[c.Node]; g.Dead && g.Boot == c.Boot {
-		return Reject(ErrDead, "guard %s: it was recorded as dead in this boot: reset it", c.Node)
+		return Reject(ErrDead, "record guard of %s: its current boot is recorded as dead: reset the node", c.Node)
 	}
 
 	if c.TTLMS == 0 {
@@ -62,11 +56,11 @@ func (s *State) guard(c Command) error {
 	return nil
 }
 
-// dead records that a boot of a node is over.
+// dead records that a node's boot has ended.
 func (s *State) dead(c Command) error {
 	g, guarded := s.Guards[c.Node]
 	if !guarded || g.Boot != c.Boot || g.TTLMS != c.TTLMS {
-		return Reject(ErrStaleObservation, "call %s dead: its guard isn't the one that this was concluded from", c.Node)
+		return Reject(ErrStaleObservation, "declare %s dead: the recorded guard differs from the one that the decision was based on", c.Node)
 	}
 
 	g.Dead = true
@@ -75,6 +69,6 @@ func (s *State) dead(c Command) error {
 	return nil
 }
 
-// IsDead reports whether the quorum has recorded that the node is without power
-// or was reset, and nothing was heard of it since.
+// IsDead reports whether the quorum has recorded that the node was powered off or reset, and the node has not reported
+// from a new boot since.
 func (s State) IsDead(node string) bool { return s.Guards[node].Dead }

@@ -26,9 +26,9 @@ func TestGuardsOnRecord(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = apply(s, die(again))
-	require.ErrorIs(t, err, fsm.ErrStaleObservation, "concluded from another boot")
+	require.ErrorIs(t, err, fsm.ErrStaleObservation, "decided for another boot")
 	_, err = apply(s, die(fsm.Guard{Boot: "b1", TTLMS: 1}))
-	require.ErrorIs(t, err, fsm.ErrStaleObservation, "concluded from a shorter guard")
+	require.ErrorIs(t, err, fsm.ErrStaleObservation, "decided for a shorter guard")
 
 	for _, malformed := range []fsm.Guard{{TTLMS: 1}, {Boot: "b1", TTLMS: -1}, {Boot: "b1", TTLMS: fsm.MaxGuard.Milliseconds() + 1}} {
 		_, err = apply(s, give(malformed))
@@ -38,11 +38,11 @@ func TestGuardsOnRecord(t *testing.T) {
 	dead, err := apply(s, die(word))
 	require.NoError(t, err)
 	require.True(t, dead.IsDead("n4"))
-	require.False(t, s.IsDead("n4"), "the record before is another one")
+	require.False(t, s.IsDead("n4"), "the previous state must not be modified")
 
 	for _, g := range []fsm.Guard{word, {Boot: "b1"}} {
 		_, err = apply(dead, give(g))
-		require.ErrorIs(t, err, fsm.ErrDead, "in the boot that is over")
+		require.ErrorIs(t, err, fsm.ErrDead, "in the dead boot")
 	}
 
 	for _, g := range []fsm.Guard{again, {Boot: "b2"}} {

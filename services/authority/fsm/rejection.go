@@ -2,69 +2,68 @@ package fsm
 
 import "fmt"
 
-// Code is why a command was rejected, as data: it crosses the wire, and callers
-// test for it with errors.Is(err, authority.ErrStaleEpoch).
+// Code identifies why a command was rejected. Codes are sent between nodes and must not change. Test for one with
+// errors.Is(err, fsm.ErrStaleEpoch).
 type Code string
 
-// The codes of all rejections.
+// Rejection codes.
 const (
-	// ErrUnknownCommand: a kind or version that this node doesn't know.
+	// ErrUnknownCommand means that this node does not support the command's kind or version.
 	ErrUnknownCommand Code = "unknown-command"
-	// ErrMalformed: bytes that aren't a command, or one with missing or
-	// impossible fields.
+	// ErrMalformed means that the command cannot be decoded, or has missing or invalid fields.
 	ErrMalformed Code = "malformed"
-	// ErrNoConsent: nothing may happen before the consent is recorded.
+	// ErrNoConsent means that the consent, which must be the first command, is not recorded yet.
 	ErrNoConsent Code = "no-consent"
-	// ErrAlreadyConsented: consent is given once in a cluster's life.
+	// ErrAlreadyConsented means that the cluster already has its one consent.
 	ErrAlreadyConsented Code = "already-consented"
-	// ErrAlreadyFormatted: the file system exists; nobody formats again.
+	// ErrAlreadyFormatted means that the file system already exists.
 	ErrAlreadyFormatted Code = "already-formatted"
-	// ErrStaleEpoch: the command was decided in an epoch that is over.
+	// ErrStaleEpoch means that the command was not decided in the current epoch.
 	ErrStaleEpoch Code = "stale-epoch"
-	// ErrNotHolder: only the holder of the current epoch may say this.
+	// ErrNotHolder means that only the holder of the current epoch may propose the command, or that it needs a holder.
 	ErrNotHolder Code = "not-holder"
-	// ErrHolder: not about the holder itself.
+	// ErrHolder means that the command cannot be applied to the holder.
 	ErrHolder Code = "is-holder"
-	// ErrNotReplica: the node holds no replica.
+	// ErrNotReplica means that the node holds no replica.
 	ErrNotReplica Code = "not-replica"
-	// ErrReplica: the node holds a replica already.
+	// ErrReplica means that the node already holds a replica.
 	ErrReplica Code = "is-replica"
-	// ErrNotUpToDate: the replica lacks acknowledged writes.
+	// ErrNotUpToDate means that the replica lacks acknowledged writes.
 	ErrNotUpToDate Code = "not-up-to-date"
-	// ErrUpToDate: the replica has every acknowledged write.
+	// ErrUpToDate means that the replica has every acknowledged write.
 	ErrUpToDate Code = "up-to-date"
-	// ErrStaleObservation: a later observation of the peer is on record.
+	// ErrStaleObservation means that a later observation or request is already recorded.
 	ErrStaleObservation Code = "stale-observation"
-	// ErrOldVersion: lower than a meta version that was served.
+	// ErrOldVersion means that the metadata version is lower than one that was served.
 	ErrOldVersion Code = "old-version"
-	// ErrForeignMetadata: another metadata id than the one that was served.
+	// ErrForeignMetadata means that the metadata ID differs from the one that was served.
 	ErrForeignMetadata Code = "foreign-metadata"
-	// ErrHoldTooLong: more than MaxHold.
+	// ErrHoldTooLong means that the hold is negative or exceeds constants.MaxHold.
 	ErrHoldTooLong Code = "hold-too-long"
-	// ErrNobodySigned: a person's command without who and why.
+	// ErrUnsigned means that an operator command lacks its author or its reason.
 	ErrNobodySigned Code = "nobody-signed"
-	// ErrStaleRun: antlerd on that node was restarted since it said this.
+	// ErrStaleRun means that antlerd on the node has restarted since it proposed the command.
 	ErrStaleRun Code = "stale-run"
-	// ErrStaleTerm: the leader that decided it doesn't lead any more.
+	// ErrStaleTerm means that the Raft term in which the grant was decided has ended.
 	ErrStaleTerm Code = "stale-term"
-	// ErrLeaseRunning: the holder may still serve; not a rule of the record but
-	// of the leader, who alone knows.
+	// ErrLeaseRunning means that the holder's lease may still be valid. Only the leader knows that, so the leader
+	// checks it, not the state machine.
 	ErrLeaseRunning Code = "lease-running"
-	// ErrDead: the node was recorded as dead in this boot of it.
+	// ErrDead means that the node's current boot is recorded as dead.
 	ErrDead Code = "dead"
-	// ErrCannotReplace: the store of this voter can't be replaced, or not now.
+	// ErrCannotReplace means that the voter's store cannot be replaced, or not yet.
 	ErrCannotReplace Code = "cannot-replace"
-	// ErrCannotChangeVoters: the voters of the configuration can't be taken over, or not now.
+	// ErrCannotChangeVoters means that the configured voters cannot be applied, or not yet.
 	ErrCannotChangeVoters Code = "cannot-change-voters"
-	// ErrNoLeader: the quorum has none that could carry out what a person asks for.
+	// ErrNoLeader means that the quorum has no leader to carry out an operator's request.
 	ErrNoLeader Code = "no-leader"
 )
 
 // Error implements error.
 func (c Code) Error() string { return string(c) }
 
-// Rejection is a definite no: the command was not applied and will not be. Any
-// other error of a proposal means that nobody knows yet.
+// Rejection is a definite failure: the command was not applied and never will be. After any other error the outcome of
+// a proposal is unknown.
 type Rejection struct {
 	Code   Code
 	Detail string
@@ -73,7 +72,7 @@ type Rejection struct {
 // Error implements error.
 func (r *Rejection) Error() string { return fmt.Sprintf("%s (%s)", r.Detail, r.Code) }
 
-// Unwrap makes errors.Is find the code.
+// Unwrap returns the code, for errors.Is.
 func (r *Rejection) Unwrap() error { return r.Code }
 
 // Reject returns a *Rejection with the code and a formatted detail.

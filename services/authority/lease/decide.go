@@ -11,27 +11,27 @@ import (
 	"antler/services/timing"
 )
 
-// Situation is all that the leader's decision depends on.
+// Input is everything that the leader's decision depends on.
 type Situation struct {
 	Now     time.Time
 	Self    string
 	Timing  timing.Timing
 	Members []Member
-	// AwaitRestore: see config.Metadata.
+	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
-	// Record as last applied.
+	// State is the last applied state.
 	Record fsm.State
-	// Nodes are what each node said last, and when.
+	// Nodes has the last report of each node.
 	Nodes map[string]NodeView
-	// GrantAt is when the last lease is over.
+	// GrantAt is the earliest time at which the next epoch may be granted. See LeaderLease.GrantAt.
 	GrantAt time.Time
-	// EpochSince is when the leader first saw the record in this epoch, and
-	// likewise for the release, the target, and each node's last give-up; LedSince
-	// and TransferTried are when this leader's term began and when it last tried
-	// to hand over the leadership.
-	LedSince, TransferTried              time.Time
+	// LeaderSince is when this leader's term began, and LastTransfer is when it last tried to transfer the leadership.
+	LedSince, TransferTried time.Time
+	// EpochSince, ReleasedSince and TargetSince are when the leader first saw the current epoch, its release and the
+	// switchover target.
 	EpochSince, ReleasedSince, TargetSet time.Time
-	GaveUp                               map[string]time.Time
+	// FailedAt is when the leader first saw each node's last release after a failure.
+	GaveUp map[string]time.Time
 }
 
 // Member is a node of the cluster.
@@ -41,18 +41,18 @@ type Member struct {
 	Voter, Replica bool
 }
 
-// NodeView is a node as the leader sees it.
+// NodeView is a node's last report, and when the leader received it.
 type NodeView struct {
 	LastSeen time.Time
 	Report   resources.Report
-	// Clock is what its wall clock showed then.
+	// Clock is the node's wall clock at the time of the report.
 	Clock time.Time
 }
 
-// ActionKind is what the leader does next.
+// ActionKind is the type of an Action.
 type ActionKind string
 
-// What the leader can do.
+// Action kinds.
 const (
 	ActWait        ActionKind = "wait"
 	ActConsent     ActionKind = "consent"
@@ -66,18 +66,18 @@ const (
 // Action is the leader's decision.
 type Action struct {
 	Kind ActionKind
-	// Node to grant to, or to hand the leadership to.
+	// Node is the node that receives the grant or the leadership, or whose guard or death is recorded.
 	Node string
-	// Replicas to consent to.
+	// Replicas are the replicas of a consent.
 	Replicas []string
-	// Guard to record.
+	// Guard is the guard for ActGuard and ActDead.
 	Guard fsm.Guard
-	// Reason is what keeps the cluster from serving, and what to do about it.
+	// Reason explains why the cluster has no active node, and what the operator can do.
 	Reason string
 }
 
-// Decide says what the leader does next. It is a pure function; the leader calls
-// it again at every event and at least once per RenewInterval.
+// Decide returns the leader's next action. It is a pure function. The leader calls it after every event, and at least
+// once per RenewInterval.
 func Decide(s Situation) Action {
 	action := s.serve()
 	if action.Kind != ActWait || s.Record.Phase == fsm.PhaseNone {
@@ -93,7 +93,7 @@ func Decide(s Situation) Action {
 	return action
 }
 
-// serve is the decision about who serves.
+// decideEpoch decides on the consent, the grant and the placement of the leader.
 func (s Situation) serve() Action {
 	switch {
 	case s.Record.Phase == fsm.PhaseNone:
@@ -101,14 +101,14 @@ func (s Situation) serve() Action {
 	case s.Record.Holder != "" && s.Now.Before(s.GrantAt):
 		return s.watch()
 	case s.Now.Before(s.GrantAt):
-		return Action{Kind: ActWait, Reason: fmt.Sprintf("epoch %d was released; waiting until its last lease is over", s.Record.Epoch)}
+		return Action{Kind: ActWait, Reason: fmt.Sprintf("epoch %d was released; waiting for its last lease to expire", s.Record.Epoch)}
 	default:
 		return s.appoint()
 	}
 }
 
-// form gives the consent once every metadata node has a blank device, and every
-// voter is there to remember it.
+// decideConsent gives the consent once every metadata node has a blank device and every voter is reachable to record
+// it.
 func (s Situation) form() Action {
 	var replicas, missing []string
 
@@ -127,9 +127,9 @@ func (s Situation) form() Action {
 
 		switch r := report.Replica; {
 		case r.Phase != string(resources.ReplicaPhaseBlank):
-			missing = append(missing, fmt.Sprintf("%s: its replica's device is %s, not blank: %s", m.Name, orUnknown(r.Phase), orUnknown(r.Error)))
+			missing = append(missing, fmt.Sprintf("%s: the replica device is %s, not blank: %s", m.Name, orUnknown(r.Phase), orUnknown(r.Error)))
 		case report.AddressError != "":
-			missing = append(missing, fmt.Sprintf("%s: its floating address: %s", m.Name, report.AddressError))
+			missing = append(missing, fmt.Sprintf("%s: floating address: %s", m.Name, report.AddressError))
 		default:
 			replicas = append(replicas, m.Name)
 		}
@@ -144,7 +144,7 @@ func (s Situation) form() Action {
 	return Action{Kind: ActConsent, Replicas: replicas}
 }
 
-// watch is for the usual case: somebody holds and has a lease.
+// decideWhileLeased handles the normal case, in which the holder's lease may be valid.
 func (s Situation) watch() Action {
 	if s.Record.Target != "" && !s.Now.Before(s.TargetSet.Add(s.Timing.SwitchoverDeadline)) {
 		return Action{Kind: ActClearTarget}
@@ -162,15 +162,16 @@ func (s Situation) watch() Action {
 	return Action{Kind: ActWait}
 }
 
-// catchingUp reports whether a replica lacks acknowledged writes. Nobody could take over
-// then, so a leader that is well placed gains nothing, and a change of leaders among
-// machines that are busy with a resync might cost the holder its lease.
+// hasOutdatedReplica reports whether a replica lacks acknowledged writes. No failover is possible then, so a better
+// placed leader gains nothing. A leadership transfer between nodes that are busy with a resync could also cost the
+// holder its lease.
 func (s Situation) catchingUp() bool { return len(s.Record.UpToDate) < len(s.Record.Replicas) }
 
-// successor in the leadership, or "" if it is well placed. A witness leads where
-// there is one: the holder must reach the leader while its link to the other
-// replica is cut. The holder doesn't lead, so that a power cut of it costs no
-// election. One that the holder doesn't hear would be deposed by it (stand.go).
+// preferredLeader returns the node to transfer the leadership to, or "" if the leader should stay.
+//
+// A witness is preferred, because the holder must reach the leader while its link to the other replica is cut. The
+// holder is avoided, so that its power failure does not also cause an election. A node that the holder cannot reach is
+// skipped, because the holder would depose it (campaign.go in package authority).
 func (s Situation) successor() string {
 	var witness, other string
 
@@ -198,13 +199,13 @@ func (s Situation) successor() string {
 	return ""
 }
 
-// appoint is for when no lease can be valid any more.
+// decideGrant selects the next holder, once every lease has expired.
 func (s Situation) appoint() Action {
 	var unfit []string
 
-	// The first holder declares the blank replicas equal, so all must be there.
+	// The first holder declares the blank replicas identical, so all of them must be available.
 	if waiting := s.missingAtFirst(); waiting != "" {
-		return Action{Kind: ActWait, Reason: "consent is given, but " + waiting}
+		return Action{Kind: ActWait, Reason: "the consent is recorded, but " + waiting}
 	}
 
 	if s.AwaitRestore && s.Record.Phase == fsm.PhaseForming && s.Record.MetaVersion == 0 {
@@ -217,8 +218,8 @@ func (s Situation) appoint() Action {
 			return Action{Kind: ActGrant, Node: n}
 		}
 
-		// The target of a switchover may be late by a renewal or two. After that
-		// anybody is better than nobody.
+		// The report of a switchover's target may be one or two renewals late. After that, any holder is better than
+		// none.
 		if n == s.Record.Target && s.Now.Before(s.ReleasedSince.Add(s.Timing.AliveWithin)) {
 			return Action{Kind: ActWait, Reason: fmt.Sprintf("waiting for %s, the target of the switchover: %s", n, why)}
 		}
@@ -227,7 +228,7 @@ func (s Situation) appoint() Action {
 	}
 
 	if s.Record.Holder != "" {
-		unfit = append(unfit, s.Record.Holder+" holds the epoch and let its lease run out")
+		unfit = append(unfit, s.Record.Holder+" holds the epoch, but its lease has expired")
 	}
 
 	for _, n := range s.Record.Replicas {
@@ -236,18 +237,18 @@ func (s Situation) appoint() Action {
 		}
 	}
 
-	return Action{Kind: ActWait, Reason: "nobody can serve: " + strings.Join(unfit, "; ") +
-		": bring an up-to-date replica back, or decide to lose writes with \"antlerctl failover NODE --force --reason WHY\"; " +
+	return Action{Kind: ActWait, Reason: "no node can become active: " + strings.Join(unfit, "; ") +
+		": bring back an up-to-date replica, or accept the loss of writes with \"antlerctl failover NODE --force --reason WHY\"; " +
 		"if no replica is left, see \"antlerctl metadata sources\""}
 }
 
-// awaitsRestore is for a cluster that is to go on from the metadata of one that is
-// gone. Nothing has been served, so there is nothing that could be mixed up with it.
-const awaitsRestore = "the replicas are made, and metadata.awaitRestore keeps this cluster from making a file system of its own: " +
-	"put a backup on a node, below /var/lib/antler/backups, and see \"antlerctl metadata sources\" and \"antlerctl metadata restore\"; " +
-	"to begin with an empty file system take the setting out of the configuration of all nodes"
+// awaitRestoreReason is the wait reason of a new cluster that is configured to restore the metadata of a lost one. It
+// serves nothing first, so there is no other metadata to confuse with the restored one.
+const awaitsRestore = "the replicas are created, and metadata.awaitRestore prevents this cluster from creating a new file system: " +
+	"copy a backup to /var/lib/antler/backups on a node, then see \"antlerctl metadata sources\" and \"antlerctl metadata restore\"; " +
+	"to start with an empty file system, remove the setting from the configuration of all nodes"
 
-// missingAtFirst says which replica the first epoch waits for, or "".
+// firstGrantBlocker describes a replica that the first grant is waiting for, or returns "".
 func (s Situation) missingAtFirst() string {
 	if s.Record.Epoch > 0 {
 		return ""
@@ -262,10 +263,9 @@ func (s Situation) missingAtFirst() string {
 	return ""
 }
 
-// candidates are the up-to-date replicas, best first: the target of a
-// switchover, who served last, the others by name, and who gave up the last
-// epoch. A holder whose lease ran out is none: if it comes back it keeps its
-// epoch by renewing it.
+// candidates returns the up-to-date replicas in order of preference: the switchover target, the last holder, the
+// others by name, and finally a node that released the last epoch. A holder whose lease has expired is excluded: if it
+// returns, it keeps its epoch by renewing the lease.
 func (s Situation) candidates() []string {
 	rank := func(n string) int {
 		switch {
@@ -292,15 +292,15 @@ func (s Situation) gaveUpLastEpoch(n string) bool {
 	return ok && g.Epoch == s.Record.Epoch
 }
 
-// unfit says why the node can't be granted an epoch now, or "".
+// whyIneligible returns the reason why the node cannot be granted an epoch now, or "".
 func (s Situation) unfit(n string) string {
 	report := s.Nodes[n].Report
 
 	switch {
 	case !s.alive(n):
-		return "is not reachable"
+		return "is unreachable"
 	case report.Leaving:
-		return "is going down"
+		return "is shutting down"
 	case report.Replica.Phase != string(resources.ReplicaPhaseUp):
 		return fmt.Sprintf("has no running replica (%s): %s", orUnknown(report.Replica.Phase), orUnknown(report.Replica.Error))
 	case s.Record.Formatted() && !slices.Contains([]string{"UpToDate", "Consistent"}, report.Replica.Disk):
@@ -308,15 +308,15 @@ func (s Situation) unfit(n string) string {
 	}
 
 	if until := s.backOff(n); s.Now.Before(until) {
-		return fmt.Sprintf("failed (%s) and is tried again in %s", s.Record.GiveUps[n].Reason, until.Sub(s.Now).Round(time.Second))
+		return fmt.Sprintf("failed (%s) and will be retried in %s", s.Record.GiveUps[n].Reason, until.Sub(s.Now).Round(time.Second))
 	}
 
 	return ""
 }
 
-// backOff is until when a node that failed is left alone: for longer with each failure in a row, unless
-// another one has held an epoch since and didn't fail. Then what kept this one from serving may be over,
-// and nobody else may be left.
+// backoffUntil returns the time until which a failed node is granted no epoch. The backoff doubles with each
+// consecutive failure, unless another node has held an epoch since without failing. In that case the cause of the
+// failure may be gone, and this node may be the only candidate left.
 func (s Situation) backOff(n string) time.Time {
 	g := s.Record.GiveUps[n]
 	if !g.Failed || g.Streak == 0 {
@@ -334,7 +334,7 @@ func (s Situation) backOff(n string) time.Time {
 	return s.GaveUp[n].Add(min(wait, s.Timing.GiveUpBackOffMax))
 }
 
-// lastFailed reports whether the holder of the last epoch gave it up because of a failure.
+// lastHolderFailed reports whether the holder of the last epoch released it because of a failure.
 func (s Situation) lastFailed() bool {
 	g := s.Record.GiveUps[s.Record.LastHolder]
 

@@ -12,11 +12,10 @@ import (
 	"antler/services/timing"
 )
 
-// now in these tests; the last lease was over long ago unless a test says
-// otherwise.
+// now is the current time in these tests. Unless a test overrides it, the last lease expired long before.
 var now = time.Unix(5000, 0)
 
-// situation is three live nodes after n1 was holder of epoch 1, with n3 leading.
+// newInput returns three live nodes, with n3 as the leader.
 func situation(record fsm.State) lease.Situation {
 	seen := func(r resources.Report) lease.NodeView { return lease.NodeView{LastSeen: now, Report: r} }
 	long := now.Add(-time.Hour)
@@ -55,7 +54,7 @@ func TestDecide(t *testing.T) {
 	}
 	leased := func(s *lease.Situation) { s.GrantAt = now.Add(time.Second) }
 	consent := fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2"}}
-	restore := fsm.Command{Kind: fsm.KindRestore, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7, Who: "ann", Why: "the house burnt"}
+	restore := fsm.Command{Kind: fsm.KindRestore, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7, Who: "ann", Why: "all nodes are lost"}
 	awaits := func(s *lease.Situation) { s.AwaitRestore = true }
 	leads := func(n string) func(*lease.Situation) { return func(s *lease.Situation) { s.Self = n } }
 
@@ -65,7 +64,7 @@ func TestDecide(t *testing.T) {
 		want   lease.Action
 		reason string
 	}{
-		"blank devices, all voters there": {
+		"blank devices, all voters reachable": {
 			fsm.State{}, []func(*lease.Situation){says("n1", blank), says("n2", blank)},
 			lease.Action{Kind: lease.ActConsent, Replicas: []string{"n1", "n2"}}, "",
 		},
@@ -75,61 +74,61 @@ func TestDecide(t *testing.T) {
 		},
 		"a device with data": {
 			fsm.State{}, []func(*lease.Situation){says("n1", blank), says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "refused", Error: "/dev/sda holds ext4"}})},
-			lease.Action{Kind: lease.ActWait}, "n2: its replica's device is refused, not blank: /dev/sda holds ext4",
+			lease.Action{Kind: lease.ActWait}, "n2: the replica device is refused, not blank: /dev/sda holds ext4",
 		},
 		"a floating address of another network": {
 			fsm.State{}, []func(*lease.Situation){says("n1", blank), says("n2", resources.Report{Replica: blank.Replica, AddressError: "10.9.0.1 is outside every local network"})},
-			lease.Action{Kind: lease.ActWait}, "n2: its floating address: 10.9.0.1 is outside every local network",
+			lease.Action{Kind: lease.ActWait}, "n2: floating address: 10.9.0.1 is outside every local network",
 		},
 		"the holder has a lease": {
 			formed(t), []func(*lease.Situation){leased},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
-		"the holder's lease is over": {
+		"the holder's lease has expired": {
 			formed(t), []func(*lease.Situation){dead("n1")},
 			lease.Action{Kind: lease.ActGrant, Node: "n2"}, "",
 		},
-		"the holder is back, but without a lease": {
+		"the holder is reachable, but has no lease": {
 			formed(t), nil,
 			lease.Action{Kind: lease.ActGrant, Node: "n2"}, "",
 		},
-		"only the holder could": {
+		"the other replica is outdated": {
 			formed(t, outdate), nil,
 			lease.Action{Kind: lease.ActWait}, "n2 lacks acknowledged writes",
 		},
-		"the other one is dead as well": {
+		"both replicas are unreachable": {
 			formed(t), []func(*lease.Situation){dead("n1"), dead("n2")},
-			lease.Action{Kind: lease.ActWait}, "n2 is not reachable",
+			lease.Action{Kind: lease.ActWait}, "n2 is unreachable",
 		},
-		"its replica isn't up": {
+		"the standby's replica is down": {
 			formed(t), []func(*lease.Situation){says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "down", Error: "no module"}})},
 			lease.Action{Kind: lease.ActWait}, "n2 has no running replica (down): no module",
 		},
-		"its replica is diskless": {
+		"the standby's replica is diskless": {
 			formed(t), []func(*lease.Situation){says("n2", resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "Diskless"}})},
 			lease.Action{Kind: lease.ActWait}, "n2 has a replica that is Diskless",
 		},
-		"released, but the lease may run": {
+		"released, but the lease may be valid": {
 			formed(t, release), []func(*lease.Situation){leased},
-			lease.Action{Kind: lease.ActWait}, "waiting until its last lease is over",
+			lease.Action{Kind: lease.ActWait}, "waiting for its last lease to expire",
 		},
-		"released: rather somebody else": {
+		"released: prefer another node": {
 			formed(t, release), nil,
 			lease.Action{Kind: lease.ActGrant, Node: "n2"}, "",
 		},
-		"released, nobody else: the same again": {
+		"released, no other node: grant to the same": {
 			formed(t, release), []func(*lease.Situation){dead("n2")},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
-		"released because it goes down": {
+		"released for a shutdown": {
 			formed(t, release), []func(*lease.Situation){dead("n2"), says("n1", resources.Report{Replica: up.Replica, Leaving: true})},
-			lease.Action{Kind: lease.ActWait}, "n1 is going down",
+			lease.Action{Kind: lease.ActWait}, "n1 is shutting down",
 		},
-		"failed a moment ago": {
+		"failed, within the backoff": {
 			formed(t, failed), []func(*lease.Situation){dead("n2"), func(s *lease.Situation) { s.GaveUp["n1"] = now.Add(-time.Second) }},
-			lease.Action{Kind: lease.ActWait}, "n1 failed (no disk) and is tried again in 4s",
+			lease.Action{Kind: lease.ActWait}, "n1 failed (no disk) and will be retried in 4s",
 		},
-		"failed a while ago": {
+		"failed, after the backoff": {
 			formed(t, failed), []func(*lease.Situation){dead("n2"), func(s *lease.Situation) { s.GaveUp["n1"] = now.Add(-timing.GiveUpBackOff) }},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
@@ -137,36 +136,36 @@ func TestDecide(t *testing.T) {
 			formed(t, target, release), nil,
 			lease.Action{Kind: lease.ActGrant, Node: "n2"}, "",
 		},
-		"a node failed twice in a row, and the other one's lease is over since": {
+		"failed twice, then the other node's lease expired": {
 			formed(t, twice...), []func(*lease.Situation){dead("n2"), func(s *lease.Situation) { s.GaveUp["n1"] = now.Add(-timing.GiveUpBackOff) }},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
-		"a node failed twice in a row, and the other one as well": {
+		"failed twice, then the other node failed too": {
 			formed(t, append(twice, fsm.Command{Kind: fsm.KindRelease, Epoch: 3, Node: "n2", Failed: true, Reason: "no disk either"})...),
 			[]func(*lease.Situation){dead("n2"), func(s *lease.Situation) { s.GaveUp["n1"] = now.Add(-timing.GiveUpBackOff) }},
-			lease.Action{Kind: lease.ActWait}, "n1 failed (no disk) and is tried again in 5s",
+			lease.Action{Kind: lease.ActWait}, "n1 failed (no disk) and will be retried in 5s",
 		},
 		"switchover, the target is late": {
 			formed(t, target, release), []func(*lease.Situation){dead("n2"), func(s *lease.Situation) { s.ReleasedSince = now }},
 			lease.Action{Kind: lease.ActWait}, "waiting for n2, the target of the switchover",
 		},
-		"switchover, the target is dead: back": {
+		"switchover, the target is unreachable: fall back": {
 			formed(t, target, release), []func(*lease.Situation){dead("n2")},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
-		"switchover that never begins": {
+		"switchover times out": {
 			formed(t, target), []func(*lease.Situation){leased},
 			lease.Action{Kind: lease.ActClearTarget}, "",
 		},
-		"switchover that just began": {
+		"switchover within its deadline": {
 			formed(t, target), []func(*lease.Situation){leased, func(s *lease.Situation) { s.TargetSet = now }},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
-		"the holder leads: rather the witness": {
+		"the holder leads: prefer the witness": {
 			formed(t), []func(*lease.Situation){leased, leads("n1")},
 			lease.Action{Kind: lease.ActTransfer, Node: "n3"}, "",
 		},
-		"the holder leads, and the other replica isn't up to date": {
+		"the holder leads, and the other replica is outdated": {
 			formed(t, outdate), []func(*lease.Situation){leased, leads("n1")},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
@@ -182,7 +181,7 @@ func TestDecide(t *testing.T) {
 			formed(t), []func(*lease.Situation){leased, leads("n1"), func(s *lease.Situation) { s.EpochSince = now }},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
-		"the standby leads: rather the witness": {
+		"the standby leads: prefer the witness": {
 			formed(t), []func(*lease.Situation){leased, leads("n2")},
 			lease.Action{Kind: lease.ActTransfer, Node: "n3"}, "",
 		},
@@ -190,11 +189,11 @@ func TestDecide(t *testing.T) {
 			formed(t), []func(*lease.Situation){leased, leads("n2"), dead("n3")},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
-		"the standby leads, and the holder doesn't hear the witness": {
+		"the standby leads, and the holder cannot reach the witness": {
 			formed(t), []func(*lease.Situation){leased, leads("n2"), says("n1", resources.Report{Unheard: "n3"})},
 			lease.Action{Kind: lease.ActWait}, "",
 		},
-		"the holder leads, and doesn't hear the witness": {
+		"the holder leads, and cannot reach the witness": {
 			formed(t), []func(*lease.Situation){leased, leads("n1"), says("n1", resources.Report{Unheard: "n3"})},
 			lease.Action{Kind: lease.ActTransfer, Node: "n2"}, "",
 		},
@@ -207,27 +206,27 @@ func TestDecide(t *testing.T) {
 			[]func(*lease.Situation){says("n1", resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "Inconsistent"}})},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
-		"consent is given by a cluster that awaits a restore": {
+		"awaitRestore: consent is given": {
 			fsm.State{}, []func(*lease.Situation){awaits, says("n1", blank), says("n2", blank)},
 			lease.Action{Kind: lease.ActConsent, Replicas: []string{"n1", "n2"}}, "",
 		},
-		"but no epoch, in which a file system would be made": {
+		"awaitRestore: no epoch is granted": {
 			apply(t, fsm.State{}, consent), []func(*lease.Situation){awaits},
 			lease.Action{Kind: lease.ActWait}, "metadata.awaitRestore",
 		},
-		"nor is it told to restore while a replica is still to be made": {
+		"awaitRestore: a missing replica is reported first": {
 			apply(t, fsm.State{}, consent), []func(*lease.Situation){awaits, says("n2", blank)},
 			lease.Action{Kind: lease.ActWait}, "n2 has no running replica",
 		},
-		"until a person has restored one: again, should that fail": {
+		"awaitRestore: grant again after a failed restore": {
 			apply(t, fsm.State{}, consent, restore, release), []func(*lease.Situation){awaits},
 			lease.Action{Kind: lease.ActGrant, Node: "n1"}, "",
 		},
-		"and never again": {
+		"awaitRestore: no effect once formed": {
 			formed(t), []func(*lease.Situation){awaits, dead("n1")},
 			lease.Action{Kind: lease.ActGrant, Node: "n2"}, "",
 		},
-		"first grant waits for both": {
+		"first grant waits for both replicas": {
 			apply(t, fsm.State{}, consent),
 			[]func(*lease.Situation){says("n2", blank)},
 			lease.Action{Kind: lease.ActWait}, "n2 has no running replica (blank)",
@@ -253,7 +252,7 @@ var (
 	up    = resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "UpToDate"}}
 )
 
-// formed returns a record in epoch 1 held by n1, with replicas on n1 and n2.
+// formed returns a state in which n1 holds epoch 1, with replicas on n1 and n2.
 func formed(t *testing.T, more ...fsm.Command) fsm.State {
 	t.Helper()
 

@@ -6,7 +6,8 @@ import (
 	"antler/services/authority/fsm"
 )
 
-// guards is what the leader has to record of the nodes' guards; false if nothing.
+// decideGuards returns the next guard or death to record, or false if there is none. The safety argument is in
+// guard.go of package fsm.
 func (s Situation) guards() (Action, bool) {
 	for _, m := range s.Members {
 		g, recorded := s.Record.Guards[m.Name]
@@ -18,7 +19,7 @@ func (s Situation) guards() (Action, bool) {
 				return Action{Kind: ActDead, Node: m.Name, Guard: g}, true
 			}
 		case offer.Boot == "" || g.Dead && g.Boot == offer.Boot:
-			// It knows of no guards, or is about to be reset.
+			// The node does not support guards, or is about to reset.
 		case offer.TTLMS == 0 && recorded,
 			offer.TTLMS > 0 && (g.Boot != offer.Boot || g.TTLMS != offer.TTLMS) && s.votersKnowGuards():
 			return Action{Kind: ActGuard, Node: m.Name, Guard: offer}, true
@@ -28,9 +29,8 @@ func (s Situation) guards() (Action, bool) {
 	return Action{}, false
 }
 
-// surelyReset reports whether the node's guard has run out, and the watchdog
-// behind it. What a node said last in this term must not be from another boot, or
-// that it gives no such word.
+// hasSelfFenced reports whether the node's guard has expired, and the watchdog's timeout after it. It returns false if
+// the node's last report in this term came from another boot, or withdrew the guard.
 func (s Situation) surelyReset(node string, g fsm.Guard) bool {
 	last := s.Nodes[node]
 	if g.Dead || !last.LastSeen.IsZero() && (last.Report.Guard.Boot != g.Boot || last.Report.Guard.TTLMS == 0) {
@@ -40,8 +40,8 @@ func (s Situation) surelyReset(node string, g fsm.Guard) bool {
 	return !s.Now.Before(latest(last.LastSeen, s.LedSince).Add(g.TTL() + s.Timing.DeadWait))
 }
 
-// votersKnowGuards keeps the record the same on all voters: one that knows of no
-// guards would reject the command that the others apply.
+// votersSupportGuards reports whether every voter can apply a guard command. An older voter would reject the command
+// that the others apply, and its state would diverge.
 func (s Situation) votersKnowGuards() bool {
 	if len(s.Record.Guards) > 0 {
 		return true
@@ -56,9 +56,8 @@ func (s Situation) votersKnowGuards() bool {
 	return true
 }
 
-// GuardTTL is for how long an answer keeps this node from being reset: the
-// shorter one of what it offers and what is in the record for this boot. 0 is
-// that it isn't bound.
+// GuardTTL returns the time for which a leader's answer postpones the node's self-fencing: the shorter of the offered
+// TTL and the TTL recorded for this boot. It returns 0 if the node has neither.
 func GuardTTL(offer time.Duration, recorded fsm.Guard, boot string) time.Duration {
 	switch {
 	case recorded.Boot != boot || recorded.TTLMS == 0:

@@ -12,7 +12,7 @@ import (
 	"antler/services/timing"
 )
 
-// word is a guard of 40 s, and again the one of the next boot.
+// firstBoot and secondBoot are guards of 40 s for two consecutive boots.
 var (
 	word  = fsm.Guard{Boot: "b1", TTLMS: 40_000}
 	again = fsm.Guard{Boot: "b2", TTLMS: 40_000}
@@ -21,7 +21,7 @@ var (
 func TestDecideAboutGuards(t *testing.T) {
 	timing := timing.Default()
 	over := word.TTL() + timing.DeadWait
-	// n4 said this last, so long ago.
+	// reports sets the last report of n4, and its age.
 	says := func(g fsm.Guard, ago time.Duration) func(*lease.Situation) {
 		return func(s *lease.Situation) {
 			s.Nodes["n4"] = lease.NodeView{LastSeen: now.Add(-ago), Report: resources.Report{Guard: resources.Guard(g)}}
@@ -45,22 +45,22 @@ func TestDecideAboutGuards(t *testing.T) {
 		but  []func(*lease.Situation)
 		want lease.Action
 	}{
-		"a node gives its word":           {[]func(*lease.Situation){says(word, 0)}, guard(word)},
-		"an old voter would not know it":  {[]func(*lease.Situation){says(word, 0), oldVoter}, wait},
-		"but one that has known it does":  {[]func(*lease.Situation){says(again, 0), oldVoter, recorded(word)}, guard(again)},
-		"it is on record":                 {[]func(*lease.Situation){says(word, 0), recorded(word)}, wait},
-		"it ends":                         {[]func(*lease.Situation){says(none, 0), recorded(word)}, guard(none)},
-		"no word, nothing concluded":      {[]func(*lease.Situation){says(none, time.Hour)}, wait},
-		"silent for too short":            {[]func(*lease.Situation){says(word, over-1), recorded(word)}, wait},
-		"silent for long enough":          {[]func(*lease.Situation){says(word, over), recorded(word)}, die},
-		"a leader that is too new":        {[]func(*lease.Situation){recorded(word), led(over - 1)}, wait},
-		"a leader that never heard of it": {[]func(*lease.Situation){recorded(word), led(over)}, die},
-		"rebooted and silent":             {[]func(*lease.Situation){says(again, time.Hour), recorded(word)}, wait},
-		"took its word back and silent":   {[]func(*lease.Situation){says(fsm.Guard{Boot: "b1"}, time.Hour), recorded(word)}, wait},
-		"dead already":                    {[]func(*lease.Situation){says(word, time.Hour), recorded(dead)}, wait},
-		"it slept through its reset":      {[]func(*lease.Situation){says(word, 0), recorded(dead)}, wait},
-		"it is back":                      {[]func(*lease.Situation){says(none, 0), recorded(dead)}, guard(none)},
-		"it is back and gives its word":   {[]func(*lease.Situation){says(again, 0), recorded(dead)}, guard(again)},
+		"a node offers a guard":                   {[]func(*lease.Situation){says(word, 0)}, guard(word)},
+		"an old voter does not support guards":    {[]func(*lease.Situation){says(word, 0), oldVoter}, wait},
+		"a recorded guard proves support":         {[]func(*lease.Situation){says(again, 0), oldVoter, recorded(word)}, guard(again)},
+		"already recorded":                        {[]func(*lease.Situation){says(word, 0), recorded(word)}, wait},
+		"withdrawn":                               {[]func(*lease.Situation){says(none, 0), recorded(word)}, guard(none)},
+		"unreachable without a guard":             {[]func(*lease.Situation){says(none, time.Hour)}, wait},
+		"unreachable for too short":               {[]func(*lease.Situation){says(word, over-1), recorded(word)}, wait},
+		"unreachable for long enough":             {[]func(*lease.Situation){says(word, over), recorded(word)}, die},
+		"leader too recent":                       {[]func(*lease.Situation){recorded(word), led(over - 1)}, wait},
+		"no contact in this term":                 {[]func(*lease.Situation){recorded(word), led(over)}, die},
+		"unreachable after a reboot":              {[]func(*lease.Situation){says(again, time.Hour), recorded(word)}, wait},
+		"unreachable after withdrawing the guard": {[]func(*lease.Situation){says(fsm.Guard{Boot: "b1"}, time.Hour), recorded(word)}, wait},
+		"already dead":                            {[]func(*lease.Situation){says(word, time.Hour), recorded(dead)}, wait},
+		"paused past its reset":                   {[]func(*lease.Situation){says(word, 0), recorded(dead)}, wait},
+		"rebooted":                                {[]func(*lease.Situation){says(none, 0), recorded(dead)}, guard(none)},
+		"rebooted and offers a guard":             {[]func(*lease.Situation){says(again, 0), recorded(dead)}, guard(again)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := situation(formed(t))

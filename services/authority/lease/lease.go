@@ -7,68 +7,61 @@ import (
 	"antler/services/timing"
 )
 
-// The safety argument of the lease. Times are read from monotonic clocks, each
-// only compared with its own node's; what is assumed of them is that they run at
-// the same speed to within ClockMargin, and not that they agree.
+// Safety argument for the lease. All times come from monotonic clocks, and each is compared only with other times of
+// the same node. The clocks must run at the same rate to within ClockMargin; they need not agree.
 //
-// A lease of (node, epoch) comes from an answered renewal:
+// A lease on (node, epoch) comes from an answered renewal:
 //
 //	holder            leader (of one term)
 //	sends at s  --->  receives
-//	                  has a quorum confirm that it still leads (confirm.go)
-//	                  checks that the record says (node, epoch), and answers at a
+//	                  confirms its leadership with a quorum (confirm.go in package authority)
+//	                  checks that the state has (node, epoch), and answers at a
 //	valid until  <--
 //	s + LeaseTTL
 //
-// so s is before a. Let another node be granted the next epoch by the leader of
-// a term g; it gets its first lease after that grant was decided.
+// So s is before a. Suppose that the leader of term g grants the next epoch to another node. That node gets its first
+// lease after the grant was decided. There are three cases:
 //
-//   - g is the same term: the leader decided at least GrantWait after a, and
-//     answers no renewal of the old epoch from the decision on (closed). The
-//     lease was over FenceDeadline before.
-//   - g is a later term: each node of the quorum that confirmed the old leader did
-//     so after s, the holder by the term in its renewal. One of them is in the
-//     quorum that elected the new one, and voted later. So the new leader became leader after s, and it waits GrantWait from
-//     then. That is why a new leader waits although it has heard of no renewal
-//     itself: the last one may have answered one just before.
-//   - g is an earlier term: a leader answers renewals only after it has applied
-//     everything before its own term (Raft barrier). By then that grant is
-//     either in its record, and it would not have answered; or it never will be
+//   - g is the same term. The leader decided at least GrantWait after a, and answers no renewal of the old epoch after
+//     the decision (Close). The old lease expired at least FenceDeadline before the decision.
+//   - g is a later term. Each node of the quorum that confirmed the old leader did so after s; the holder did so
+//     through the term in its renewal. One of them is also in the quorum that elected the new leader, and voted later.
+//     So the new leader was elected after s, and it waits GrantWait from its election. This is why a new leader waits
+//     although it has seen no renewal: its predecessor may just have answered one.
+//   - g is an earlier term. A leader answers renewals only after it has applied every entry from before its term (Raft
+//     barrier). By then, either the grant is in its state and it would not have answered, or the grant will never be
 //     committed.
 //
-// A release is faster: the holder first forgets its lease for good (Abandon),
-// then says so, and the leader need not wait. It goes by that word only if it
-// comes from the run of antlerd that renewed last: one that was delayed until
-// after a restart says nothing about the leases of the new run. Runs are
-// numbered on disk, so that a delayed renewal can't pass for a new run's.
+// A release is faster. The holder first invalidates its lease permanently (Abandon) and then proposes the release, so
+// the leader need not wait. The leader skips the wait only if the release comes from the run of antlerd that renewed
+// last, because a release that was delayed past a restart implies nothing about the new run's leases. Run numbers are
+// persisted, so a delayed renewal cannot be mistaken for one from a new run.
 
-// LeaderLease is what the leader of one term knows about the holder's lease.
-// One is made on each election, and it is never carried over. It isn't safe
-// for concurrent use.
+// LeaderLease is one Raft term's view of the holder's lease. The leader creates a new one at each election. It is not
+// safe for concurrent use.
 type LeaderLease struct {
 	timing timing.Timing
-	// from is when the last renewal of epoch was answered, or what counts as
-	// such: the election, or the grant.
+	// lastRenewal is when the last renewal of epoch was answered. Before the first, it is the time of the election or
+	// of the grant.
 	from  time.Time
 	epoch uint64
 	run   uint64
-	// grants of the next epoch that are proposed, and may yet apply: as long as
-	// there is one, no renewal of epoch is answered.
+	// pendingGrants counts the proposed grants of the next epoch that may still be applied. While it is positive, no
+	// renewal of epoch is answered.
 	grants int
-	// closed: the holder gives the epoch up; no renewal is answered any more.
+	// closed is true once the holder is releasing the epoch. No further renewal is answered.
 	closed bool
-	// released: the run of antlerd that renewed last has given its lease up.
+	// released is true if the run of antlerd that renewed last has abandoned its lease.
 	released bool
 }
 
-// NewLeaderLease starts the count at the moment of the election, or later.
+// NewLeaderLease returns a LeaderLease that counts from electedAt, which must not be earlier than the election.
 func NewLeaderLease(timing timing.Timing, electedAt time.Time, epoch uint64) *LeaderLease {
 	return &LeaderLease{timing: timing, from: electedAt, epoch: epoch}
 }
 
-// Renew records a renewal that is about to be answered, and reports whether it
-// may be. The caller has verified its leadership since the renewal came in, and
-// looked up that epoch is the current one and held by the sender.
+// Renew reports whether a lease renewal may be answered, and if so records it. The caller must have confirmed its
+// leadership since the renewal arrived, and checked that epoch is current and held by the sender.
 func (l *LeaderLease) Renew(now time.Time, epoch, run uint64) bool {
 	l.Begin(now, epoch)
 
@@ -81,16 +74,15 @@ func (l *LeaderLease) Renew(now time.Time, epoch, run uint64) bool {
 	return true
 }
 
-// Begin notices a new epoch. Its holder has as long to renew for the first time
-// as for any other.
+// Begin starts tracking epoch if it is new. The holder has as long for its first renewal as for any other.
 func (l *LeaderLease) Begin(now time.Time, epoch uint64) {
 	if epoch > l.epoch {
 		*l = LeaderLease{timing: l.timing, from: now, epoch: epoch}
 	}
 }
 
-// Release notices that the holder gives up, before that is proposed to the
-// quorum. It reports whether it may be: a later run of antlerd may have a lease.
+// Release records that the holder is releasing the epoch. Call it before proposing the release. It returns false if
+// the release must not be proposed: it is for another epoch, or a later run of antlerd may have a lease.
 func (l *LeaderLease) Release(epoch, run uint64) bool {
 	if epoch != l.epoch || run < l.run {
 		return false
@@ -102,13 +94,12 @@ func (l *LeaderLease) Release(epoch, run uint64) bool {
 	return true
 }
 
-// MayGrant reports whether no lease can be valid any more under the record s,
-// the last applied.
+// MayGrant reports whether every lease has expired or been released. s is the last applied state.
 func (l *LeaderLease) MayGrant(now time.Time, s fsm.State) bool {
 	return l.GrantAt(s).Compare(now) <= 0
 }
 
-// GrantAt is the first moment at which MayGrant.
+// GrantAt returns the earliest time at which MayGrant is true.
 func (l *LeaderLease) GrantAt(s fsm.State) time.Time {
 	neverGranted := s.Epoch == 0
 	released := s.Holder == "" && s.Epoch == l.epoch && l.released
@@ -120,9 +111,8 @@ func (l *LeaderLease) GrantAt(s fsm.State) time.Time {
 	return l.from.Add(l.timing.GrantWait + s.HoldFor())
 }
 
-// Close ends the renewals of an epoch because its successor is about to be
-// proposed. Each Close is undone by Reopen if that proposal was rejected, and
-// only then: as long as an outcome is unknown the epoch stays closed.
+// Close blocks renewals of the epoch, because a grant of the next one is about to be proposed. Call Reopen only if
+// that proposal definitely failed: the epoch must stay closed while the outcome is unknown.
 func (l *LeaderLease) Close(epoch uint64) {
 	if epoch == l.epoch {
 		l.grants++
@@ -136,18 +126,17 @@ func (l *LeaderLease) Reopen(epoch uint64) {
 	}
 }
 
-// LastRenewal is the last moment from which the wait counts.
+// LastRenewal returns the time from which the grant wait is counted.
 func (l *LeaderLease) LastRenewal() time.Time { return l.from }
 
-// Sequence numbers what one run of antlerd says, in the order in which it says
-// it and after everything that an earlier run said.
-// It isn't safe for concurrent use.
+// Sequence generates the sequence numbers of one run of antlerd. They increase, and exceed those of every earlier run.
+// It is not safe for concurrent use.
 type Sequence struct {
 	run  uint64
 	last uint32
 }
 
-// NewSequence starts the numbers of a run; each run's is greater than the last.
+// NewSequence returns the Sequence of a run. run must be greater than that of every earlier run.
 func NewSequence(run uint64) *Sequence { return &Sequence{run: run} }
 
 // Next returns the next number.
@@ -157,17 +146,16 @@ func (s *Sequence) Next() uint64 {
 	return s.run<<32 | uint64(s.last)
 }
 
-// HolderLease is what a node knows about its own lease. The zero HolderLease
-// is not valid. It isn't safe for concurrent use.
+// HolderLease is a node's view of its own lease. The zero value has no valid lease. It is not safe for concurrent use.
 type HolderLease struct {
 	epoch uint64
 	until time.Time
-	// abandoned is the last epoch that this node has given up.
+	// abandoned is the last epoch that this node has released.
 	abandoned uint64
 }
 
-// Answered extends the lease: the leader answered the renewal of epoch that was
-// sent at sentAt. Answers may come late, twice and in any order.
+// Extend extends the lease after the leader has answered the renewal of epoch that was sent at sentAt. Answers may be
+// late, duplicated or reordered.
 func (h *HolderLease) Answered(timing timing.Timing, epoch uint64, sentAt time.Time) {
 	if epoch < h.epoch || epoch <= h.abandoned {
 		return
@@ -178,19 +166,19 @@ func (h *HolderLease) Answered(timing timing.Timing, epoch uint64, sentAt time.T
 	}
 }
 
-// Learn ends the lease if the record is in a later epoch.
+// ObserveEpoch invalidates the lease if the replicated state is in a later epoch.
 func (h *HolderLease) Learn(epoch uint64) {
 	if epoch > h.epoch {
 		h.until = time.Time{}
 	}
 }
 
-// Abandon ends the lease of the epoch, and no answer brings it back.
+// Abandon invalidates the lease of the epoch permanently. No later answer restores it.
 func (h *HolderLease) Abandon(epoch uint64) {
 	h.abandoned = max(h.abandoned, epoch)
 }
 
-// Abandoned reports whether this run of antlerd has given the epoch up.
+// Abandoned reports whether this run of antlerd has abandoned the epoch.
 func (h *HolderLease) Abandoned(epoch uint64) bool { return epoch <= h.abandoned }
 
 // Valid reports whether this node may serve in epoch now.
@@ -198,7 +186,7 @@ func (h *HolderLease) Valid(now time.Time, epoch uint64) bool {
 	return epoch == h.epoch && epoch > h.abandoned && now.Before(h.until)
 }
 
-// Until is when the lease ends or ended; zero if there is none.
+// Until returns the expiry of the lease, which may be in the past, or the zero time if there is no lease.
 func (h *HolderLease) Until() time.Time {
 	if h.epoch <= h.abandoned {
 		return time.Time{}

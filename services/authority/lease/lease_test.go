@@ -13,7 +13,7 @@ import (
 
 var start = time.Unix(1000, 0)
 
-// held returns a record in which n1 holds epoch 1.
+// held returns a state in which n1 holds epoch 1.
 func held(t *testing.T) fsm.State { return formed(t) }
 
 func TestLeaderWaitsFromItsElection(t *testing.T) {
@@ -47,9 +47,9 @@ func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
 	l.Close(1)
 	require.False(t, l.Renew(start, 1, 1))
 
-	l.Close(1) // a second grant, by a person
+	l.Close(1) // a second grant, forced by the operator
 	l.Reopen(1)
-	require.False(t, l.Renew(start, 1, 1), "one of two grants may yet apply")
+	require.False(t, l.Renew(start, 1, 1), "one of the two grants may still be applied")
 
 	l.Reopen(1)
 	require.True(t, l.Renew(start, 1, 1))
@@ -86,7 +86,7 @@ func TestHolderCountsFromWhenItSent(t *testing.T) {
 	require.False(t, l.Valid(start, 1))
 
 	l.Answered(timing, 1, start)
-	l.Answered(timing, 1, start.Add(-time.Second)) // a late answer to an earlier one
+	l.Answered(timing, 1, start.Add(-time.Second)) // a late answer to an earlier renewal
 
 	require.True(t, l.Valid(start.Add(timing.LeaseTTL-1), 1))
 	require.False(t, l.Valid(start.Add(timing.LeaseTTL), 1))

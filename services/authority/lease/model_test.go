@@ -14,10 +14,9 @@ import (
 	"antler/services/timing"
 )
 
-// world models everything around the leases: three nodes whose clocks don't
-// agree, messages that are late, lost or out of order, leaders that are deposed
-// at any moment, runs of antlerd that end at any moment, and a log that commits
-// a deposed leader's proposal before its successor's term begins, or never.
+// world models the environment of the leases: three nodes whose clocks disagree; messages that are delayed, lost or
+// reordered; leaders that are deposed and runs of antlerd that exit at any time; and a log that commits a deposed
+// leader's proposal either before its successor's term begins, or never.
 type world struct {
 	t      *rapid.T
 	timing timing.Timing
@@ -34,26 +33,26 @@ type world struct {
 
 type modelNode struct {
 	name  string
-	clock time.Duration // ahead of the world's
+	clock time.Duration // offset from the world's clock
 	run   uint64
 	seq   *lease.Sequence
 	lease lease.HolderLease
-	// serves until this moment, whatever happens: the end of the lease, plus the
-	// time to stop, or of the hold of a restart.
+	// servesUntil is the latest time at which the node can be serving: the lease expiry plus the fence deadline, or
+	// the end of a restart's hold.
 	serves time.Time
 }
 
 type modelLeader struct {
 	clock time.Duration
 	lease *lease.LeaderLease
-	// last is the record that it saw before it was deposed.
+	// last is the state that the leader saw before it was deposed.
 	deposed bool
 	last    fsm.State
 }
 
 type renewal struct {
 	term, node int
-	// terms there were when it was sent.
+	// terms is the number of terms when the renewal was sent.
 	terms      int
 	run, epoch uint64
 	seq        uint64
@@ -72,9 +71,8 @@ type proposal struct {
 func TestLeasesOfTwoHoldersNeverOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		// An action that isn't possible does nothing. Some stand here more than
-		// once, so that what is rare in a random history (a message that was
-		// delayed across a restart) is not too rare to be found.
+		// An impossible action does nothing. Some actions are listed more than once, so that rare histories, such as a
+		// message delayed across a restart, occur often enough.
 		actions := []func(*rapid.T){
 			w.advance, w.advance, w.renewRoundTrip, w.renewRoundTrip, w.renewRoundTrip,
 			w.renew, w.renewalArrives, w.renewalArrives, w.answerArrives, w.lose, w.elect,
@@ -88,7 +86,7 @@ func TestLeasesOfTwoHoldersNeverOverlap(t *testing.T) {
 	})
 }
 
-// renewRoundTrip is what happens nearly always: a renewal is answered at once.
+// renewRoundTrip is the common case: a renewal is answered immediately.
 func (w *world) renewRoundTrip(t *rapid.T) {
 	i, n := w.holder()
 	if n == nil {
@@ -140,7 +138,7 @@ func (w *world) advance(t *rapid.T) {
 	w.now = w.now.Add(time.Duration(rapid.IntRange(1, 3000).Draw(t, "ms")) * time.Millisecond)
 }
 
-// renew is sent by the holder, to any leader of any term.
+// renew sends a renewal from the holder to the leader of a recent term.
 func (w *world) renew(t *rapid.T) {
 	i, n := w.holder()
 	if n == nil {
@@ -157,9 +155,9 @@ func (w *world) renewalArrives(t *rapid.T) {
 	}
 }
 
-// answerTo does what the leader does. Enough nodes are in its term at some moment after
-// the renewal was sent, so nobody was elected before: but somebody may have been since,
-// of which the leader hasn't heard, nor of what became of the record.
+// answerTo models the leader. A quorum is in the leader's term at some time after the renewal was sent, so no later
+// leader was elected before that. One may have been elected since; this leader then knows neither of the election nor
+// of later changes to the state.
 func (w *world) answerTo(r renewal) bool {
 	leader := w.terms[r.term]
 	confirmed := r.term == r.terms-1
@@ -180,7 +178,7 @@ func (w *world) answerArrives(t *rapid.T) {
 	}
 }
 
-// accept does what the node does, if it is still the run of antlerd that asked.
+// accept models the node that receives an answer. It ignores answers to an earlier run of antlerd.
 func (w *world) accept(a answer) {
 	n := w.nodes[a.node]
 	if n.run != a.run {
@@ -195,21 +193,21 @@ func (w *world) accept(a answer) {
 }
 
 func (w *world) lose(t *rapid.T) {
-	if rapid.Bool().Draw(t, "the answer") {
+	if rapid.Bool().Draw(t, "lose an answer") {
 		take(t, &w.answers)
 	} else {
 		take(t, &w.renewals)
 	}
 }
 
-// elect starts a term. Of the earlier terms' proposals a prefix is committed
-// first (they are in the new leader's log), the others never.
+// elect starts a term. A prefix of the earlier terms' proposals is in the new leader's log and is committed first. The
+// others are lost.
 func (w *world) elect(t *rapid.T) {
 	if n := len(w.terms); n > 0 {
 		w.terms[n-1].deposed, w.terms[n-1].last = true, w.record
 	}
 
-	for range rapid.IntRange(0, len(w.proposals)).Draw(t, "in its log") {
+	for range rapid.IntRange(0, len(w.proposals)).Draw(t, "proposals in the new leader's log") {
 		w.applyFirst()
 	}
 
@@ -223,7 +221,7 @@ func (w *world) elect(t *rapid.T) {
 
 func (w *world) leader() *modelLeader { return w.terms[len(w.terms)-1] }
 
-// grant is tried by the current leader. (A deposed one's proposals go nowhere.)
+// grant lets the current leader attempt a grant. A deposed leader's proposals have no effect.
 func (w *world) grant(t *rapid.T) {
 	l := w.leader()
 	if !l.lease.MayGrant(w.local(l.clock), w.record) {
@@ -239,7 +237,7 @@ func (w *world) propose(c fsm.Command, node int) {
 	w.proposals = append(w.proposals, proposal{len(w.terms) - 1, c, node, w.nodes[node].run})
 }
 
-// release: the holder stops serving, forgets its lease, and says so.
+// release makes the holder stop serving, abandon its lease, and send a release.
 func (w *world) release(t *rapid.T) {
 	i, n := w.holder()
 	if n == nil || !n.lease.Valid(w.local(n.clock), w.record.Epoch) {
@@ -262,7 +260,7 @@ func (w *world) releaseArrives(t *rapid.T) {
 	}
 }
 
-// hold asks for time, or ends an earlier hold.
+// hold requests a hold, or clears an earlier one.
 func (w *world) hold(t *rapid.T) {
 	i, n := w.holder()
 	if n == nil || !n.lease.Valid(w.local(n.clock), w.record.Epoch) {
@@ -293,7 +291,7 @@ func (w *world) applyFirst() {
 	w.record = next
 	w.leader().lease.Begin(w.local(w.leader().clock), next.Epoch)
 
-	// A hold that was granted to a live lease lets the holder restart antlerd.
+	// Once a hold is recorded while the lease is valid, the holder may restart antlerd.
 	n := w.nodes[p.node]
 	if p.command.Kind == fsm.KindHold && p.command.HoldMS > 0 &&
 		n.run == p.run && n.lease.Valid(w.local(n.clock), p.command.Epoch) && !w.holdPending(p.node) {
@@ -301,16 +299,16 @@ func (w *world) applyFirst() {
 	}
 }
 
-// holdPending: the node waits for one wish about a hold before it has the next,
-// so the restart goes by the last.
+// holdPending reports whether the node has another hold request in flight. The node waits for each request before it
+// sends the next, so the restart follows the last one.
 func (w *world) holdPending(node int) bool {
 	return slices.ContainsFunc(w.proposals, func(p proposal) bool {
 		return p.command.Kind == fsm.KindHold && p.node == node && p.run == w.nodes[node].run
 	})
 }
 
-// restart without a hold: what serves is not ended by a lease that nobody
-// watches, so the model lets it serve no longer than the lease.
+// restart restarts antlerd without a hold. The new run does not watch the old lease, so the model lets the node serve
+// until that lease's end and no longer.
 func (w *world) restart(t *rapid.T) {
 	i, n := w.node(t)
 	w.replace(i, n.serves)
@@ -324,7 +322,7 @@ func (w *world) replace(i int, serves time.Time) {
 	n.serves = serves
 }
 
-// check: while one node has a valid lease, no other serves.
+// check fails if a node serves while another has a valid lease.
 func (w *world) check(t *rapid.T) {
 	for _, n := range w.nodes {
 		if !n.lease.Valid(w.local(n.clock), w.record.Epoch) {

@@ -21,13 +21,13 @@ func TestTheShorterWordBinds(t *testing.T) {
 		recorded fsm.Guard
 		want     time.Duration
 	}{
-		"offered and not recorded yet": {long, fsm.Guard{}, long},
-		"made longer":                  {long, on("b", short), short},
-		"made shorter":                 {short, on("b", long), short},
-		"taken back, still recorded":   {0, on("b", long), long},
-		"taken back":                   {0, fsm.Guard{}, 0},
-		"of the last boot":             {0, on("a", long), 0},
-		"of the last boot, and new":    {short, on("a", long), short},
+		"offered and not recorded yet":                {long, fsm.Guard{}, long},
+		"offer is longer":                             {long, on("b", short), short},
+		"offer is shorter":                            {short, on("b", long), short},
+		"withdrawn, still recorded":                   {0, on("b", long), long},
+		"withdrawn":                                   {0, fsm.Guard{}, 0},
+		"recorded for the previous boot":              {0, on("a", long), 0},
+		"recorded for the previous boot, and offered": {short, on("a", long), short},
 	} {
 		require.Equal(t, tc.want, GuardTTL(tc.offer, tc.recorded, "b"), name)
 	}
