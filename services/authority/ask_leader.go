@@ -11,31 +11,31 @@ import (
 // leaderCallTimeout limits all steps of an operator's request together. electionWait is how long the request is
 // retried while no leader is available.
 const (
-	leaderWait     = 20 * time.Second
-	leaderPatience = 5 * time.Second
+	leaderCallTimeout = 20 * time.Second
+	electionWait      = 5 * time.Second
 )
 
 // leaderResponse is the response to an RPC that only the leader serves.
-type leaderAnswer interface {
+type leaderResponse interface {
 	GetNotLeader() bool
 	GetLeader() string
 }
 
 // callLeader sends an operator's request to the leader, and retries during a leadership change. Each step of the
 // request must be idempotent.
-func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (A, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+func callLeader[A leaderResponse](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (A, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 
-	patience := a.config.Now().Add(leaderPatience)
+	retryUntil := a.config.Now().Add(electionWait)
 
 	for {
-		answer, found, err := askLeaderOnce(ctx, a, call)
+		answer, found, err := callLeaderOnce(ctx, a, call)
 
 		switch {
 		case found && err == nil:
 			return answer, nil
-		case a.config.Now().Before(patience):
+		case a.config.Now().Before(retryUntil):
 		case err != nil:
 			return answer, fmt.Errorf("%w: retry the command; every step is idempotent", err)
 		default:
@@ -45,13 +45,13 @@ func askLeader[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx 
 		select {
 		case <-ctx.Done():
 			return answer, ctx.Err()
-		case <-time.After(proposeAgain):
+		case <-time.After(proposeRetryInterval):
 		}
 	}
 }
 
 // callLeaderOnce calls the known leader, and follows redirects. found is false if it reached no leader.
-func askLeaderOnce[A leaderAnswer](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (answer A, found bool, err error) {
+func callLeaderOnce[A leaderResponse](ctx context.Context, a *Authority, call func(ctx context.Context, to string) (A, error)) (answer A, found bool, err error) {
 	to := a.knownLeader()
 
 	for range len(a.config.Members) {

@@ -52,19 +52,19 @@ type Config struct {
 	// Dial opens connections. The default is that of a net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// LeaseStore passes the lease expiry to the next run of antlerd.
-	Memory LeaseMemory
+	LeaseStore LeaseStore
 	// Boot is the random ID of the current boot, or empty if it cannot be read. GuardStore passes the guard's expiry
 	// to the next run of antlerd in this boot. If it is nil, the node offers no guard.
-	Boot        string
-	GuardMemory GuardMemory
+	Boot       string
+	GuardStore GuardStore
 	// Now is the clock. Its times must have a monotonic reading, like those of time.Now.
 	Now func() time.Time
 	// OnActiveClock is called with the wall clock of the active node, if that is another node. OnRenewal is called
 	// before each renewal. Both may be nil.
-	Heard func(node string, at time.Time)
-	Keep  func()
+	OnActiveClock func(node string, at time.Time)
+	OnRenewal     func()
 	// WallClock is the wall clock that this node reports to others. The default is Now.
-	Wall func() time.Time
+	WallClock func() time.Time
 
 	Logger *zap.Logger
 }
@@ -77,20 +77,20 @@ type Authority struct {
 	peers  *peers
 	// startedAt is when this run of antlerd started. inheritedUntil is the latest possible expiry of the previous
 	// run's lease.
-	started, inherited time.Time
+	startedAt, inheritedUntil time.Time
 	// renewNow requests an immediate renewal. stopping is closed when the context of Run is done.
-	renewNow, over chan struct{}
+	renewNow, stopping chan struct{}
 
 	// identityMu is held while the identity file is replaced.
-	writing sync.Mutex
+	identityMu sync.Mutex
 
 	// leaseStoreMu is held while the lease expiry is saved. It protects requestedHold, the hold that this run has
 	// requested, and leaseSaveFailed.
-	remembering sync.Mutex
-	heldFor     time.Duration
-	forgets     bool
+	leaseStoreMu    sync.Mutex
+	requestedHold   time.Duration
+	leaseSaveFailed bool
 	// guardSaveFailed is true if the last attempt to save the guard failed. Only the renewal loop uses it.
-	guardForgets bool
+	guardSaveFailed bool
 
 	mu sync.Mutex
 	// changed is closed and replaced at each change of the fields below.
@@ -99,31 +99,31 @@ type Authority struct {
 	identity identity
 	sequence *lease.Sequence
 	// raftNode is nil while this node does not vote. voteError explains why a configured voter does not.
-	quorum    *consensus.Node
+	raftNode  *consensus.Node
 	voteError error
 	// leading is set while this node is the leader and may answer renewals.
 	leading *leadership
 	// state is the latest state known to this node, from its own log or from the leader, and index is its log index.
-	record fsm.State
-	index  uint64
+	state fsm.State
+	index uint64
 	// lastContact is the send time of the last renewal that a leader answered.
-	answered time.Time
-	leader   string
-	reason   string
-	lease    lease.HolderLease
-	nodes    map[string]lease.NodeView
-	alive    map[string]bool
-	report   resources.Report
+	lastContact time.Time
+	leader      string
+	reason      string
+	lease       lease.HolderLease
+	nodes       map[string]lease.NodeView
+	alive       map[string]bool
+	report      resources.Report
 	// guardTTL is the TTL of the guard that this node offers, or 0. guardedUntil is the self-fencing deadline, or zero
 	// if no guard is in force.
 	guardTTL     time.Duration
 	guardedUntil time.Time
 	// deposedLeader is the unreachable leader that this node campaigned against, or empty once it is reachable again.
 	// deposedProbedAt is the time of the campaign or of the last probe.
-	unheard   string
-	unheardAt time.Time
+	deposedLeader   string
+	deposedProbedAt time.Time
 	// pendingRelease is a release whose outcome is unknown. See retryRelease.
-	unheardOf fsm.Command
+	pendingRelease fsm.Command
 	// clockAhead is the offset of this node's wall clock from the active node's.
 	clockAhead time.Duration
 }
@@ -147,7 +147,7 @@ func New(c Config) (*Authority, error) {
 		return nil, fmt.Errorf("set up the authority: %d voters: the number must be odd, so that a partition cannot split them evenly: add or remove a witness", voters)
 	}
 
-	if err := errors.Join(c.Timing.Validate(), belongs(c.Dir, c.Self)); err != nil {
+	if err := errors.Join(c.Timing.Validate(), checkStoreOwner(c.Dir, c.Self)); err != nil {
 		return nil, fmt.Errorf("set up the authority: %w", err)
 	}
 
@@ -155,16 +155,16 @@ func New(c Config) (*Authority, error) {
 		return nil, errors.New("set up the authority: a voter needs a listener for Raft")
 	}
 
-	if c.Heard == nil {
-		c.Heard = func(string, time.Time) {}
+	if c.OnActiveClock == nil {
+		c.OnActiveClock = func(string, time.Time) {}
 	}
 
-	if c.Wall == nil {
-		c.Wall = c.Now
+	if c.WallClock == nil {
+		c.WallClock = c.Now
 	}
 
-	if c.Keep == nil {
-		c.Keep = func() {}
+	if c.OnRenewal == nil {
+		c.OnRenewal = func() {}
 	}
 
 	if c.Dial == nil {
@@ -172,17 +172,17 @@ func New(c Config) (*Authority, error) {
 	}
 
 	a := &Authority{
-		config: c, self: c.Members[i], started: c.Now(),
-		renewNow: make(chan struct{}, 1), over: make(chan struct{}), changed: make(chan struct{}),
+		config: c, self: c.Members[i], startedAt: c.Now(),
+		renewNow: make(chan struct{}, 1), stopping: make(chan struct{}), changed: make(chan struct{}),
 		nodes: map[string]lease.NodeView{}, alive: map[string]bool{},
 	}
-	a.inherited = a.recall()
+	a.inheritedUntil = a.loadInheritedLease()
 
-	if err := a.recallGuard(); err != nil {
+	if err := a.loadGuard(); err != nil {
 		return nil, err
 	}
 
-	a.identity.Run = runAt(a.started)
+	a.identity.Run = runAt(a.startedAt)
 	a.sequence = lease.NewSequence(a.identity.Run)
 	a.peers = newPeers(c)
 
@@ -191,79 +191,79 @@ func New(c Config) (*Authority, error) {
 
 // loadInheritedLease returns the time until which a lease of the previous run may be valid, including the hold that it
 // requested for a planned restart.
-func (a *Authority) recall() time.Time {
-	left, known, err := a.config.Memory.Recall()
+func (a *Authority) loadInheritedLease() time.Time {
+	left, known, err := a.config.LeaseStore.Load()
 	if err != nil {
 		a.config.Logger.Warn("cannot load the previous run's lease; assuming that it is valid for one lease TTL", zap.Error(err))
 	}
 
 	if err != nil || !known {
-		return a.started.Add(a.config.Timing.LeaseTTL)
+		return a.startedAt.Add(a.config.Timing.LeaseTTL)
 	}
 
-	return a.started.Add(min(left, a.config.Timing.LeaseTTL+constants.MaxHold))
+	return a.startedAt.Add(min(left, a.config.Timing.LeaseTTL+constants.MaxHold))
 }
 
 // Run renews the lease and, on a voter, runs Raft until ctx is done. An unusable store does not make it fail: the node
 // then does not vote, and its status has the reason.
 func (a *Authority) Run(ctx context.Context) error {
 	defer a.peers.close()
-	defer context.AfterFunc(ctx, func() { close(a.over) })()
+	defer context.AfterFunc(ctx, func() { close(a.stopping) })()
 
 	// Connect first. If antlerd was killed on the active node, this run must renew within the rest of the lease, and
 	// on a small machine the slowest steps are connecting and opening the Raft log.
-	a.peers.greet(a.otherVoters())
+	a.peers.preconnect(a.otherVoters())
 	// A metadata node's renewals carry the run number, so allocate it before renewing.
-	id, err := a.countRun()
+	id, err := a.startRun()
 
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return a.renewForever(ctx) })
-	g.Go(func() error { return a.endHold(ctx) })
-	g.Go(func() error { return a.finishRelease(ctx) })
+	g.Go(func() error { return a.renewLoop(ctx) })
+	g.Go(func() error { return a.clearInheritedHold(ctx) })
+	g.Go(func() error { return a.retryRelease(ctx) })
 
 	switch {
 	case !a.self.Voter && err != nil:
 		a.config.Logger.Warn("cannot archive the Raft store; if this node becomes a voter again, it will need a new one", zap.Error(err))
 	case !a.self.Voter:
 	case err != nil:
-		a.doNotVote(err)
+		a.disableVoting(err)
 	default:
-		g.Go(func() error { return a.vote(ctx, id) })
+		g.Go(func() error { return a.runVoter(ctx, id) })
 	}
 
 	return g.Wait()
 }
 
 // onApply adopts the state from this voter's own log.
-func (a *Authority) applied() {
+func (a *Authority) onApply() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if a.quorum == nil {
+	if a.raftNode == nil {
 		return // still replaying the log; the answer to the first renewal has the state
 	}
 
-	a.learn(a.quorum.FSM.Read())
+	a.adoptStateLocked(a.raftNode.FSM.Read())
 }
 
 // adoptStateLocked replaces the known state if s is newer. The caller holds a.mu.
-func (a *Authority) learn(s fsm.State, index uint64) {
+func (a *Authority) adoptStateLocked(s fsm.State, index uint64) {
 	if index <= a.index {
 		return
 	}
 
-	newEpoch := s.Epoch > a.record.Epoch
-	a.record, a.index = s, index
-	a.lease.Learn(s.Epoch)
-	a.notify()
+	newEpoch := s.Epoch > a.state.Epoch
+	a.state, a.index = s, index
+	a.lease.ObserveEpoch(s.Epoch)
+	a.notifyLocked()
 
 	if newEpoch && s.Holder == a.config.Self {
-		a.kick() // the holder has no lease on the epoch until its first renewal
+		a.requestRenewal() // the holder has no lease on the epoch until its first renewal
 	}
 }
 
 // requestRenewal requests an immediate renewal.
-func (a *Authority) kick() {
+func (a *Authority) requestRenewal() {
 	select {
 	case a.renewNow <- struct{}{}:
 	default:
@@ -276,11 +276,11 @@ func (a *Authority) update(change func()) {
 	defer a.mu.Unlock()
 
 	change()
-	a.notify()
+	a.notifyLocked()
 }
 
 // notifyLocked wakes the waiters on Changed. The caller holds a.mu.
-func (a *Authority) notify() {
+func (a *Authority) notifyLocked() {
 	close(a.changed)
 	a.changed = make(chan struct{})
 }
@@ -305,5 +305,5 @@ func (a *Authority) Report(r resources.Report) {
 	}
 
 	a.report = r
-	a.kick()
+	a.requestRenewal()
 }

@@ -46,7 +46,7 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	require.ErrorIs(t, c.nodes["n1"].Outdate(c.ctx(), "n2"), fsm.ErrNotHolder)
 }
 
-func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
+func TestIsolatedHolderStopsBeforeNextStarts(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -78,13 +78,13 @@ func TestHolderThatIsCutOffStopsBeforeTheNextStarts(t *testing.T) {
 	require.Error(t, c.nodes["n1"].Outdate(ctx, "n2"))
 
 	// It cannot win, so it does not campaign: its term would depose the other nodes' leader.
-	require.Empty(t, c.nodes["n1"].stood(cut))
+	require.Empty(t, c.nodes["n1"].campaigns(cut))
 
 	c.network.isolate("n1", false)
 	c.await("n1", "learns the new holder", func(s resources.AuthorityStatusSpec) bool { return s.Holder == "n2" })
 }
 
-func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
+func TestHolderSurvivesLeaderFailure(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -98,13 +98,13 @@ func TestLeaderDiesAndTheHolderGoesOn(t *testing.T) {
 }
 
 // campaigns returns the node's log entries for the campaigns since the given time.
-func (n *node) stood(since time.Time) []observer.LoggedEntry {
+func (n *node) campaigns(since time.Time) []observer.LoggedEntry {
 	return n.log.FilterMessageSnippet("campaigning for Raft leadership").Filter(func(e observer.LoggedEntry) bool { return e.Time.After(since) }).All()
 }
 
 // The holder's link to the leader is cut, so no renewal arrives, while the third node reaches both. The holder keeps
 // serving, and the new leader stays.
-func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
+func TestHolderDeposesUnreachableLeader(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -115,15 +115,15 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 		timing.RaftHeartbeat, timing.RaftElection, timing.LeaderSilence = 1900*time.Millisecond, 1900*time.Millisecond, 1500*time.Millisecond
 		timing.LeaseTTL, timing.GrantWait = 4500*time.Millisecond, 5500*time.Millisecond
 		timing.GuardMin += timing.GrantWait
-		timing.UnheardFor = 3 * timing.TransferDelay
+		timing.DeposedLeaderBackoff = 3 * timing.TransferDelay
 	}
 
 	c.formed()
 
-	begun := c.await("n1", "follows the witness", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" })
+	start := c.await("n1", "follows the witness", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" })
 	// A node whose log is behind is not elected, so wait until n1 has all bootstrap entries.
 	c.await("n1", "is renewed", func(s resources.AuthorityStatusSpec) bool {
-		return s.LeaseUntil.Sub(begun.LeaseUntil) > testTiming().RenewInterval
+		return s.LeaseUntil.Sub(start.LeaseUntil) > testTiming().RenewInterval
 	})
 
 	c.network.link("n1", "n3", true)
@@ -136,23 +136,23 @@ func TestHolderTakesThePlaceOfALeaderThatItDoesNotHear(t *testing.T) {
 	c.network.link("n1", "n3", false)
 	c.await("n1", "follows the witness again", func(s resources.AuthorityStatusSpec) bool { return s.Leader == "n3" && s.LeaseValid })
 	require.EqualValues(t, 1, c.serves("n1", 1).Epoch)
-	require.Len(t, c.nodes["n1"].stood(cut), 1)
+	require.Len(t, c.nodes["n1"].campaigns(cut), 1)
 }
 
 // The leader relays the active node's wall clock to all other nodes. The active node receives none.
-func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
+func TestNodesReceiveActiveNodeClock(t *testing.T) {
 	t.Parallel()
 
 	const ahead = time.Hour
 
 	c := newCluster(t)
-	heard := make(chan [2]string, 1000)
+	received := make(chan [2]string, 1000)
 
 	for _, n := range c.nodes {
-		n.config.Heard = func(from string, at time.Time) {
+		n.config.OnActiveClock = func(from string, at time.Time) {
 			if by := time.Until(at); by > ahead-time.Minute && by <= ahead {
 				select {
-				case heard <- [2]string{n.config.Self, from}:
+				case received <- [2]string{n.config.Self, from}:
 				default: // the channel is full
 				}
 			}
@@ -160,14 +160,14 @@ func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
 	}
 
 	// Only the reported clock is ahead. Everything else uses a monotonic clock.
-	c.nodes["n1"].config.Wall = func() time.Time { return time.Now().Add(ahead) }
+	c.nodes["n1"].config.WallClock = func() time.Time { return time.Now().Add(ahead) }
 	c.formed()
 
 	ctx := c.ctx()
 
 	for seen := map[string]bool{}; !seen["n2"] || !seen["n3"]; {
 		select {
-		case who := <-heard:
+		case who := <-received:
 			require.Equal(t, "n1", who[1])
 			require.NotEqual(t, "n1", who[0])
 
@@ -178,11 +178,11 @@ func TestNodesAreToldTheTimeOfTheOneThatServes(t *testing.T) {
 	}
 
 	for _, n := range []string{"n2", "n3"} {
-		require.Eventually(t, func() bool { return c.nodes[n].Reports()[n].Report.ClockAhead == -ahead }, patience, 10*time.Millisecond, n)
+		require.Eventually(t, func() bool { return c.nodes[n].Reports()[n].Report.ClockAhead == -ahead }, waitTimeout, 10*time.Millisecond, n)
 	}
 }
 
-func TestSwitchoverNeedsNoWait(t *testing.T) {
+func TestSwitchoverSkipsGrantWait(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -201,7 +201,7 @@ func TestSwitchoverNeedsNoWait(t *testing.T) {
 	require.Less(t, time.Since(before), testTiming().GrantWait)
 }
 
-func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
+func TestOutdatedReplicaIsNotGranted(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -226,7 +226,7 @@ func TestOutdatedReplicaIsGrantedNothing(t *testing.T) {
 	require.Contains(t, s.Reason, "antlerctl failover NODE --force")
 
 	// The operator forces a failover.
-	require.ErrorIs(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "", ""), fsm.ErrNobodySigned)
+	require.ErrorIs(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "", ""), fsm.ErrUnsigned)
 	require.NoError(t, c.nodes["n2"].ForceGrant(c.ctx(), "n2", "ann", "n1 burnt down"))
 	require.Equal(t, "ann", c.serves("n2", 2).Audit[0].Who)
 }
@@ -246,7 +246,7 @@ func TestClusterOfOne(t *testing.T) {
 	require.True(t, c.serves("n1", 1).Formatted)
 }
 
-func TestNodeThatDoesNotVoteSeesEverything(t *testing.T) {
+func TestNonVoterSeesClusterState(t *testing.T) {
 	t.Parallel()
 
 	c := newClusterOf(t, "n1", "n2", "n3", "n4")
@@ -261,7 +261,7 @@ func TestNodeThatDoesNotVoteSeesEverything(t *testing.T) {
 	require.Equal(t, "up", c.nodes["n4"].Reports()["n1"].Report.Replica.Phase)
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidConfig(t *testing.T) {
 	good := newCluster(t).nodes["n1"].config
 
 	for name, tc := range map[string]struct {
@@ -283,7 +283,7 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-func TestForceIsRefusedWhileTheHolderMayServe(t *testing.T) {
+func TestForceGrantIsRejectedDuringLease(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -355,7 +355,7 @@ func (c *cluster) mayServeUntilLease(name string) {
 	}
 }
 
-func TestNodeThatFailsIsNotTriedAgainAtOnce(t *testing.T) {
+func TestFailedHolderIsReplaced(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -367,7 +367,7 @@ func TestNodeThatFailsIsNotTriedAgainAtOnce(t *testing.T) {
 }
 
 // The only node that can serve releases the epoch while it is isolated.
-func TestAReleaseThatNobodyHeardIsRepeated(t *testing.T) {
+func TestUnansweredReleaseIsRetried(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)

@@ -18,7 +18,7 @@ import (
 //
 // A first join needs an answer from every other voter, because the missing voter could be the one that knows of an
 // earlier store. All voters write the same initial configuration, so their order does not matter.
-func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
+func (a *Authority) verifyMembership(ctx context.Context, s consensus.Store) error {
 	started, err := s.HasState()
 	if err != nil {
 		return fmt.Errorf("check for Raft state in %s: %w: %s", a.config.Dir, err, consensus.ReplaceAdvice)
@@ -29,20 +29,20 @@ func (a *Authority) introduce(ctx context.Context, s consensus.Store) error {
 			return fmt.Errorf("join the quorum: this node has voted before, but the log in %s is empty: %s", a.config.Dir, consensus.ReplaceAdvice)
 		}
 
-		return a.confirm(ctx)
+		return a.awaitStoreConfirmation(ctx)
 	}
 
-	roster, err := a.meetAll(ctx)
+	roster, err := a.awaitRoster(ctx)
 	if err != nil {
 		return err
 	}
 
 	// Write the log before the roster, so that a node with a roster always has a log.
-	if err := a.parts().Bootstrap(s); err != nil {
+	if err := a.raftConfig().Bootstrap(s); err != nil {
 		return err
 	}
 
-	return a.remember(roster)
+	return a.saveRoster(roster)
 }
 
 // errStoreLost means that this node voted before with a store that is gone. It waits for the operator to restore its
@@ -53,13 +53,13 @@ var errStoreLost = errors.New("join the quorum: this node's store is not the one
 var errNewVoter = errors.New("this node is a new voter and does not vote yet: once all nodes have the new configuration, see \"antlerctl voters\"")
 
 // errStoreRetired means that the other voters' rosters have another store for this node, or none.
-var errGivenUp = errors.New("the store is no longer valid")
+var errStoreRetired = errors.New("the store is no longer valid")
 
 // awaitStoreConfirmation returns nil once another voter's roster has this node's store. One voter is enough, because a
 // store is retired only when all other voters have recorded that. If none answers, there is no quorum to join anyway.
-func (a *Authority) confirm(ctx context.Context) error {
+func (a *Authority) awaitStoreConfirmation(ctx context.Context) error {
 	for {
-		known, err := a.anyoneKnows(ctx)
+		known, err := a.confirmStore(ctx)
 		if err != nil || known {
 			return err
 		}
@@ -77,7 +77,7 @@ func (a *Authority) confirm(ctx context.Context) error {
 }
 
 // confirmStore queries all other voters concurrently. It returns false if none of them gave a usable answer.
-func (a *Authority) anyoneKnows(ctx context.Context) (bool, error) {
+func (a *Authority) confirmStore(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -108,7 +108,7 @@ func (a *Authority) anyoneKnows(ctx context.Context) (bool, error) {
 				next = fmt.Sprintf("when the node left the quorum: stop antlerd, move %s away, start antlerd, and see \"antlerctl voters\"", a.config.Dir)
 			}
 
-			return false, fmt.Errorf("join the quorum: %w: store %s of this node was retired %s", errGivenUp, a.identity.Incarnation, next)
+			return false, fmt.Errorf("join the quorum: %w: store %s of this node was retired %s", errStoreRetired, a.identity.Incarnation, next)
 		}
 	}
 
@@ -116,9 +116,9 @@ func (a *Authority) anyoneKnows(ctx context.Context) (bool, error) {
 }
 
 // awaitRoster retries collectRoster until every other voter has answered.
-func (a *Authority) meetAll(ctx context.Context) (map[string]string, error) {
+func (a *Authority) awaitRoster(ctx context.Context) (map[string]string, error) {
 	for {
-		roster, waiting, err := a.meet(ctx)
+		roster, waiting, err := a.collectRoster(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -145,7 +145,7 @@ func (a *Authority) meetAll(ctx context.Context) (map[string]string, error) {
 }
 
 // collectRoster queries each other voter once. waiting is the reason for a retry; err is a permanent failure.
-func (a *Authority) meet(ctx context.Context) (roster map[string]string, waiting, err error) {
+func (a *Authority) collectRoster(ctx context.Context) (roster map[string]string, waiting, err error) {
 	roster = map[string]string{a.config.Self: a.identity.Incarnation}
 
 	for _, m := range a.otherVoters() {
@@ -200,9 +200,9 @@ func (a *Authority) hello(ctx context.Context, m Member, options ...grpc.CallOpt
 }
 
 // saveRoster persists the voters' initial stores. It must succeed before this node votes.
-func (a *Authority) remember(roster map[string]string) error {
-	a.writing.Lock()
-	defer a.writing.Unlock()
+func (a *Authority) saveRoster(roster map[string]string) error {
+	a.identityMu.Lock()
+	defer a.identityMu.Unlock()
 
 	id := a.identity
 	id.Roster = roster

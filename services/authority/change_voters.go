@@ -18,24 +18,24 @@ import (
 
 // checkVotersAgree verifies that all configured voters have the same voters in their configuration, and returns the
 // stores of the joining nodes. wanted are the voters according to the node that the operator called.
-func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange, wanted []string) (stores map[string]string, err error) {
-	if err := l.confirm(ctx, "", 0); err != nil {
+func (a *Authority) checkVotersAgree(ctx context.Context, l *leadership, change VoterChange, wanted []string) (stores map[string]string, err error) {
+	if err := l.confirmLeadership(ctx, "", 0); err != nil {
 		return nil, fmt.Errorf("%w: bring back a majority of the voters", err) // or the leadership has moved
 	}
 
-	if err := sameVoters(a.config.Self, namesOf(a.voters()), wanted); err != nil {
+	if err := checkSameVoters(a.config.Self, namesOf(a.voters()), wanted); err != nil {
 		return nil, err
 	}
 
 	stores = map[string]string{}
 
 	for _, m := range a.otherVoters() {
-		answer, err := a.hello(ctx, m, patient)
+		answer, err := a.hello(ctx, m, waitForReady)
 		if err != nil {
 			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s is required but unreachable (%v): every voter must know the others", m.Name, err)
 		}
 
-		if err := sameVoters(m.Name, answer.GetVoters(), wanted); err != nil {
+		if err := checkSameVoters(m.Name, answer.GetVoters(), wanted); err != nil {
 			return nil, err
 		}
 
@@ -57,7 +57,7 @@ func (a *Authority) agree(ctx context.Context, l *leadership, change VoterChange
 	return stores, nil
 }
 
-func sameVoters(node string, voters, wanted []string) error {
+func checkSameVoters(node string, voters, wanted []string) error {
 	switch {
 	case len(voters) == 0:
 		return fsm.Reject(fsm.ErrCannotChangeVoters, "antlerd on %s is too old to report its configured voters: upgrade it first", node)
@@ -73,34 +73,34 @@ func sameVoters(node string, voters, wanted []string) error {
 // so there are never fewer voters than before or after the change.
 func (a *Authority) changeVoters(ctx context.Context, l *leadership, change VoterChange, stores map[string]string, request *antlerv1.AlignVotersRequest) error {
 	for _, name := range change.Join {
-		signed, err := a.signVoter(ctx, l, name, "joins", request)
+		audited, err := a.auditVoterChange(ctx, l, name, "joins", request)
 		if err != nil {
 			return err
 		}
 
-		if err := a.acceptEverywhere(ctx, name, stores[name]); err != nil {
+		if err := a.updateRosters(ctx, name, stores[name]); err != nil {
 			return err
 		}
 
-		if err := a.teach(ctx, l, name, signed); err != nil {
+		if err := a.catchUp(ctx, l, name, audited); err != nil {
 			return err
 		}
 
-		if err := a.admitVoter(ctx, l, name); err != nil {
+		if err := a.addVoter(ctx, l, name); err != nil {
 			return err
 		}
 	}
 
 	for _, name := range change.Leave {
-		if _, err := a.signVoter(ctx, l, name, "leaves", request); err != nil {
+		if _, err := a.auditVoterChange(ctx, l, name, "leaves", request); err != nil {
 			return err
 		}
 
-		if err := a.acceptEverywhere(ctx, name, ""); err != nil {
+		if err := a.updateRosters(ctx, name, ""); err != nil {
 			return err
 		}
 
-		if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
+		if err := consensus.Await(ctx, l.raftNode.Raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
 			return fmt.Errorf("remove %s from the quorum: %w", name, err)
 		}
 	}
@@ -113,27 +113,27 @@ func (a *Authority) changeVoters(ctx context.Context, l *leadership, change Vote
 
 // catchUpTimeoutFactor times ApplyTimeout is the time that a joining node has to receive the log. Two nodes must fit
 // into leaderCallTimeout.
-const teachTimeouts = 4
+const catchUpTimeoutFactor = 4
 
 // catchUp adds the node as a non-voter, and waits until it has the log up to index, an entry of this term.
-func (a *Authority) teach(ctx context.Context, l *leadership, name string, index uint64) error {
-	patience := teachTimeouts * a.config.Timing.ApplyTimeout
+func (a *Authority) catchUp(ctx context.Context, l *leadership, name string, index uint64) error {
+	timeout := catchUpTimeoutFactor * a.config.Timing.ApplyTimeout
 
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	address, err := a.parts().ServerAddr(raft.ServerID(name))
+	address, err := a.raftConfig().ServerAddr(raft.ServerID(name))
 	if err != nil {
 		return err
 	}
 
-	student := raft.Server{ID: raft.ServerID(name), Address: address}
-	if err := consensus.Await(ctx, l.quorum.Raft.AddNonvoter(student.ID, address, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	learner := raft.Server{ID: raft.ServerID(name), Address: address}
+	if err := consensus.Await(ctx, l.raftNode.Raft.AddNonvoter(learner.ID, address, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("add %s as a non-voter: %w", name, err)
 	}
 
 	for {
-		err := l.askFor(student, index)
+		err := l.checkCaughtUp(learner, index)
 		if err == nil {
 			return nil
 		}
@@ -141,7 +141,7 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 		select {
 		case <-ctx.Done():
 			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s did not receive the Raft log within %s, and does not vote yet (%v): check its log and that all nodes can reach its TCP port %d, then retry",
-				name, patience, err, constants.RaftPort)
+				name, timeout, err, constants.RaftPort)
 		case <-time.After(a.config.Timing.RenewInterval / 2):
 		}
 	}
@@ -150,13 +150,13 @@ func (a *Authority) teach(ctx context.Context, l *leadership, name string, index
 // auditVoterChange records the operator's decision in the audit trail, and returns its log index. It reuses
 // KindReplaceStore: the state does not contain the voters, and an older voter would reject a new command kind, so that
 // its state would diverge.
-func (a *Authority) signVoter(ctx context.Context, l *leadership, node, what string, request *antlerv1.AlignVotersRequest) (index uint64, err error) {
+func (a *Authority) auditVoterChange(ctx context.Context, l *leadership, node, verb string, request *antlerv1.AlignVotersRequest) (index uint64, err error) {
 	if request.GetWhy() == "" {
 		return 0, fsm.Reject(fsm.ErrCannotChangeVoters, "change the voters: a reason is required")
 	}
 
 	out := l.apply(ctx, fsm.Command{
-		Kind: fsm.KindReplaceStore, Node: node, Who: request.GetWho(), Why: node + " " + what + ": " + request.GetWhy(), At: a.config.Now().Unix(),
+		Kind: fsm.KindReplaceStore, Node: node, Who: request.GetWho(), Why: node + " " + verb + ": " + request.GetWhy(), At: a.config.Now().Unix(),
 	})
 
 	return out.Index, out.Err

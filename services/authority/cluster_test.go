@@ -30,7 +30,7 @@ import (
 )
 
 // waitTimeout is how long a test waits for an expected condition.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // cluster is three nodes in this process: n1 and n2 with replicas, n3 a witness,
 // with real Raft, gRPC and mTLS over loopback.
@@ -88,12 +88,12 @@ func newClusterOf(t testing.TB, names ...string) *cluster {
 
 	for _, m := range c.members {
 		server, client := c.pki.node(t, m.Name)
-		log, said := observer.New(zap.InfoLevel)
+		log, logged := observer.New(zap.InfoLevel)
 		tee := zap.WrapCore(func(test zapcore.Core) zapcore.Core { return zapcore.NewTee(test, log) })
-		c.nodes[m.Name] = &node{log: said, config: authority.Config{
+		c.nodes[m.Name] = &node{log: logged, config: authority.Config{
 			Self: m.Name, ClusterID: "k", Members: c.members, Dir: filepath.Join(dir, m.Name, "raft"), Timing: testTiming(),
 			ServerTLS: server, ClientTLS: client, Now: time.Now,
-			Memory: authority.LeaseFile(filepath.Join(dir, m.Name+".lease")), Dial: c.network.dialer(m.Name, c.members),
+			LeaseStore: authority.LeaseFile(filepath.Join(dir, m.Name+".lease")), Dial: c.network.dialer(m.Name, c.members),
 			Logger: zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel), zaptest.WrapOptions(tee)).Named(m.Name),
 		}}
 	}
@@ -190,17 +190,17 @@ func callerFromTLS(ctx context.Context) (string, error) {
 }
 
 // await waits until the node's status satisfies the condition.
-func (c *cluster) await(name, what string, is func(resources.AuthorityStatusSpec) bool) resources.AuthorityStatusSpec {
+func (c *cluster) await(name, what string, condition func(resources.AuthorityStatusSpec) bool) resources.AuthorityStatusSpec {
 	c.t.Helper()
 
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(waitTimeout)
 	defer deadline.Stop()
 
 	for {
 		changed := c.nodes[name].Changed()
 
 		s, until := c.nodes[name].Status()
-		if is(s) {
+		if condition(s) {
 			return s
 		}
 
@@ -244,7 +244,7 @@ func (c *cluster) formed() {
 }
 
 func (c *cluster) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	c.t.Cleanup(cancel)
 
 	return ctx

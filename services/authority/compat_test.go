@@ -31,7 +31,7 @@ func TestReleasedIdentityLoads(t *testing.T) {
 func TestReleasedLeaseFileLoads(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 
-	left, known, err := LeaseFile(compat.Path("lease")).Recall()
+	left, known, err := LeaseFile(compat.Path("lease")).Load()
 	require.NoError(t, err)
 	require.True(t, known)
 	require.InDelta(t, 100, float64(left)/float64(year), 5)

@@ -10,16 +10,16 @@ import (
 	"antler/services/authority/lease"
 )
 
-func kindsBetween(was, is resources.AuthorityStatusSpec) []string {
+func kindsBetween(prev, cur resources.AuthorityStatusSpec) []string {
 	var kinds []string
-	for _, e := range eventsBetween(was, is) {
+	for _, e := range eventsBetween(prev, cur) {
 		kinds = append(kinds, string(e.kind))
 	}
 
 	return kinds
 }
 
-func TestAGrantIsToldOnce(t *testing.T) {
+func TestGrantEventIsEmittedOnce(t *testing.T) {
 	holds := resources.AuthorityStatusSpec{
 		Self: "n1", ConsentID: "c", Epoch: 1, Holder: "n1", IsHolder: true, HaveQuorum: true, Formatted: true, Leader: "n2", Replicas: []string{"n1", "n2"},
 	}
@@ -37,7 +37,7 @@ func TestAGrantIsToldOnce(t *testing.T) {
 	require.Equal(t, []string{"authority.granted"}, kindsBetween(holds, again))
 }
 
-func TestLastSeenIsToldOnlyOfWhoIsGone(t *testing.T) {
+func TestLastSeenIsSetOnlyForUnreachableNodes(t *testing.T) {
 	at := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 
 	require.Zero(t, lastSeen(lease.NodeView{LastSeen: at}, true))

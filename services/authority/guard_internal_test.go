@@ -9,14 +9,14 @@ import (
 	"antler/services/authority/fsm"
 )
 
-func TestANodeThatSleptThroughItsResetIsReset(t *testing.T) {
+func TestDeadBootSelfFencesImmediately(t *testing.T) {
 	a := &Authority{config: Config{Self: "n1", Boot: "b"}, guardedUntil: time.Now().Add(time.Hour)}
 
 	for boot, over := range map[string]bool{"b": true, "a": false} {
-		a.record.Guards = map[string]fsm.Guard{"n1": {Boot: boot, TTLMS: 1, Dead: true}}
+		a.state.Guards = map[string]fsm.Guard{"n1": {Boot: boot, TTLMS: 1, Dead: true}}
 
-		until, bound := a.GuardedUntil()
-		require.True(t, bound)
+		until, guarded := a.GuardedUntil()
+		require.True(t, guarded)
 		require.Equal(t, over, until.IsZero(), boot)
 	}
 }

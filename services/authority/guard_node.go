@@ -23,7 +23,7 @@ func (a *Authority) GuardedUntil() (until time.Time, guarded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if g := a.record.Guards[a.config.Self]; g.Dead && g.Boot == a.config.Boot {
+	if g := a.state.Guards[a.config.Self]; g.Dead && g.Boot == a.config.Boot {
 		return time.Time{}, true
 	}
 
@@ -35,22 +35,22 @@ func (a *Authority) IsDead(node string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.record.IsDead(node)
+	return a.state.IsDead(node)
 }
 
 // loadGuard adopts the guard of the previous run of antlerd.
-func (a *Authority) recallGuard() error {
-	if a.config.GuardMemory == nil {
+func (a *Authority) loadGuard() error {
+	if a.config.GuardStore == nil {
 		return nil
 	}
 
-	left, known, err := a.config.GuardMemory.Recall()
+	left, known, err := a.config.GuardStore.Load()
 	if err != nil {
 		return fmt.Errorf("set up the authority: %w: restart this node", err)
 	}
 
 	if known {
-		a.guardedUntil = a.started.Add(left)
+		a.guardedUntil = a.startedAt.Add(left)
 	}
 
 	return nil
@@ -60,7 +60,7 @@ func (a *Authority) recallGuard() error {
 func (a *Authority) beginGuard() {
 	a.mu.Lock()
 	ttl := a.guardTTL
-	begin := ttl > 0 && a.config.GuardMemory != nil && a.config.Boot != "" && a.guardedUntil.IsZero() && !a.answered.IsZero()
+	begin := ttl > 0 && a.config.GuardStore != nil && a.config.Boot != "" && a.guardedUntil.IsZero() && !a.lastContact.IsZero()
 	a.mu.Unlock()
 
 	if !begin {
@@ -70,13 +70,13 @@ func (a *Authority) beginGuard() {
 	until := a.config.Now().Add(ttl)
 
 	// Offer the guard only if the next run of antlerd will honor it too.
-	if a.rememberGuard(ttl) {
+	if a.saveGuard(ttl) {
 		a.update(func() { a.guardedUntil = until })
 	}
 }
 
 // offeredGuardLocked returns the guard for the next renewal. The caller holds a.mu.
-func (a *Authority) offer() resources.Guard {
+func (a *Authority) offeredGuardLocked() resources.Guard {
 	g := resources.Guard{Boot: a.config.Boot}
 	if !a.guardedUntil.IsZero() {
 		g.TTLMS = a.guardTTL.Milliseconds()
@@ -90,7 +90,7 @@ func (a *Authority) offer() resources.Guard {
 func (a *Authority) extendGuard(sent time.Time) {
 	a.mu.Lock()
 	guarded := !a.guardedUntil.IsZero()
-	ttl := lease.GuardTTL(a.guardTTL, a.record.Guards[a.config.Self], a.config.Boot)
+	ttl := lease.GuardTTL(a.guardTTL, a.state.Guards[a.config.Self], a.config.Boot)
 	a.mu.Unlock()
 
 	if !guarded {
@@ -98,7 +98,7 @@ func (a *Authority) extendGuard(sent time.Time) {
 	}
 
 	if ttl == 0 {
-		if err := a.config.GuardMemory.Forget(); err != nil {
+		if err := a.config.GuardStore.Clear(); err != nil {
 			a.config.Logger.Warn("cannot clear the guard, so it stays in force although it is no longer needed", zap.Error(err))
 
 			return
@@ -112,20 +112,20 @@ func (a *Authority) extendGuard(sent time.Time) {
 	until := sent.Add(ttl)
 
 	// If the save fails, the next run has an earlier deadline, which is safe.
-	a.rememberGuard(max(until.Sub(a.config.Now()), 0))
+	a.saveGuard(max(until.Sub(a.config.Now()), 0))
 	a.mu.Lock()
 	a.guardedUntil = until
 	a.mu.Unlock()
 }
 
 // saveGuard saves the guard's expiry and reports whether that succeeded. Only the renewal loop calls it.
-func (a *Authority) rememberGuard(left time.Duration) bool {
-	err := a.config.GuardMemory.Remember(left)
-	if err != nil && !a.guardForgets {
+func (a *Authority) saveGuard(left time.Duration) bool {
+	err := a.config.GuardStore.Remember(left)
+	if err != nil && !a.guardSaveFailed {
 		a.config.Logger.Warn("cannot save the self-fencing deadline for the next run of antlerd", zap.Error(err))
 	}
 
-	a.guardForgets = err != nil
+	a.guardSaveFailed = err != nil
 
 	return err == nil
 }

@@ -13,35 +13,35 @@ import (
 )
 
 // failingGuardStore is a GuardFile whose saves return the given error, if any.
-type guardMemory struct {
+type failingGuardStore struct {
 	authority.GuardFile
 
 	fails error
 }
 
-func (m guardMemory) Remember(left time.Duration) error {
+func (m failingGuardStore) Remember(left time.Duration) error {
 	return errors.Join(m.fails, m.GuardFile.Remember(left))
 }
 
 // A guard binds a node that gets no more answers, and also the next run of antlerd. A node that was never answered has
 // no guard.
-func TestANodeIsBoundByItsWord(t *testing.T) {
+func TestGuardSurvivesRestart(t *testing.T) {
 	t.Parallel()
 
 	c := newClusterOf(t, "n1", "n2", "n3", "n4")
-	memories := t.TempDir()
+	dir := t.TempDir()
 
 	for name, n := range c.nodes {
 		n.config.Boot = "boot of " + name
-		n.config.GuardMemory = guardMemory{GuardFile: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(memories, name))}}
+		n.config.GuardStore = failingGuardStore{GuardFile: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(dir, name))}}
 	}
 
 	alone, err := authority.New(c.nodes["n4"].config)
 	require.NoError(t, err)
 	alone.OfferGuard(time.Minute)
 
-	_, bound := alone.GuardedUntil()
-	require.False(t, bound, "no leader has answered yet")
+	_, guarded := alone.GuardedUntil()
+	require.False(t, guarded, "no leader has answered yet")
 
 	c.formed()
 	c.start(up, "n4")
@@ -50,8 +50,8 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 		return s.Guards["n4"] == resources.Guard{Boot: "boot of n4", TTLMS: 60_000}
 	})
 
-	until, bound := c.nodes["n4"].GuardedUntil()
-	require.True(t, bound)
+	until, guarded := c.nodes["n4"].GuardedUntil()
+	require.True(t, guarded)
 	require.Greater(t, time.Until(until), 50*time.Second)
 
 	c.nodes["n4"].stop()
@@ -59,34 +59,34 @@ func TestANodeIsBoundByItsWord(t *testing.T) {
 	next, err := authority.New(c.nodes["n4"].config)
 	require.NoError(t, err)
 
-	kept, bound := next.GuardedUntil()
-	require.True(t, bound, "even though the new run does not offer it")
+	kept, guarded := next.GuardedUntil()
+	require.True(t, guarded, "even though the new run does not offer it")
 	require.WithinDuration(t, until, kept, 10*time.Second)
 
 	c.start(up, "n4")
 	c.await("n1", "the guard is withdrawn", func(s resources.AuthorityStatusSpec) bool { return len(s.Guards) == 0 })
 	c.await("n4", "the guard is no longer in force", func(resources.AuthorityStatusSpec) bool {
-		_, bound := c.nodes["n4"].GuardedUntil()
+		_, guarded := c.nodes["n4"].GuardedUntil()
 
-		return !bound
+		return !guarded
 	})
 }
 
 // A guard that the next run could not load is not offered.
-func TestAWordThatCannotBeRememberedIsNotGiven(t *testing.T) {
+func TestGuardIsNotOfferedIfSaveFails(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
 	c.nodes["n3"].config.Boot = "b"
-	c.nodes["n3"].config.GuardMemory = guardMemory{
+	c.nodes["n3"].config.GuardStore = failingGuardStore{
 		GuardFile: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(t.TempDir(), "guard"))}, fails: errors.New("full"),
 	}
 	c.formed()
 	c.nodes["n3"].OfferGuard(time.Minute)
 
-	heard := c.await("n3", "is answered", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Formatted })
-	require.Empty(t, heard.Guards)
+	s := c.await("n3", "is answered", func(s resources.AuthorityStatusSpec) bool { return s.HaveQuorum && s.Formatted })
+	require.Empty(t, s.Guards)
 
-	_, bound := c.nodes["n3"].GuardedUntil()
-	require.False(t, bound)
+	_, guarded := c.nodes["n3"].GuardedUntil()
+	require.False(t, guarded)
 }

@@ -9,17 +9,17 @@ import (
 
 // clearInheritedHold clears the hold that the previous run of antlerd requested for its restart, as soon as this run
 // has a lease. After that it idles until ctx is done.
-func (a *Authority) endHold(ctx context.Context) error {
+func (a *Authority) clearInheritedHold(ctx context.Context) error {
 	for {
 		changed := a.Changed()
 
-		var again <-chan time.Time
+		var retry <-chan time.Time
 
-		if a.heldByEarlierRun() && a.LeaseValid() {
+		if a.hasInheritedHold() && a.LeaseValid() {
 			if err := a.Hold(ctx, 0); err != nil {
 				a.config.Logger.Info("cannot clear the restart hold; the next grant would wait longer than necessary", zap.Error(err))
 
-				again = time.After(a.config.Timing.RenewInterval)
+				retry = time.After(a.config.Timing.RenewInterval)
 			}
 		}
 
@@ -27,14 +27,14 @@ func (a *Authority) endHold(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
 
-func (a *Authority) heldByEarlierRun() bool {
+func (a *Authority) hasInheritedHold() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.holds() && a.record.HoldMS > 0 && a.record.HoldSeq>>32 < a.identity.Run
+	return a.holdsLocked() && a.state.HoldMS > 0 && a.state.HoldSeq>>32 < a.identity.Run
 }

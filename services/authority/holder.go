@@ -22,9 +22,9 @@ const (
 
 // holderInputs is everything that the choice of a holderAction depends on.
 type holderInputs struct {
-	record  resources.AuthorityStatusSpec
-	replica resources.ReplicaStatusSpec
-	master  resources.MasterStatusSpec
+	authority resources.AuthorityStatusSpec
+	replica   resources.ReplicaStatusSpec
+	master    resources.MasterStatusSpec
 	// address is true while this node has the floating address.
 	address bool
 	// lossy is true if the cluster accepts that a power cut loses acknowledged metadata, so that versions may go
@@ -39,34 +39,34 @@ type holderInputs struct {
 
 // nextHolderAction returns the holder's next action. It is a pure function.
 func nextHolderAction(s holderInputs) holderAction {
-	if s.record.Starting || !s.record.IsHolder {
+	if s.authority.Starting || !s.authority.IsHolder {
 		return holderIdle
 	}
 
 	switch {
-	case s.record.Leaving:
-		if s.stopped() {
+	case s.authority.Leaving:
+		if s.demoted() {
 			return holderReleaseForSwitchover
 		}
 
 		return holderIdle
-	case s.record.HandsOver():
-		if s.dead() && !s.address {
+	case s.authority.HandsOver():
+		if s.masterStopped() && !s.address {
 			return holderReleaseForSwitchover
 		}
 
 		return holderIdle
-	case s.record.LeaseValid && s.failed() != "":
-		if s.dead() {
+	case s.authority.LeaseValid && s.failure() != "":
+		if s.masterStopped() {
 			return holderReleaseAfterFailure
 		}
 
 		return holderIdle
-	case !s.record.LeaseValid:
+	case !s.authority.LeaseValid:
 		return holderIdle
-	case s.master.Formatted && s.master.Epoch == s.record.Epoch && !s.record.Formatted:
+	case s.master.Formatted && s.master.Epoch == s.authority.Epoch && !s.authority.Formatted:
 		return holderRecordFormatted
-	case s.peerIsBack():
+	case s.peerResynced():
 		return holderMarkUpToDate
 	case s.versionIsDue():
 		return holderRecordVersion
@@ -76,16 +76,16 @@ func nextHolderAction(s holderInputs) holderAction {
 }
 
 // switchoverReason returns the release reason of a planned switchover.
-func (s holderInputs) occasion() string {
-	if s.record.Leaving {
+func (s holderInputs) switchoverReason() string {
+	if s.authority.Leaving {
 		return "the node is shutting down"
 	}
 
-	return "switchover to " + s.record.Target
+	return "switchover to " + s.authority.Target
 }
 
 // demoted reports whether this node has unmounted the replica, demoted it and removed the floating address.
-func (s holderInputs) stopped() bool {
+func (s holderInputs) demoted() bool {
 	return !s.master.Mounted && s.replica.Phase != resources.ReplicaPhaseUnknown && s.replica.Role != resources.RolePrimary && !s.address
 }
 
@@ -94,9 +94,9 @@ func (s holderInputs) stopped() bool {
 //
 // A master phase from another epoch, or from an antlerd that has just started and not yet inspected the master, proves
 // nothing. In that case the replica must be secondary, which is impossible under a running master.
-func (s holderInputs) dead() bool {
-	if s.master.Epoch != s.record.Epoch {
-		return s.stopped()
+func (s holderInputs) masterStopped() bool {
+	if s.master.Epoch != s.authority.Epoch {
+		return s.demoted()
 	}
 
 	switch s.master.Phase {
@@ -108,11 +108,11 @@ func (s holderInputs) dead() bool {
 }
 
 // failure returns the reason why this node cannot serve in this epoch, or "".
-func (s holderInputs) failed() string {
+func (s holderInputs) failure() string {
 	switch {
-	case s.master.Phase == resources.MasterPhaseFailed && s.master.Epoch == s.record.Epoch:
+	case s.master.Phase == resources.MasterPhaseFailed && s.master.Epoch == s.authority.Epoch:
 		return s.master.Error
-	case s.replica.FailedEpoch == s.record.Epoch:
+	case s.replica.FailedEpoch == s.authority.Epoch:
 		return cmp.Or(s.replica.Error, "the replica could not be promoted")
 	case s.replica.IOErrors > 0:
 		// DRBD would continue over the network. But the peer serves better if it is up to date; if it is not, no node
@@ -125,19 +125,19 @@ func (s holderInputs) failed() string {
 
 // peer returns the other replica according to the quorum, once that is also DRBD's peer. Until then it returns "".
 func (s holderInputs) peer() string {
-	if peer := s.record.OtherReplica(); peer == s.replica.Peer {
+	if peer := s.authority.OtherReplica(); peer == s.replica.Peer {
 		return peer
 	}
 
 	return ""
 }
 
-func (s holderInputs) peerIsBack() bool {
-	return s.peer() != "" && !slices.Contains(s.record.UpToDate, s.peer()) && s.replica.Connection == "Connected" &&
+func (s holderInputs) peerResynced() bool {
+	return s.peer() != "" && !slices.Contains(s.authority.UpToDate, s.peer()) && s.replica.Connection == "Connected" &&
 		s.replica.Disk == "UpToDate" && s.replica.PeerDisk == "UpToDate"
 }
 
 func (s holderInputs) versionIsDue() bool {
-	return !s.lossy && s.master.Answering && s.master.Epoch == s.record.Epoch && s.master.MetadataID != 0 &&
+	return !s.lossy && s.master.Answering && s.master.Epoch == s.authority.Epoch && s.master.MetadataID != 0 &&
 		s.master.MetaVersion > s.recorded && s.now.Sub(s.recordedAt) >= s.interval
 }

@@ -17,7 +17,7 @@ import (
 // HolderCommands proposes the holder's commands. Authority implements it.
 type HolderCommands interface {
 	Formatted(ctx context.Context) error
-	MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error
+	MarkUpToDate(ctx context.Context, peer string, check func(context.Context) (bool, error)) error
 	RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error
 	Release(ctx context.Context, reason string, failed bool) error
 }
@@ -26,12 +26,12 @@ type HolderCommands interface {
 // peer has finished its resync, and the served metadata version. It releases the epoch once mfsmaster has stopped for
 // a switchover, or if the node cannot serve.
 type HolderController struct {
-	Quorum HolderCommands
+	Authority HolderCommands
 	// PeerUpToDate queries the kernel for whether the peer is up to date now.
-	Look func(context.Context) (bool, error)
+	PeerUpToDate func(context.Context) (bool, error)
 	// ChangedSince reports whether a client has changed the metadata since the version. mfsmaster increments the
 	// version even when idle, and recording every increment would wear out the voters' SD cards.
-	Changed func(since uint64) (bool, error)
+	ChangedSince func(since uint64) (bool, error)
 	// Lossy is true for the durability mode config.DurabilityLoseSecondsOnPowerCut.
 	Lossy  bool
 	Timing timing.Timing
@@ -77,7 +77,7 @@ func (c *HolderController) Run(ctx context.Context, r controller.Runtime, logger
 
 		timer.Reset(c.Timing.VersionInterval)
 
-		s, known, err := c.situation(ctx, r)
+		s, known, err := c.readInputs(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -86,18 +86,18 @@ func (c *HolderController) Run(ctx context.Context, r controller.Runtime, logger
 			continue
 		}
 
-		s.recorded, s.recordedAt = max(recorded, s.record.MetaVersion), recordedAt
-		chosen := nextHolderAction(s)
+		s.recorded, s.recordedAt = max(recorded, s.authority.MetaVersion), recordedAt
+		action := nextHolderAction(s)
 
-		err = c.do(ctx, chosen, s)
+		err = c.perform(ctx, action, s)
 
 		switch {
 		case err != nil:
 			logger.Warn("holder command failed", zap.Error(err))
 			timer.Reset(holderRetryInterval)
-		case chosen == holderRecordVersion:
+		case action == holderRecordVersion:
 			recorded, recordedAt = s.master.MetaVersion, s.now
-		case chosen != holderIdle:
+		case action != holderIdle:
 			// Another action may be due.
 			timer.Reset(time.Millisecond)
 		}
@@ -106,21 +106,21 @@ func (c *HolderController) Run(ctx context.Context, r controller.Runtime, logger
 	}
 }
 
-func (c *HolderController) do(ctx context.Context, chosen holderAction, s holderInputs) error {
+func (c *HolderController) perform(ctx context.Context, action holderAction, s holderInputs) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*c.Timing.ApplyTimeout)
 	defer cancel()
 
-	switch chosen {
+	switch action {
 	case holderRecordFormatted:
-		return c.Quorum.Formatted(ctx)
+		return c.Authority.Formatted(ctx)
 	case holderMarkUpToDate:
-		return c.Quorum.MarkUpToDate(ctx, s.peer(), c.Look)
+		return c.Authority.MarkUpToDate(ctx, s.peer(), c.PeerUpToDate)
 	case holderReleaseForSwitchover:
-		return c.Quorum.Release(ctx, s.occasion(), false)
+		return c.Authority.Release(ctx, s.switchoverReason(), false)
 	case holderReleaseAfterFailure:
-		return c.Quorum.Release(ctx, s.failed(), true)
+		return c.Authority.Release(ctx, s.failure(), true)
 	case holderRecordVersion:
-		return c.record(ctx, s)
+		return c.recordVersion(ctx, s)
 	case holderIdle:
 	}
 
@@ -129,29 +129,29 @@ func (c *HolderController) do(ctx context.Context, chosen holderAction, s holder
 
 // recordVersion records the served metadata version. If the quorum knows of newer or different metadata, this node
 // releases the epoch as failed.
-func (c *HolderController) record(ctx context.Context, s holderInputs) error {
+func (c *HolderController) recordVersion(ctx context.Context, s holderInputs) error {
 	// A frozen replica cannot be read.
 	if s.replica.Suspended == "" && s.recorded > 0 {
-		changed, err := c.Changed(s.recorded)
+		changed, err := c.ChangedSince(s.recorded)
 		if err == nil && !changed {
 			return nil
 		}
 	}
 
-	err := c.Quorum.RecordVersion(ctx, s.master.MetaVersion, s.master.MetadataID)
+	err := c.Authority.RecordVersion(ctx, s.master.MetaVersion, s.master.MetadataID)
 	if !errors.Is(err, fsm.ErrOldVersion) && !errors.Is(err, fsm.ErrForeignMetadata) {
 		return err
 	}
 
-	return errors.Join(err, c.Quorum.Release(ctx, err.Error(), true))
+	return errors.Join(err, c.Authority.Release(ctx, err.Error(), true))
 }
 
 // readInputs reads the input resources. It returns false until all required ones exist.
-func (c *HolderController) situation(ctx context.Context, r controller.Reader) (holderInputs, bool, error) {
+func (c *HolderController) readInputs(ctx context.Context, r controller.Reader) (holderInputs, bool, error) {
 	s := holderInputs{lossy: c.Lossy, interval: c.Timing.VersionInterval, now: c.Now()}
 
-	record, err := resources.Read[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
-	if err != nil || record == nil {
+	authority, err := resources.Read[*resources.AuthorityStatus](ctx, r, resources.AuthorityStatusID)
+	if err != nil || authority == nil {
 		return s, false, err
 	}
 
@@ -170,7 +170,7 @@ func (c *HolderController) situation(ctx context.Context, r controller.Reader) (
 		return s, false, err
 	}
 
-	s.record, s.replica, s.master = *record.TypedSpec(), *replica.TypedSpec(), *master.TypedSpec()
+	s.authority, s.replica, s.master = *authority.TypedSpec(), *replica.TypedSpec(), *master.TypedSpec()
 	s.address = floating != nil && len(floating.TypedSpec().Held) > 0
 
 	return s, true, nil

@@ -40,15 +40,15 @@ func TestOnlyChangesAreRecorded(t *testing.T) {
 			s.master.MetaVersion = 103
 			c.change(&s)
 
-			quorum := &versionRecorder{}
+			recorder := &versionRecorder{}
 			asked := func(since uint64) (bool, error) {
 				require.EqualValues(t, 100, since)
 
 				return c.changed, c.err
 			}
 
-			require.NoError(t, (&HolderController{Quorum: quorum, Changed: asked}).do(t.Context(), holderRecordVersion, s))
-			require.Equal(t, c.want, quorum.recorded)
+			require.NoError(t, (&HolderController{Authority: recorder, ChangedSince: asked}).perform(t.Context(), holderRecordVersion, s))
+			require.Equal(t, c.want, recorder.recorded)
 		})
 	}
 }

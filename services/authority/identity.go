@@ -56,7 +56,7 @@ func loadIdentity(dir, clusterID, node string, now time.Time) (identity, error) 
 // checkStoreOwner fails if the store in dir belongs to another node. A node that kept its store but received another
 // node's configuration would vote and serve alongside that node. Read errors are ignored here; loadIdentity reports
 // them.
-func belongs(dir, node string) error {
+func checkStoreOwner(dir, node string) error {
 	id, _ := readIdentity(dir)
 	if id.Node == "" || id.Node == node {
 		return nil

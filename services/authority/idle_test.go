@@ -25,18 +25,18 @@ func BenchmarkIdleQuorum(b *testing.B) {
 
 	time.Sleep(settling)
 
-	before := spent(b)
+	before := cpuTime(b)
 
 	for range b.N {
 		time.Sleep(watched)
 	}
 
-	cost := spent(b) - before
+	cost := cpuTime(b) - before
 	b.ReportMetric(100*cost.Seconds()/(float64(b.N)*watched.Seconds()), "cpu-%-of-three")
 }
 
 // cpuTime returns the CPU time that this process has used.
-func spent(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	b.Helper()
 
 	var usage unix.Rusage

@@ -20,31 +20,31 @@ import (
 
 // leadership is one term of this node as the Raft leader. It starts once all earlier entries are applied.
 type leadership struct {
-	quorum *consensus.Node
-	term   uint64
-	since  time.Time
-	timing timing.Timing
-	now    func() time.Time
+	raftNode *consensus.Node
+	term     uint64
+	since    time.Time
+	timing   timing.Timing
+	now      func() time.Time
 	// event requests a new decision.
 	event chan struct{}
 
 	mu    sync.Mutex
 	lease *lease.LeaderLease
 	nodes map[string]lease.NodeView
-	seen  seen
+	seen  firstSeen
 	// reason is the wait reason of the last decision.
 	reason string
 }
 
 // firstSeen has the times at which the leader first saw changes of the state, and of its last leadership transfer.
-type seen struct {
-	record                            fsm.State
+type firstSeen struct {
+	state                             fsm.State
 	epoch, released, target, transfer time.Time
-	gaveUp                            map[string]time.Time
+	failed                            map[string]time.Time
 }
 
 // watchLeadership follows leadership changes until ctx is done, and runs each term that this node wins.
-func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
+func (a *Authority) watchLeadership(ctx context.Context, raftNode *consensus.Node) {
 	endTerm := func() {}
 	defer func() { endTerm() }()
 
@@ -55,10 +55,10 @@ func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 		return ok
 	})
 
-	q.Raft.RegisterObserver(observer)
-	defer q.Raft.DeregisterObserver(observer)
+	raftNode.Raft.RegisterObserver(observer)
+	defer raftNode.Raft.DeregisterObserver(observer)
 
-	a.kick()
+	a.requestRenewal()
 
 	for {
 		select {
@@ -66,28 +66,28 @@ func (a *Authority) lead(ctx context.Context, q *consensus.Node) {
 			return
 		case <-leaders:
 			// The leader has changed. Send the next renewal to the new one immediately.
-			a.peers.leads(q.Leader())
-			a.kick()
-		case leads := <-q.Raft.LeaderCh():
+			a.peers.leaderChanged(raftNode.Leader())
+			a.requestRenewal()
+		case leads := <-raftNode.Raft.LeaderCh():
 			// Each true is a new term, even without a false in between.
 			endTerm()
 
 			endTerm = func() {}
 			if leads {
-				endTerm = a.beginTerm(ctx, q)
+				endTerm = a.beginTerm(ctx, raftNode)
 			}
 		}
 	}
 }
 
 // beginTerm runs a term as the leader in the background. The returned function stops it and waits for it.
-func (a *Authority) beginTerm(ctx context.Context, q *consensus.Node) (end func()) {
+func (a *Authority) beginTerm(ctx context.Context, raftNode *consensus.Node) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 
 	go func() {
 		defer close(done)
-		a.serveTerm(ctx, q)
+		a.runTerm(ctx, raftNode)
 	}()
 
 	return func() {
@@ -97,8 +97,8 @@ func (a *Authority) beginTerm(ctx context.Context, q *consensus.Node) (end func(
 }
 
 // runTerm acts as the leader until ctx is done.
-func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
-	l, err := a.takeOver(ctx, q)
+func (a *Authority) runTerm(ctx context.Context, raftNode *consensus.Node) {
+	l, err := a.establishLeadership(ctx, raftNode)
 
 	for err != nil {
 		a.config.Logger.Info("elected Raft leader, but not ready yet", zap.Error(err))
@@ -106,8 +106,8 @@ func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
 		select {
 		case <-ctx.Done():
 			return // the leadership was lost before it became ready
-		case <-time.After(takeOverAgain):
-			l, err = a.takeOver(ctx, q)
+		case <-time.After(barrierRetryInterval):
+			l, err = a.establishLeadership(ctx, raftNode)
 		}
 	}
 
@@ -115,35 +115,35 @@ func (a *Authority) serveTerm(ctx context.Context, q *consensus.Node) {
 	a.update(func() { a.leading = l })
 	defer a.update(func() { a.leading = nil })
 
-	a.kick()
+	a.requestRenewal()
 	l.run(ctx, a)
 }
 
 // barrierRetryInterval is the delay before a new leader retries applying the entries of earlier terms.
-const takeOverAgain = 100 * time.Millisecond
+const barrierRetryInterval = 100 * time.Millisecond
 
 // establishLeadership applies all entries from before this term. It then reads the time from which the grant wait
 // counts, so that time is later than the election.
-func (a *Authority) takeOver(ctx context.Context, q *consensus.Node) (*leadership, error) {
-	term := q.Raft.CurrentTerm()
+func (a *Authority) establishLeadership(ctx context.Context, raftNode *consensus.Node) (*leadership, error) {
+	term := raftNode.Raft.CurrentTerm()
 
-	if err := consensus.Await(ctx, q.Raft.Barrier(a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, raftNode.Raft.Barrier(a.config.Timing.ApplyTimeout)); err != nil {
 		return nil, fmt.Errorf("apply the entries of earlier terms: %w", err)
 	}
 
-	if now := q.Raft.CurrentTerm(); now != term {
+	if now := raftNode.Raft.CurrentTerm(); now != term {
 		return nil, fmt.Errorf("term %d has ended; the current term is %d", term, now)
 	}
 
 	since := a.config.Now()
-	record, _ := q.FSM.Read()
+	state, _ := raftNode.FSM.Read()
 
 	return &leadership{
-		quorum: q, term: term, since: since, timing: a.config.Timing, now: a.config.Now,
+		raftNode: raftNode, term: term, since: since, timing: a.config.Timing, now: a.config.Now,
 		event: make(chan struct{}, 1),
-		lease: lease.NewLeaderLease(a.config.Timing, since, record.Epoch),
+		lease: lease.NewLeaderLease(a.config.Timing, since, state.Epoch),
 		nodes: map[string]lease.NodeView{},
-		seen:  seen{epoch: since, released: since, target: since, record: record, gaveUp: map[string]time.Time{}},
+		seen:  firstSeen{epoch: since, released: since, target: since, state: state, failed: map[string]time.Time{}},
 	}, nil
 }
 
@@ -155,12 +155,12 @@ func (l *leadership) run(ctx context.Context, a *Authority) {
 	for ctx.Err() == nil {
 		changed := a.Changed()
 
-		action, again := l.decide(a.config)
+		action, next := l.decide(a.config)
 		if err := l.act(ctx, a, action); err != nil {
 			a.config.Logger.Info("leader action failed", zap.String("decision", string(action.Kind)), zap.String("node", action.Node), zap.Error(err))
 		}
 
-		timer.Reset(again)
+		timer.Reset(next)
 
 		select {
 		case <-ctx.Done():
@@ -178,73 +178,73 @@ func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
 	defer l.mu.Unlock()
 
 	now := l.now()
-	record, _ := l.quorum.FSM.Read()
-	l.look(now, record)
+	state, _ := l.raftNode.FSM.Read()
+	l.trackChanges(now, state)
 
-	s := lease.Situation{
+	s := lease.Input{
 		Now: now, Self: c.Self, Timing: l.timing, Members: l.members(c.Members), AwaitRestore: c.AwaitRestore,
-		Record: record, Nodes: maps.Clone(l.nodes),
-		GrantAt: l.lease.GrantAt(record), LedSince: l.since, TransferTried: l.seen.transfer,
-		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSet: l.seen.target, GaveUp: maps.Clone(l.seen.gaveUp),
+		State: state, Nodes: maps.Clone(l.nodes),
+		GrantAt: l.lease.GrantAt(state), LeaderSince: l.since, LastTransfer: l.seen.transfer,
+		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSince: l.seen.target, FailedAt: maps.Clone(l.seen.failed),
 	}
 	action := lease.Decide(s)
 	l.reason = action.Reason
 
 	switch action.Kind {
 	case lease.ActGrant:
-		l.lease.Close(record.Epoch)
+		l.lease.Close(state.Epoch)
 	case lease.ActTransfer:
 		l.seen.transfer = now
 	}
 
-	again := l.timing.RenewInterval
+	next := l.timing.RenewInterval
 	if wait := s.GrantAt.Sub(now); wait > 0 {
-		again = min(again, wait)
+		next = min(next, wait)
 	}
 
-	return action, again
+	return action, next
 }
 
 // members returns the configured members. A member counts as a voter only if Raft's configuration agrees.
 func (l *leadership) members(configured []Member) []lease.Member {
 	members := make([]lease.Member, 0, len(configured))
 	for _, m := range configured {
-		members = append(members, lease.Member{Name: m.Name, Voter: m.Voter && l.counts(m.Name), Replica: m.Replica})
+		members = append(members, lease.Member{Name: m.Name, Voter: m.Voter && l.isVoter(m.Name), Replica: m.Replica})
 	}
 
 	return members
 }
 
 // trackChanges records when changes of the state were first seen.
-func (l *leadership) look(now time.Time, record fsm.State) {
-	was := l.seen.record
-	l.seen.record = record
-	l.lease.Begin(now, record.Epoch)
+func (l *leadership) trackChanges(now time.Time, state fsm.State) {
+	prev := l.seen.state
+	l.seen.state = state
+	l.lease.Begin(now, state.Epoch)
 
-	if record.Epoch != was.Epoch {
+	if state.Epoch != prev.Epoch {
 		l.seen.epoch = now
 	}
 
-	if record.Holder == "" && was.Holder != "" {
+	if state.Holder == "" && prev.Holder != "" {
 		l.seen.released = now
 	}
 
-	if record.Target != was.Target {
+	if state.Target != prev.Target {
 		l.seen.target = now
 	}
 
-	for n, g := range record.GiveUps {
-		if was.GiveUps[n] != g && g.Failed {
-			l.seen.gaveUp[n] = now
-		} else if _, ok := l.seen.gaveUp[n]; !ok {
-			l.seen.gaveUp[n] = l.since
+	for n, g := range state.GiveUps {
+		if prev.GiveUps[n] != g && g.Failed {
+			l.seen.failed[n] = now
+		} else if _, ok := l.seen.failed[n]; !ok {
+			l.seen.failed[n] = l.since
 		}
 	}
 }
 
 // act carries out a decision.
 func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action) error {
-	record, _ := l.quorum.FSM.Read()
+	state, _ := l.raftNode.FSM.Read()
 
 	switch action.Kind {
 	case lease.ActConsent:
@@ -252,13 +252,13 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas}).Err
 	case lease.ActGrant:
-		a.config.Logger.Info("granting epoch", zap.Uint64("epoch", record.Epoch+1), zap.String("node", action.Node), zap.String("last holder", record.LastHolder))
+		a.config.Logger.Info("granting epoch", zap.Uint64("epoch", state.Epoch+1), zap.String("node", action.Node), zap.String("last holder", state.LastHolder))
 
-		return l.grant(ctx, fsm.Command{Kind: fsm.KindGrant, Epoch: record.Epoch + 1, Node: action.Node, Term: l.term})
+		return l.grant(ctx, fsm.Command{Kind: fsm.KindGrant, Epoch: state.Epoch + 1, Node: action.Node, Term: l.term})
 	case lease.ActClearTarget:
-		a.config.Logger.Info("canceling a switchover that timed out", zap.String("target", record.Target))
+		a.config.Logger.Info("canceling a switchover that timed out", zap.String("target", state.Target))
 
-		return l.apply(ctx, fsm.Command{Kind: fsm.KindClearTarget, Epoch: record.Epoch}).Err
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindClearTarget, Epoch: state.Epoch}).Err
 	case lease.ActGuard:
 		a.config.Logger.Info("recording a node's self-fencing guard", zap.String("node", action.Node), zap.Duration("after", action.Guard.TTL()))
 
@@ -270,12 +270,12 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 	case lease.ActTransfer:
 		a.config.Logger.Info("transferring Raft leadership to the preferred node", zap.String("to", action.Node))
 
-		address, err := a.parts().ServerAddr(raft.ServerID(action.Node))
+		address, err := a.raftConfig().ServerAddr(raft.ServerID(action.Node))
 		if err != nil {
 			return err
 		}
 
-		return consensus.Await(ctx, l.quorum.Raft.LeadershipTransferToServer(raft.ServerID(action.Node), address))
+		return consensus.Await(ctx, l.raftNode.Raft.LeadershipTransferToServer(raft.ServerID(action.Node), address))
 	}
 
 	return nil
@@ -284,12 +284,12 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 // grant proposes a grant. The caller has closed the previous epoch, which is reopened only after a definite failure.
 func (l *leadership) grant(ctx context.Context, c fsm.Command) error {
 	out := l.apply(ctx, c)
-	l.reopenIfRefused(c.Epoch-1, out.Err)
+	l.reopenIfNotApplied(c.Epoch-1, out.Err)
 
 	return out.Err
 }
 
-func (l *leadership) reopenIfRefused(epoch uint64, err error) {
+func (l *leadership) reopenIfNotApplied(epoch uint64, err error) {
 	rejection := (*fsm.Rejection)(nil)
 	if !errors.As(err, &rejection) && !errors.Is(err, errNotLeader) {
 		return
@@ -316,7 +316,7 @@ func (l *leadership) apply(ctx context.Context, c fsm.Command) consensus.Result 
 var errNotLeader = errors.New("this node is not the Raft leader")
 
 func (l *leadership) applyRaw(ctx context.Context, raw []byte) consensus.Result {
-	future := l.quorum.Raft.Apply(raw, l.timing.ApplyTimeout)
+	future := l.raftNode.Raft.Apply(raw, l.timing.ApplyTimeout)
 
 	err := consensus.Await(ctx, future)
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
@@ -329,7 +329,7 @@ func (l *leadership) applyRaw(ctx context.Context, raw []byte) consensus.Result 
 
 	// Followers learn that an entry is committed from the next entry, and some are waiting for this one's effect. So
 	// append one.
-	l.quorum.Raft.Barrier(l.timing.ApplyTimeout)
+	l.raftNode.Raft.Barrier(l.timing.ApplyTimeout)
 
 	out, ok := future.Response().(consensus.Result)
 	if !ok {

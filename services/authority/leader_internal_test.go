@@ -22,10 +22,10 @@ import (
 )
 
 // An entry that a stuck state machine never applies blocks neither the end of a term nor the shutdown of antlerd.
-func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
+func TestStuckStateMachineDoesNotBlockLeader(t *testing.T) {
 	stuck := make(chan struct{})
 	r := consensus.NewStateMachine(func() { <-stuck })
-	l := &leadership{quorum: &consensus.Node{Raft: aloneInRaft(t, r), FSM: r}, timing: timing.Default()}
+	l := &leadership{raftNode: &consensus.Node{Raft: soleLeader(t, r), FSM: r}, timing: timing.Default()}
 
 	t.Cleanup(func() { close(stuck) })
 
@@ -37,16 +37,16 @@ func TestNobodyWaitsForWhatIsNeverAnswered(t *testing.T) {
 	require.NotErrorIs(t, out.Err, errNotLeader, "the outcome is unknown")
 
 	a := &Authority{config: Config{Timing: l.timing, Now: time.Now}}
-	_, err := a.takeOver(ctx, l.quorum)
+	_, err := a.establishLeadership(ctx, l.raftNode)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 // The caller has disconnected, and the state machine rejects the forced grant. The holder's renewals are still
 // answered.
-func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
+func TestRejectedForceGrantReopensEpochAfterCancel(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"})
-	l := &leadership{quorum: &consensus.Node{Raft: aloneInRaft(t, r), FSM: r}, timing: timing.Default(), now: time.Now}
-	l.term = l.quorum.Raft.CurrentTerm()
+	l := &leadership{raftNode: &consensus.Node{Raft: soleLeader(t, r), FSM: r}, timing: timing.Default(), now: time.Now}
+	l.term = l.raftNode.Raft.CurrentTerm()
 	l.lease = lease.NewLeaderLease(l.timing, time.Now().Add(-time.Hour), 1)
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -56,39 +56,39 @@ func TestForcedGrantThatNobodyWaitsForIsHeardOut(t *testing.T) {
 	require.NoError(t, err)
 
 	out := l.submit(ctx, "n1", unsigned)
-	require.ErrorIs(t, out.Err, fsm.ErrNobodySigned)
+	require.ErrorIs(t, out.Err, fsm.ErrUnsigned)
 	require.True(t, l.renew("n1", 1, 1), "the epoch is open again")
 }
 
 // A node sends a renewal as soon as it learns of an election, and its lease may not last until a retry.
-func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
+func TestRenewalWaitsForNewLeader(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n1"})
-	q := &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: aloneInRaft(t, r), FSM: r, Transport: consensus.NewCoalescingTransport(nil, time.Hour, nil)}
-	l := &leadership{quorum: q, timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{}}
-	l.term = q.Raft.CurrentTerm()
+	raftNode := &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: soleLeader(t, r), FSM: r, Transport: consensus.NewCoalescingTransport(nil, time.Hour, nil)}
+	l := &leadership{raftNode: raftNode, timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{}}
+	l.term = raftNode.Raft.CurrentTerm()
 	l.lease = lease.NewLeaderLease(l.timing, time.Now(), 1)
-	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, quorum: q, changed: make(chan struct{})}
+	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, raftNode: raftNode, changed: make(chan struct{})}
 	request := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(resources.Report{})}
 
-	gone, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	answer, err := a.answerRenew(gone, "n1", request)
+	answer, err := a.serveRenew(canceled, "n1", request)
 	require.NoError(t, err)
 	require.Empty(t, answer.GetLeader(), "the caller has canceled")
 
 	a.config.Timing.RaftTakeover = 10 * time.Millisecond
-	begun := time.Now()
-	answer, err = a.answerRenew(t.Context(), "n1", request)
+	start := time.Now()
+	answer, err = a.serveRenew(t.Context(), "n1", request)
 	require.NoError(t, err)
 	require.Empty(t, answer.GetLeader(), "the leader is not ready in time")
-	require.GreaterOrEqual(t, time.Since(begun), 2*a.config.Timing.RaftTakeover)
+	require.GreaterOrEqual(t, time.Since(start), 2*a.config.Timing.RaftTakeover)
 
 	a.config.Timing.RaftTakeover = time.Hour
 	answered := make(chan *antlerv1.RenewResponse, 1)
 
 	go func() {
-		answer, err := a.answerRenew(t.Context(), "n1", request)
+		answer, err := a.serveRenew(t.Context(), "n1", request)
 		assert.NoError(t, err)
 		answered <- answer
 	}()
@@ -104,7 +104,7 @@ func TestRenewalWaitsForALeaderThatIsNotReady(t *testing.T) {
 
 // A leader that cannot reach a quorum may have a successor that it does not know of. It must extend neither a lease
 // nor a guard. The sender of a renewal counts towards the quorum through the term in which it follows.
-func TestWhoIsCutOffPromisesNothing(t *testing.T) {
+func TestIsolatedLeaderRenewsNothing(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1"}, Epoch: 1, Holder: "n2"})
 	asked := make(chan raft.ServerID, 100)
 	tr := consensus.NewCoalescingTransport(nil, time.Hour, nil)
@@ -116,10 +116,10 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 	}
 
 	l := &leadership{
-		quorum: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: aloneInRaft(t, r), FSM: r, Transport: tr},
-		timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{},
+		raftNode: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: soleLeader(t, r), FSM: r, Transport: tr},
+		timing:   timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{},
 	}
-	l.term = l.quorum.Raft.CurrentTerm()
+	l.term = l.raftNode.Raft.CurrentTerm()
 	l.lease = lease.NewLeaderLease(l.timing, time.Now(), 1)
 	a := &Authority{config: Config{Self: "n1", Timing: l.timing, Now: time.Now}, leading: l}
 
@@ -128,49 +128,49 @@ func TestWhoIsCutOffPromisesNothing(t *testing.T) {
 	holder := &antlerv1.RenewRequest{Epoch: 1, Run: 1, Report: reportToWire(resources.Report{})}
 
 	for _, request := range []*antlerv1.RenewRequest{plain, guarded, holder} {
-		answer, err := a.answerRenew(t.Context(), "n2", request)
+		answer, err := a.serveRenew(t.Context(), "n2", request)
 		require.NoError(t, err)
 		require.Equal(t, "n1", answer.GetLeader())
 		require.Equal(t, l.term, answer.GetTerm())
 	}
 
 	// From here on a quorum needs two voters, and the other one does not answer.
-	l.quorum.Raft.AddVoter("n2", "nowhere", 0, 0)
-	require.Eventually(t, func() bool { return len(l.quorum.Voters()) == 2 }, 30*time.Second, time.Millisecond)
+	l.raftNode.Raft.AddVoter("n2", "nowhere", 0, 0)
+	require.Eventually(t, func() bool { return len(l.raftNode.Voters()) == 2 }, 30*time.Second, time.Millisecond)
 
-	answer, err := a.answerRenew(t.Context(), "n2", plain)
+	answer, err := a.serveRenew(t.Context(), "n2", plain)
 	require.NoError(t, err)
 	require.Equal(t, "n1", answer.GetLeader(), "a plain report needs no confirmation")
 
 	for _, request := range []*antlerv1.RenewRequest{guarded, holder} {
 		request.Term = l.term
-		answer, err = a.answerRenew(t.Context(), "n2", request)
+		answer, err = a.serveRenew(t.Context(), "n2", request)
 		require.NoError(t, err, "the sender follows in this term")
 		require.Equal(t, request == holder, answer.GetRenewed())
 		require.Empty(t, asked)
 
-		_, err = a.answerRenew(t.Context(), "n4", request)
+		_, err = a.serveRenew(t.Context(), "n4", request)
 		require.ErrorContains(t, err, "confirm leadership", "a non-voter does not count")
 		require.Equal(t, raft.ServerID("n2"), <-asked)
 
 		for _, term := range []uint64{0, l.term - 1} {
 			request.Term = term
-			_, err = a.answerRenew(t.Context(), "n2", request)
+			_, err = a.serveRenew(t.Context(), "n2", request)
 			require.ErrorContains(t, err, "confirm leadership", "the sender does not follow in this term")
 			require.Equal(t, raft.ServerID("n2"), <-asked)
 		}
 
 		request.Term = l.term + 1
-		_, err = a.answerRenew(t.Context(), "n2", request)
+		_, err = a.serveRenew(t.Context(), "n2", request)
 		require.ErrorContains(t, err, "has ended")
 		require.Empty(t, asked)
 	}
 }
 
 // With five voters, the leader needs two others. A voter that is in a later term, or does not follow, does not count.
-func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
+func TestAwaitAcksCountsFollowers(t *testing.T) {
 	refuse := errors.New("unreachable")
-	alone := aloneInRaft(t, consensus.NewStateMachine(func() {}))
+	alone := soleLeader(t, consensus.NewStateMachine(func() {}))
 	term := alone.CurrentTerm()
 	follows := raft.AppendEntriesResponse{Term: term, Success: true}
 
@@ -191,7 +191,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 			return nil
 		}
 
-		return &leadership{quorum: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: alone, Transport: tr}, term: term, timing: timing.Default()}
+		return &leadership{raftNode: &consensus.Node{Self: consensus.Peer{Name: "n1"}, Raft: alone, Transport: tr}, term: term, timing: timing.Default()}
 	}
 
 	others := []raft.Server{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}, {ID: "n5"}}
@@ -207,7 +207,7 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 		"a later term":              {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term + 1, Success: true}}, 2, "has ended"},
 		"not a follower":            {map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": {Term: term}}, 2, "does not follow"},
 	} {
-		err := leading(term, c.answers).askOthers(t.Context(), others, c.missing)
+		err := leading(term, c.answers).awaitAcks(t.Context(), others, c.missing)
 		if c.fails == "" {
 			require.NoError(t, err, name)
 		} else {
@@ -216,24 +216,24 @@ func TestLeaderCountsThoseWhoAnswer(t *testing.T) {
 	}
 
 	all := map[raft.ServerID]raft.AppendEntriesResponse{"n2": follows, "n3": follows, "n4": follows, "n5": follows}
-	require.ErrorIs(t, leading(term+1, all).askOthers(t.Context(), others, 2), consensus.ErrTermEnded, "this node is not the leader of that term")
+	require.ErrorIs(t, leading(term+1, all).awaitAcks(t.Context(), others, 2), consensus.ErrTermEnded, "this node is not the leader of that term")
 
-	gone, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorIs(t, leading(term, nil).askOthers(gone, others, 4), context.Canceled)
+	require.ErrorIs(t, leading(term, nil).awaitAcks(canceled, others, 4), context.Canceled)
 }
 
 // Nearly all answers only extend the lease, and must not wake the waiters on Changed.
-func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
+func TestUnchangedAnswerDoesNotNotify(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := &Authority{
 		config: Config{Self: "n1", Timing: timing.Default(), Now: func() time.Time { return now }}, changed: make(chan struct{}),
 		renewNow: make(chan struct{}, 1), alive: map[string]bool{}, nodes: map[string]lease.NodeView{},
-		record: fsm.State{Epoch: 1, Holder: "n1"}, index: 7,
+		state: fsm.State{Epoch: 1, Holder: "n1"}, index: 7,
 	}
 
 	answer := &antlerv1.RenewResponse{
-		Leader: "n3", Index: 7, Record: recordToWire(a.record),
+		Leader: "n3", Index: 7, Record: recordToWire(a.state),
 		Members: []*antlerv1.MemberView{viewToWire("n2", lease.NodeView{LastSeen: now}, now, true)},
 	}
 
@@ -241,7 +241,7 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 		t.Helper()
 
 		changed := a.changed
-		a.renewed("n3", 1, now, answer)
+		a.handleRenewResponse("n3", 1, now, answer)
 
 		select {
 		case <-changed:
@@ -280,7 +280,7 @@ func TestAnswerThatIsNoNewsWakesNobody(t *testing.T) {
 }
 
 // soleLeader returns a Raft that leads a quorum of one.
-func aloneInRaft(t *testing.T, machine raft.FSM) *raft.Raft {
+func soleLeader(t *testing.T, machine raft.FSM) *raft.Raft {
 	t.Helper()
 
 	config := raft.DefaultConfig()

@@ -18,11 +18,11 @@ import (
 
 // LeaseStore keeps the expiry of this node's lease for the next run of antlerd. It must not survive a reboot, because
 // nothing that the lease covers does.
-type LeaseMemory interface {
+type LeaseStore interface {
 	// Save records that the lease expires after the given time from now.
 	Remember(left time.Duration) error
 	// Load returns the remaining time of the lease. known is false if none was saved since the boot.
-	Recall() (left time.Duration, known bool, err error)
+	Load() (left time.Duration, known bool, err error)
 }
 
 // LeaseFile is the path of a file that implements LeaseStore. It must be on an in-memory file system. mfsmaster reads
@@ -58,7 +58,7 @@ func (f LeaseFile) write(content []byte) error {
 }
 
 // Load implements LeaseStore.
-func (f LeaseFile) Recall() (time.Duration, bool, error) {
+func (f LeaseFile) Load() (time.Duration, bool, error) {
 	content, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, false, nil
@@ -71,7 +71,7 @@ func (f LeaseFile) Recall() (time.Duration, bool, error) {
 	// A corrupt file counts as an expired lease.
 	var end time.Duration
 	if text, whole := strings.CutSuffix(string(content), "\n"); whole {
-		end = nanoseconds(text)
+		end = parseNanoseconds(text)
 	}
 
 	now, err := sinceBoot()
@@ -87,7 +87,7 @@ func (f LeaseFile) Recall() (time.Duration, bool, error) {
 }
 
 // parseNanoseconds parses a time since the boot. It returns 0 for invalid text.
-func nanoseconds(text string) time.Duration {
+func parseNanoseconds(text string) time.Duration {
 	ns, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return 0

@@ -15,24 +15,24 @@ import (
 
 func TestLeaseFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lease")
-	memory := authority.LeaseFile(path)
+	store := authority.LeaseFile(path)
 
-	_, known, err := memory.Recall()
+	_, known, err := store.Load()
 	require.NoError(t, err)
 	require.False(t, known, "nothing was saved since the boot")
 
-	require.NoError(t, memory.Remember(time.Hour))
+	require.NoError(t, store.Remember(time.Hour))
 
-	left, known, err := memory.Recall()
+	left, known, err := store.Load()
 	require.NoError(t, err)
 	require.True(t, known)
 	require.LessOrEqual(t, left, time.Hour)
 	require.Greater(t, left, 59*time.Minute)
 
-	for _, over := range []time.Duration{0, -time.Second, math.MinInt64} {
-		require.NoError(t, memory.Remember(over))
+	for _, expired := range []time.Duration{0, -time.Second, math.MinInt64} {
+		require.NoError(t, store.Remember(expired))
 
-		left, known, err = memory.Recall()
+		left, known, err = store.Load()
 		require.NoError(t, err)
 		require.True(t, known)
 		require.Zero(t, left, "the lease has expired")
@@ -40,13 +40,13 @@ func TestLeaseFile(t *testing.T) {
 }
 
 // A corrupt file must not extend a lease.
-func TestLeaseFileThatIsDamaged(t *testing.T) {
+func TestCorruptLeaseFileCountsAsExpired(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lease")
 
 	for _, content := range []string{"", "99999999999999999", "soon\n", "99999999999999999999999999\n"} {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 
-		left, known, err := authority.LeaseFile(path).Recall()
+		left, known, err := authority.LeaseFile(path).Load()
 		require.NoError(t, err)
 		require.True(t, known)
 		require.Zero(t, left, "%q", content)
@@ -55,7 +55,7 @@ func TestLeaseFileThatIsDamaged(t *testing.T) {
 
 // After antlerd was killed, the next run lets mfsmaster serve until the previous run's lease expires. It must not be
 // longer, because the leader waits no longer.
-func TestALaterRunInheritsTheLease(t *testing.T) {
+func TestRestartInheritsLease(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -67,8 +67,8 @@ func TestALaterRunInheritsTheLease(t *testing.T) {
 	config.Now = func() time.Time { return now }
 
 	for name, tc := range map[string]struct {
-		remembered *time.Duration
-		lasts      time.Duration
+		saved *time.Duration
+		lasts time.Duration
 	}{
 		"no saved lease":     {nil, config.Timing.LeaseTTL},
 		"a lease is left":    {new(config.Timing.LeaseTTL / 4), config.Timing.LeaseTTL / 4},
@@ -76,7 +76,7 @@ func TestALaterRunInheritsTheLease(t *testing.T) {
 		"expired":            {new(time.Duration), 0},
 		"beyond the maximum": {new(time.Hour), config.Timing.LeaseTTL + constants.MaxHold},
 	} {
-		config.Memory = remembered{tc.remembered}
+		config.LeaseStore = fixedLeaseStore{tc.saved}
 
 		a, err := authority.New(config)
 		require.NoError(t, err)
@@ -102,11 +102,11 @@ func TestALaterRunInheritsTheLease(t *testing.T) {
 	}
 }
 
-type remembered struct{ left *time.Duration }
+type fixedLeaseStore struct{ left *time.Duration }
 
-func (remembered) Remember(time.Duration) error { return nil }
+func (fixedLeaseStore) Remember(time.Duration) error { return nil }
 
-func (r remembered) Recall() (time.Duration, bool, error) {
+func (r fixedLeaseStore) Load() (time.Duration, bool, error) {
 	if r.left == nil {
 		return 0, false, nil
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // nextSeq returns the next sequence number of this run of antlerd.
-func (a *Authority) number() uint64 {
+func (a *Authority) nextSeq() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -20,28 +20,28 @@ func (a *Authority) number() uint64 {
 }
 
 // heldEpoch returns the epoch that this node holds, for a command that only the holder may propose.
-func (a *Authority) holding(what fsm.Kind) (uint64, error) {
+func (a *Authority) heldEpoch(kind fsm.Kind) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if !a.holds() {
-		return 0, fsm.Reject(fsm.ErrNotHolder, "%s: this node does not hold epoch %d; the holder is %q", what, a.record.Epoch, a.record.Holder)
+	if !a.holdsLocked() {
+		return 0, fsm.Reject(fsm.ErrNotHolder, "%s: this node does not hold epoch %d; the holder is %q", kind, a.state.Epoch, a.state.Holder)
 	}
 
-	return a.record.Epoch, nil
+	return a.state.Epoch, nil
 }
 
 // Outdate records that peer will miss the writes from now on. DRBD's fence handler calls it while I/O is frozen, and
 // I/O may resume only if it returns nil. It retries until the quorum has applied or rejected the command, or ctx is
 // done.
 func (a *Authority) Outdate(ctx context.Context, peer string) error {
-	epoch, err := a.holding(fsm.KindOutdate)
+	epoch, err := a.heldEpoch(fsm.KindOutdate)
 	if err != nil {
 		return err
 	}
 
 	for {
-		seq := a.number()
+		seq := a.nextSeq()
 		err := a.propose(ctx, fsm.Command{Kind: fsm.KindOutdate, Epoch: epoch, Node: a.config.Self, Peer: peer, Seq: seq}, func(s fsm.State) bool {
 			return s.Epoch == epoch && s.Observed[peer] >= seq && !s.IsUpToDate(peer)
 		})
@@ -57,15 +57,15 @@ func (a *Authority) Outdate(ctx context.Context, peer string) error {
 // MarkUpToDate records that peer has every write, if check returns true. check must query the kernel, without a cache,
 // for whether DRBD is connected to peer and both disks are UpToDate. It is called after the sequence number is taken,
 // so an Outdate that the kernel requests later always takes precedence.
-func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(context.Context) (bool, error)) error {
-	epoch, err := a.holding(fsm.KindMarkUpToDate)
+func (a *Authority) MarkUpToDate(ctx context.Context, peer string, check func(context.Context) (bool, error)) error {
+	epoch, err := a.heldEpoch(fsm.KindMarkUpToDate)
 	if err != nil {
 		return err
 	}
 
-	seq := a.number()
+	seq := a.nextSeq()
 
-	upToDate, err := look(ctx)
+	upToDate, err := check(ctx)
 	if err != nil || !upToDate {
 		return err
 	}
@@ -77,7 +77,7 @@ func (a *Authority) MarkUpToDate(ctx context.Context, peer string, look func(con
 
 // Formatted records that the file system and the metadata exist. No node formats after that.
 func (a *Authority) Formatted(ctx context.Context) error {
-	epoch, err := a.holding(fsm.KindFormatted)
+	epoch, err := a.heldEpoch(fsm.KindFormatted)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (a *Authority) Formatted(ctx context.Context) error {
 //
 // The call invalidates this node's lease, whatever the quorum answers.
 func (a *Authority) Release(ctx context.Context, reason string, failed bool) error {
-	epoch, err := a.holding(fsm.KindRelease)
+	epoch, err := a.heldEpoch(fsm.KindRelease)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (a *Authority) Release(ctx context.Context, reason string, failed bool) err
 	var rejection *fsm.Rejection
 	if err != nil && !errors.As(err, &rejection) {
 		// The caller does not retry, so retryRelease does.
-		a.update(func() { a.unheardOf = c })
+		a.update(func() { a.pendingRelease = c })
 	}
 
 	return err
@@ -116,31 +116,31 @@ func (a *Authority) Release(ctx context.Context, reason string, failed bool) err
 
 // BeginShutdown reports to the leader that this node is shutting down, so that it is granted no further epoch. If the
 // node is active, its controllers start a switchover.
-func (a *Authority) Leave() {
+func (a *Authority) BeginShutdown() {
 	a.update(func() { a.report.Leaving = true })
-	a.kick()
+	a.requestRenewal()
 }
 
 // Hold asks the quorum to delay the next grant by d, at most constants.MaxHold, for a planned restart of antlerd on
 // the holder. During the restart mfsmaster keeps serving with no antlerd to stop it, so the caller may restart only if
 // Hold returns nil. A hold of 0 clears the hold; the next run of antlerd does that once it has a lease.
 func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
-	epoch, err := a.holding(fsm.KindHold)
+	epoch, err := a.heldEpoch(fsm.KindHold)
 	if err != nil {
 		return err
 	}
 
-	seq := a.number()
+	seq := a.nextSeq()
 	c := fsm.Command{Kind: fsm.KindHold, Epoch: epoch, Node: a.config.Self, HoldMS: d.Milliseconds(), Seq: seq}
 
 	if err := a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.HoldSeq == seq }); err != nil {
 		return err
 	}
 
-	a.remembering.Lock()
-	a.heldFor = d
-	a.remembering.Unlock()
-	a.rememberLease()
+	a.leaseStoreMu.Lock()
+	a.requestedHold = d
+	a.leaseStoreMu.Unlock()
+	a.saveLease()
 
 	// If the lease is still valid after the hold was recorded, no leader decided on a grant before the hold, and every
 	// leader sees the hold from now on.
@@ -154,7 +154,7 @@ func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 // SetTarget requests a switchover to the node. It returns once the request is recorded. AuthorityStatus shows the
 // progress.
 func (a *Authority) SetTarget(ctx context.Context, node string) error {
-	epoch := a.known().Epoch
+	epoch := a.knownState().Epoch
 
 	return a.propose(ctx, fsm.Command{Kind: fsm.KindSetTarget, Epoch: epoch, Node: node}, func(s fsm.State) bool {
 		return s.Target == node || s.Epoch > epoch && s.Holder == node
@@ -164,7 +164,7 @@ func (a *Authority) SetTarget(ctx context.Context, node string) error {
 // ForceGrant grants the next epoch to a replica that may lack acknowledged writes. who and why go into the audit
 // trail. It fails with fsm.ErrLeaseRunning while the holder may still be serving.
 func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error {
-	epoch := a.known().Epoch + 1
+	epoch := a.knownState().Epoch + 1
 	c := fsm.Command{Kind: fsm.KindForceGrant, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
 
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Holder == node })
@@ -173,7 +173,7 @@ func (a *Authority) ForceGrant(ctx context.Context, node, who, why string) error
 // Restore grants the next epoch to a node that has metadata of the given version, to re-create the cluster's file
 // system from it. It is rejected in the same cases as ForceGrant.
 func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metadataID uint64, who, why string) error {
-	epoch := a.known().Epoch + 1
+	epoch := a.knownState().Epoch + 1
 	c := fsm.Command{
 		Kind: fsm.KindRestore, Epoch: epoch, Node: node, MetaVersion: metaVersion, MetadataID: metadataID,
 		Who: who, Why: why, At: a.config.Now().Unix(),
@@ -185,7 +185,7 @@ func (a *Authority) Restore(ctx context.Context, node string, metaVersion, metad
 // Discard discards the writes that only the node's replica has, so that it is resynced from the holder. who and why go
 // into the audit trail.
 func (a *Authority) Discard(ctx context.Context, node, who, why string) error {
-	epoch := a.known().Epoch
+	epoch := a.knownState().Epoch
 	c := fsm.Command{Kind: fsm.KindDiscard, Epoch: epoch, Node: node, Who: who, Why: why, At: a.config.Now().Unix()}
 
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.Epoch == epoch && s.Discard == node })
@@ -195,7 +195,7 @@ func (a *Authority) Discard(ctx context.Context, node, who, why string) error {
 // trail.
 func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) error {
 	c := fsm.Command{
-		Kind: fsm.KindMoveReplica, Epoch: a.known().Epoch, Peer: from, Node: to, ConsentID: rand.Text(),
+		Kind: fsm.KindMoveReplica, Epoch: a.knownState().Epoch, Peer: from, Node: to, ConsentID: rand.Text(),
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
@@ -204,21 +204,21 @@ func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) 
 
 // OtherReplica returns the other node that holds a replica according to the known state, or "".
 func (a *Authority) OtherReplica() string {
-	return resources.OtherThan(a.config.Self, a.known().Replicas)
+	return resources.OtherThan(a.config.Self, a.knownState().Replicas)
 }
 
 // PeerCanTakeOver reports whether the other replica is up to date according to the known state.
-func (a *Authority) Replaceable() bool {
-	record := a.known()
-	other := resources.OtherThan(a.config.Self, record.Replicas)
+func (a *Authority) PeerCanTakeOver() bool {
+	state := a.knownState()
+	other := resources.OtherThan(a.config.Self, state.Replicas)
 
-	return other != "" && record.IsUpToDate(other)
+	return other != "" && state.IsUpToDate(other)
 }
 
 // RecordVersion records the version and ID of the metadata that this node serves. After fsm.ErrOldVersion or
 // fsm.ErrForeignMetadata the node must stop serving.
 func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error {
-	epoch, err := a.holding(fsm.KindRecordVersion)
+	epoch, err := a.heldEpoch(fsm.KindRecordVersion)
 	if err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID u
 // AcceptVersion allows older or foreign metadata to be started. who and why go into the audit trail.
 func (a *Authority) AcceptVersion(ctx context.Context, metaVersion, metadataID uint64, who, why string) error {
 	c := fsm.Command{
-		Kind: fsm.KindAcceptVersion, Epoch: a.known().Epoch, MetaVersion: metaVersion, MetadataID: metadataID,
+		Kind: fsm.KindAcceptVersion, Epoch: a.knownState().Epoch, MetaVersion: metaVersion, MetadataID: metadataID,
 		Who: who, Why: why, At: a.config.Now().Unix(),
 	}
 
@@ -247,7 +247,7 @@ func (a *Authority) LeaseValid() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch)
+	return a.holdsLocked() && a.lease.Valid(a.config.Now(), a.state.Epoch)
 }
 
 // MayServeUntil returns the time until which mfsmaster may serve on this node, under this run's lease or the previous
@@ -259,20 +259,20 @@ func (a *Authority) MayServeUntil() time.Time {
 
 	now, until := a.config.Now(), time.Time{}
 
-	if a.mayInherit() && now.Before(a.inherited) {
-		until = a.inherited
+	if a.mayInheritLocked() && now.Before(a.inheritedUntil) {
+		until = a.inheritedUntil
 	}
 
-	if end := a.lease.Until(); a.holds() && a.lease.Valid(now, a.record.Epoch) && end.After(until) {
+	if end := a.lease.Until(); a.holdsLocked() && a.lease.Valid(now, a.state.Epoch) && end.After(until) {
 		until = end
 	}
 
 	return until
 }
 
-func (a *Authority) known() fsm.State {
+func (a *Authority) knownState() fsm.State {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.record
+	return a.state
 }

@@ -17,24 +17,24 @@ import (
 )
 
 // stalledServer accepts TCP connections, but never completes a TLS handshake.
-type busy struct {
+type stalledServer struct {
 	address string
 	dialed  atomic.Int32
 	// called receives a value for each dial.
 	called chan struct{}
 }
 
-func newBusy(t *testing.T) *busy {
+func newStalledServer(t *testing.T) *stalledServer {
 	t.Helper()
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 
-	return &busy{address: listener.Addr().String(), called: make(chan struct{}, 10)}
+	return &stalledServer{address: listener.Addr().String(), called: make(chan struct{}, 10)}
 }
 
-func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (b *stalledServer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	b.dialed.Add(1)
 	b.called <- struct{}{}
 
@@ -42,11 +42,11 @@ func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, err
 }
 
 // shortTimeout expires before a handshake with a stalledServer completes.
-const briefly = 20 * time.Millisecond
+const shortTimeout = 20 * time.Millisecond
 
 // Each restarted handshake would add to a busy node's load.
-func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
-	n2 := newBusy(t)
+func TestCallsDoNotRestartHandshake(t *testing.T) {
+	n2 := newStalledServer(t)
 	p := newPeers(Config{
 		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: timing.Default(), Members: []Member{{Name: "n2", Address: n2.address}},
 	})
@@ -55,7 +55,7 @@ func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
 		n2, err := p.call("n2")
 		require.NoError(t, err)
 
-		ctx, cancel := context.WithTimeout(t.Context(), briefly)
+		ctx, cancel := context.WithTimeout(t.Context(), shortTimeout)
 		_, err = n2.Hello(ctx, &antlerv1.HelloRequest{})
 
 		cancel()
@@ -69,7 +69,7 @@ func TestCallsWaitForTheHandshakeUnderWay(t *testing.T) {
 }
 
 // A node that has lost power neither answers nor closes the connection.
-func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
+func TestConnectionIsDroppedAfterTimeout(t *testing.T) {
 	late, refused := status.Error(codes.DeadlineExceeded, "no answer"), status.Error(codes.Unavailable, "this node is not the leader")
 
 	for name, tc := range map[string]struct {
@@ -105,17 +105,17 @@ func TestAConnectionOnWhichNobodyAnswersIsGivenUp(t *testing.T) {
 }
 
 // An antlerd that starts next to a serving master has no time to connect later.
-func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
-	n2 := newBusy(t)
+func TestPreconnectDialsBeforeFirstCall(t *testing.T) {
+	n2 := newStalledServer(t)
 	p := newPeers(Config{
 		ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Dial: n2.dial, Timing: timing.Default(), Members: []Member{{Name: "n2", Address: n2.address}},
 	})
 	defer p.close()
 
-	p.greet([]Member{{Name: "n2"}, {Name: "unknown"}})
+	p.preconnect([]Member{{Name: "n2"}, {Name: "unknown"}})
 	<-n2.called
 
-	ctx, cancel := context.WithTimeout(t.Context(), briefly)
+	ctx, cancel := context.WithTimeout(t.Context(), shortTimeout)
 	defer cancel()
 
 	call, err := p.call("n2")
@@ -127,20 +127,20 @@ func TestAConnectionIsMadeBeforeTheFirstCall(t *testing.T) {
 }
 
 // A call that already goes to the new leader is not canceled.
-func TestAnElectionEndsTheCallsToOthers(t *testing.T) {
+func TestLeaderChangeCancelsCallsToOthers(t *testing.T) {
 	p := newPeers(Config{ClientTLS: &tls.Config{MinVersion: tls.VersionTLS13}, Timing: timing.Default()})
 
-	old, endOld := p.untilAnotherLeads(t.Context(), "n2", time.Minute)
-	right, endRight := p.untilAnotherLeads(t.Context(), "n3", time.Minute)
+	old, endOld := p.leaderContext(t.Context(), "n2", time.Minute)
+	right, endRight := p.leaderContext(t.Context(), "n3", time.Minute)
 
-	p.leads("n3")
+	p.leaderChanged("n3")
 	require.ErrorIs(t, old.Err(), context.Canceled)
 	require.NoError(t, right.Err())
 
-	p.leads("")
+	p.leaderChanged("")
 	require.ErrorIs(t, right.Err(), context.Canceled)
 
 	endOld()
 	endRight()
-	require.Empty(t, p.asked)
+	require.Empty(t, p.leaderCalls)
 }

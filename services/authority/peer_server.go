@@ -31,7 +31,7 @@ func (a *Authority) PeerServer(caller Caller) *PeerServer {
 }
 
 // authenticate returns the caller's name, or an error if the caller is not a member.
-func (p *PeerServer) node(ctx context.Context) (string, error) {
+func (p *PeerServer) authenticate(ctx context.Context) (string, error) {
 	name, err := p.caller(ctx)
 	if err != nil {
 		return "", err
@@ -46,7 +46,7 @@ func (p *PeerServer) node(ctx context.Context) (string, error) {
 
 // Hello implements antlerv1.PeerServiceServer.
 func (p *PeerServer) Hello(ctx context.Context, _ *antlerv1.HelloRequest) (*antlerv1.HelloResponse, error) {
-	from, err := p.node(ctx)
+	from, err := p.authenticate(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,18 +62,18 @@ func (p *PeerServer) Hello(ctx context.Context, _ *antlerv1.HelloRequest) (*antl
 		TakenPart:   a.identity.Roster != nil,
 		KnownAs:     a.identity.Roster[from],
 		Voters:      namesOf(a.voters()),
-		GivenUp:     errors.Is(a.voteError, errGivenUp),
+		GivenUp:     errors.Is(a.voteError, errStoreRetired),
 	}, nil
 }
 
 // Renew implements antlerv1.PeerServiceServer.
 func (p *PeerServer) Renew(ctx context.Context, r *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
-	from, err := p.node(ctx)
+	from, err := p.authenticate(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	answer, err := p.authority.answerRenew(ctx, from, r)
+	answer, err := p.authority.serveRenew(ctx, from, r)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -84,25 +84,25 @@ func (p *PeerServer) Renew(ctx context.Context, r *antlerv1.RenewRequest) (*antl
 // RenewStream implements antlerv1.PeerServiceServer. It returns when the Authority stops, because a graceful stop of
 // the gRPC server would otherwise wait for it.
 func (p *PeerServer) RenewStream(stream antlerv1.PeerService_RenewStreamServer) error {
-	from, err := p.node(stream.Context())
+	from, err := p.authenticate(stream.Context())
 	if err != nil {
 		return err
 	}
 
-	hungUp := make(chan error, 1)
+	done := make(chan error, 1)
 
-	go func() { hungUp <- p.renewals(from, stream) }()
+	go func() { done <- p.serveRenewals(from, stream) }()
 
 	select {
-	case err := <-hungUp:
+	case err := <-done:
 		return err
-	case <-p.authority.over:
+	case <-p.authority.stopping:
 		return status.Error(codes.Unavailable, "antlerd is stopping")
 	}
 }
 
 // serveRenewals answers renewals in order until the sender closes the stream.
-func (p *PeerServer) renewals(from string, stream antlerv1.PeerService_RenewStreamServer) error {
+func (p *PeerServer) serveRenewals(from string, stream antlerv1.PeerService_RenewStreamServer) error {
 	for {
 		request, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -113,7 +113,7 @@ func (p *PeerServer) renewals(from string, stream antlerv1.PeerService_RenewStre
 			return err
 		}
 
-		answer, err := p.authority.answerRenew(stream.Context(), from, request.GetRenew())
+		answer, err := p.authority.serveRenew(stream.Context(), from, request.GetRenew())
 		if err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
@@ -126,12 +126,12 @@ func (p *PeerServer) renewals(from string, stream antlerv1.PeerService_RenewStre
 
 // Propose implements antlerv1.PeerServiceServer.
 func (p *PeerServer) Propose(ctx context.Context, r *antlerv1.ProposeRequest) (*antlerv1.ProposeResponse, error) {
-	from, err := p.node(ctx)
+	from, err := p.authenticate(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	answer, err := p.authority.answerPropose(ctx, from, r)
+	answer, err := p.authority.servePropose(ctx, from, r)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -141,11 +141,11 @@ func (p *PeerServer) Propose(ctx context.Context, r *antlerv1.ProposeRequest) (*
 
 // ReplaceStore implements antlerv1.PeerServiceServer.
 func (p *PeerServer) ReplaceStore(ctx context.Context, r *antlerv1.ReplaceStoreRequest) (*antlerv1.ReplaceStoreResponse, error) {
-	if _, err := p.node(ctx); err != nil {
+	if _, err := p.authenticate(ctx); err != nil {
 		return nil, err
 	}
 
-	answer, err := p.authority.answerReplace(ctx, r)
+	answer, err := p.authority.serveReplace(ctx, r)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -155,11 +155,11 @@ func (p *PeerServer) ReplaceStore(ctx context.Context, r *antlerv1.ReplaceStoreR
 
 // AlignVoters implements antlerv1.PeerServiceServer.
 func (p *PeerServer) AlignVoters(ctx context.Context, r *antlerv1.AlignVotersRequest) (*antlerv1.AlignVotersResponse, error) {
-	if _, err := p.node(ctx); err != nil {
+	if _, err := p.authenticate(ctx); err != nil {
 		return nil, err
 	}
 
-	answer, err := p.authority.answerVoters(ctx, r)
+	answer, err := p.authority.serveAlignVoters(ctx, r)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -169,11 +169,11 @@ func (p *PeerServer) AlignVoters(ctx context.Context, r *antlerv1.AlignVotersReq
 
 // AcceptStore implements antlerv1.PeerServiceServer.
 func (p *PeerServer) AcceptStore(ctx context.Context, r *antlerv1.AcceptStoreRequest) (*antlerv1.AcceptStoreResponse, error) {
-	if _, err := p.node(ctx); err != nil {
+	if _, err := p.authenticate(ctx); err != nil {
 		return nil, err
 	}
 
-	if err := p.authority.accept(r.GetNode(), r.GetIncarnation()); err != nil {
+	if err := p.authority.acceptStore(r.GetNode(), r.GetIncarnation()); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
 
@@ -181,7 +181,7 @@ func (p *PeerServer) AcceptStore(ctx context.Context, r *antlerv1.AcceptStoreReq
 }
 
 // servePropose submits a command to the quorum, if this node is the leader and the caller may propose the command.
-func (a *Authority) answerPropose(ctx context.Context, from string, r *antlerv1.ProposeRequest) (*antlerv1.ProposeResponse, error) {
+func (a *Authority) servePropose(ctx context.Context, from string, r *antlerv1.ProposeRequest) (*antlerv1.ProposeResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
 		return &antlerv1.ProposeResponse{NotLeader: true, Leader: leader}, nil
@@ -211,15 +211,15 @@ func (l *leadership) submit(ctx context.Context, from string, raw []byte) consen
 	}
 
 	if err != nil {
-		record, index := l.quorum.FSM.Read()
+		state, index := l.raftNode.FSM.Read()
 
-		return consensus.Result{State: record, Index: index, Err: err}
+		return consensus.Result{State: state, Index: index, Err: err}
 	}
 
 	if c.Kind == fsm.KindForceGrant || c.Kind == fsm.KindRestore {
 		c.Term = l.term
 
-		return l.forced(ctx, c)
+		return l.forceGrant(ctx, c)
 	}
 
 	return l.applyRaw(ctx, raw)
@@ -231,14 +231,14 @@ func (l *leadership) admit(from string, c fsm.Command) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, _ := l.quorum.FSM.Read()
+	state, _ := l.raftNode.FSM.Read()
 
 	switch c.Kind {
 	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore:
 		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the Raft leader and cannot be proposed by %s", c.Kind, from)
 	case fsm.KindForceGrant, fsm.KindRestore:
-		if !l.lease.MayGrant(l.now(), record) {
-			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still be serving: stop it first, or retry in %s", c.Kind, c.Epoch, c.Node, record.Holder, l.timing.GrantWait)
+		if !l.lease.MayGrant(l.now(), state) {
+			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still be serving: stop it first, or retry in %s", c.Kind, c.Epoch, c.Node, state.Holder, l.timing.GrantWait)
 		}
 
 		// If the command names the wrong epoch, the state machine rejects it.
@@ -261,18 +261,18 @@ func (l *leadership) admit(from string, c fsm.Command) error {
 }
 
 // forceGrant applies a grant that the operator has forced. See grant.
-func (l *leadership) forced(ctx context.Context, c fsm.Command) consensus.Result {
+func (l *leadership) forceGrant(ctx context.Context, c fsm.Command) consensus.Result {
 	// Wait for the result even if the caller disconnects. While the outcome is unknown the epoch stays closed, and its
 	// holder gets no renewal for the rest of the term. Only a stuck state machine exceeds this timeout.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forcedTimeouts*l.timing.ApplyTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forceGrantTimeoutFactor*l.timing.ApplyTimeout)
 	defer cancel()
 
 	out := l.apply(ctx, c)
-	l.reopenIfRefused(c.Epoch-1, out.Err)
+	l.reopenIfNotApplied(c.Epoch-1, out.Err)
 
 	return out
 }
 
 // forceGrantTimeoutFactor times ApplyTimeout is the timeout of a forced grant. A command waits at most one
 // ApplyTimeout to be enqueued, and a leader without a quorum steps down sooner than that.
-const forcedTimeouts = 3
+const forceGrantTimeoutFactor = 3

@@ -24,7 +24,7 @@ import (
 
 // windowSize is the flow control window of a connection, in bytes. It is gRPC's initial value, about 100 times the
 // size of a message between nodes.
-const window = 64 << 10
+const windowSize = 64 << 10
 
 // peers manages the connections to the PeerService of the other nodes.
 type peers struct {
@@ -36,18 +36,18 @@ type peers struct {
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn
 	// leaderCalls are the calls in progress that only the leader can serve.
-	asked map[*asked]struct{}
+	leaderCalls map[*leaderCall]struct{}
 }
 
-type asked struct {
-	name string
-	end  context.CancelFunc
+type leaderCall struct {
+	name   string
+	cancel context.CancelFunc
 }
 
 func newPeers(c Config) *peers {
 	p := &peers{
 		tls: c.ClientTLS, dial: c.Dial, timing: c.Timing,
-		members: map[string]string{}, conns: map[string]*grpc.ClientConn{}, asked: map[*asked]struct{}{},
+		members: map[string]string{}, conns: map[string]*grpc.ClientConn{}, leaderCalls: map[*leaderCall]struct{}{},
 	}
 
 	for _, m := range c.Members {
@@ -70,7 +70,7 @@ type call struct {
 
 // call returns a client for one call to the node. The first call connects.
 func (p *peers) call(name string) (*call, error) {
-	conn, err := p.kept(name)
+	conn, err := p.cachedConn(name)
 	if err != nil {
 		return nil, err
 	}
@@ -79,16 +79,16 @@ func (p *peers) call(name string) (*call, error) {
 }
 
 // preconnect starts connecting to the nodes, so that the first call finds a connection established or in progress.
-func (p *peers) greet(members []Member) {
+func (p *peers) preconnect(members []Member) {
 	for _, m := range members {
-		if conn, err := p.kept(m.Name); err == nil { // a later call reports the error
+		if conn, err := p.cachedConn(m.Name); err == nil { // a later call reports the error
 			conn.Connect()
 		}
 	}
 }
 
 // cachedConn returns the connection to a node, and creates it if needed.
-func (p *peers) kept(name string) (*grpc.ClientConn, error) {
+func (p *peers) cachedConn(name string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -97,7 +97,7 @@ func (p *peers) kept(name string) (*grpc.ClientConn, error) {
 		return conn, nil
 	}
 
-	conn, err := p.connection(name)
+	conn, err := p.newConn(name)
 	if err == nil {
 		p.conns[name] = conn
 	}
@@ -105,7 +105,7 @@ func (p *peers) kept(name string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-func (p *peers) connection(name string) (*grpc.ClientConn, error) {
+func (p *peers) newConn(name string) (*grpc.ClientConn, error) {
 	address, ok := p.members[name]
 	if !ok {
 		return nil, fmt.Errorf("call %s: it is not a member in this node's configuration", name)
@@ -125,8 +125,8 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 			MinConnectTimeout: p.timing.HandshakeTimeout,
 		}),
 		// Use a fixed window. To size it dynamically, gRPC would ping the peer after almost every response.
-		grpc.WithStaticStreamWindowSize(window),
-		grpc.WithStaticConnWindowSize(window),
+		grpc.WithStaticStreamWindowSize(windowSize),
+		grpc.WithStaticConnWindowSize(windowSize),
 		// Detect a node that has lost power even when no call is in progress. A node that is next called when it
 		// becomes the leader must not be called over a dead connection.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}))
@@ -160,32 +160,32 @@ func (c *call) failed(err error) {
 
 // leaderContext returns the context for a call that only the leader can serve. It is canceled after the timeout, or
 // when the leader changes to a node other than name.
-func (p *peers) untilAnotherLeads(ctx context.Context, name string, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, end := context.WithTimeout(ctx, limit)
-	c := &asked{name, end}
+func (p *peers) leaderContext(ctx context.Context, name string, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	c := &leaderCall{name, cancel}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	p.asked[c] = struct{}{}
+	p.leaderCalls[c] = struct{}{}
 
 	return ctx, func() {
-		end()
+		cancel()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 
-		delete(p.asked, c)
+		delete(p.leaderCalls, c)
 	}
 }
 
 // leaderChanged cancels the leader calls to every node except the leader, which is "" if there is none.
-func (p *peers) leads(leader string) {
+func (p *peers) leaderChanged(leader string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	for c := range p.asked {
+	for c := range p.leaderCalls {
 		if c.name != leader {
-			c.end()
+			c.cancel()
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // proposeRetryInterval is the delay before the retry of a proposal that reached no leader, or whose outcome is
 // unknown.
-const proposeAgain = 100 * time.Millisecond
+const proposeRetryInterval = 100 * time.Millisecond
 
 // propose sends a command to the leader. It returns nil if the command was applied, or if done reports that the state
 // already has its effect; otherwise it returns the Rejection. If ctx is done first, it returns the context's error,
@@ -34,7 +34,7 @@ func (a *Authority) propose(ctx context.Context, c fsm.Command, done func(fsm.St
 		}
 
 		if err == nil {
-			return a.proposed(answer, done)
+			return a.handleProposeResponse(answer, done)
 		}
 
 		if ctx.Err() == nil {
@@ -44,7 +44,7 @@ func (a *Authority) propose(ctx context.Context, c fsm.Command, done func(fsm.St
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s in epoch %d: no answer from the quorum (%w): %w", c.Kind, c.Epoch, last, ctx.Err())
-		case <-time.After(proposeAgain):
+		case <-time.After(proposeRetryInterval):
 		}
 	}
 }
@@ -70,12 +70,12 @@ func (a *Authority) proposeOnce(ctx context.Context, raw []byte) (*antlerv1.Prop
 }
 
 func (a *Authority) callPropose(ctx context.Context, to string, raw []byte) (*antlerv1.ProposeResponse, error) {
-	ctx, cancel := a.peers.untilAnotherLeads(ctx, to, a.config.Timing.ApplyTimeout)
+	ctx, cancel := a.peers.leaderContext(ctx, to, a.config.Timing.ApplyTimeout)
 	defer cancel()
 
 	request := &antlerv1.ProposeRequest{Command: raw}
 	if to == a.config.Self {
-		return a.answerPropose(ctx, to, request)
+		return a.servePropose(ctx, to, request)
 	}
 
 	leader, err := a.peers.call(to)
@@ -92,14 +92,14 @@ func (a *Authority) callPropose(ctx context.Context, to string, raw []byte) (*an
 }
 
 // handleProposeResponse adopts the state in the response, and returns the proposal's result.
-func (a *Authority) proposed(answer *antlerv1.ProposeResponse, done func(fsm.State) bool) error {
-	record := recordFromWire(answer.GetRecord())
+func (a *Authority) handleProposeResponse(answer *antlerv1.ProposeResponse, done func(fsm.State) bool) error {
+	state := recordFromWire(answer.GetRecord())
 
 	a.mu.Lock()
-	a.learn(record, answer.GetIndex())
+	a.adoptStateLocked(state, answer.GetIndex())
 	a.mu.Unlock()
 
-	if answer.GetRejectionCode() == "" || done(record) {
+	if answer.GetRejectionCode() == "" || done(state) {
 		return nil
 	}
 

@@ -16,15 +16,15 @@ import (
 
 // renewLoop sends lease renewals to the leader until ctx is done. Every node sends them, because they carry its
 // report.
-func (a *Authority) renewForever(ctx context.Context) error {
-	to := &renewals{authority: a}
-	defer to.hangUp()
+func (a *Authority) renewLoop(ctx context.Context) error {
+	stream := &renewalStream{authority: a}
+	defer stream.close()
 
-	for ask := 0; ; ask++ {
-		begun := a.config.Now()
-		a.renew(ctx, to, ask)
+	for attempt := 0; ; attempt++ {
+		start := a.config.Now()
+		a.renew(ctx, stream, attempt)
 
-		timer := time.NewTimer(a.renewAgain() - a.config.Now().Sub(begun))
+		timer := time.NewTimer(a.renewInterval() - a.config.Now().Sub(start))
 
 		select {
 		case <-ctx.Done():
@@ -40,11 +40,11 @@ func (a *Authority) renewForever(ctx context.Context) error {
 
 // renewInterval returns the time between renewals. A node without a lease to extend only needs to show that it is
 // alive; a changed report is sent immediately anyway.
-func (a *Authority) renewAgain() time.Duration {
+func (a *Authority) renewInterval() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if a.holds() || a.leader == "" {
+	if a.holdsLocked() || a.leader == "" {
 		return a.config.Timing.RenewInterval
 	}
 
@@ -53,29 +53,29 @@ func (a *Authority) renewAgain() time.Duration {
 
 // renew sends one renewal and processes the answer. If no leader is known, it asks the members in turn, selected by
 // attempt.
-func (a *Authority) renew(ctx context.Context, renewals *renewals, ask int) {
+func (a *Authority) renew(ctx context.Context, stream *renewalStream, attempt int) {
 	to := a.knownLeader()
 	if to == "" {
-		to = a.config.Members[ask%len(a.config.Members)].Name
+		to = a.config.Members[attempt%len(a.config.Members)].Name
 	}
 
 	a.beginGuard()
-	a.config.Keep()
+	a.config.OnRenewal()
 
 	// Read the send time before building the request: the lease and the Raft term in it count from this time. See
 	// confirmLeadership.
 	sent := a.config.Now()
-	request := a.request(to)
+	request := a.newRenewRequest(to)
 
-	answer, err := renewals.ask(ctx, to, request)
+	answer, err := stream.send(ctx, to, request)
 	if err != nil {
 		a.forgetLeader(to)
 
 		return
 	}
 
-	a.follow(to, answer)
-	a.renewed(to, request.GetEpoch(), sent, answer)
+	a.observeLeader(to, answer)
+	a.handleRenewResponse(to, request.GetEpoch(), sent, answer)
 	a.compareClocks(sent, answer)
 
 	if answer.GetLeader() == to {
@@ -83,46 +83,46 @@ func (a *Authority) renew(ctx context.Context, renewals *renewals, ask int) {
 	}
 
 	if answer.GetRenewed() {
-		a.rememberLease()
+		a.saveLease()
 	}
 }
 
 // observeLeader passes the leader's answer to the local Raft as a heartbeat.
-func (a *Authority) follow(leader string, answer *antlerv1.RenewResponse) {
+func (a *Authority) observeLeader(leader string, answer *antlerv1.RenewResponse) {
 	a.mu.Lock()
-	q := a.quorum
+	raftNode := a.raftNode
 	a.mu.Unlock()
 
-	if q != nil && answer.GetTerm() != 0 && answer.GetLeader() == leader {
-		q.ObserveLeader(leader, answer.GetTerm())
+	if raftNode != nil && answer.GetTerm() != 0 && answer.GetLeader() == leader {
+		raftNode.ObserveLeader(leader, answer.GetTerm())
 	}
 }
 
 // newRenewRequest builds this node's next renewal.
-func (a *Authority) request(to string) *antlerv1.RenewRequest {
+func (a *Authority) newRenewRequest(to string) *antlerv1.RenewRequest {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	report := a.report
-	report.Guard, report.Unheard = a.offer(), a.unheard
+	report.Guard, report.Unheard = a.offeredGuardLocked(), a.deposedLeader
 
 	report.ClockAhead = a.clockAhead
 
-	request := &antlerv1.RenewRequest{Run: a.identity.Run, Report: reportToWire(report), Time: timestamppb.New(a.config.Wall())}
-	if a.holds() {
-		request.Epoch = a.record.Epoch
+	request := &antlerv1.RenewRequest{Run: a.identity.Run, Report: reportToWire(report), Time: timestamppb.New(a.config.WallClock())}
+	if a.holdsLocked() {
+		request.Epoch = a.state.Epoch
 	}
 
-	if a.quorum != nil && a.quorum.Leader() == to {
-		request.Term = a.quorum.Raft.CurrentTerm()
+	if a.raftNode != nil && a.raftNode.Leader() == to {
+		request.Term = a.raftNode.Raft.CurrentTerm()
 	}
 
 	return request
 }
 
 // holdsLocked reports whether this node holds the current epoch and has not released it. The caller holds a.mu.
-func (a *Authority) holds() bool {
-	return a.record.Epoch > 0 && a.record.Holder == a.config.Self && !a.lease.Abandoned(a.record.Epoch)
+func (a *Authority) holdsLocked() bool {
+	return a.state.Epoch > 0 && a.state.Holder == a.config.Self && !a.lease.Abandoned(a.state.Epoch)
 }
 
 // knownLeader returns the leader according to the local Raft, or else according to the last answer to a renewal.
@@ -130,8 +130,8 @@ func (a *Authority) knownLeader() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if a.quorum != nil {
-		if leader := a.quorum.Leader(); leader != "" {
+	if a.raftNode != nil {
+		if leader := a.raftNode.Leader(); leader != "" {
 			return leader
 		}
 	}
@@ -146,61 +146,61 @@ func (a *Authority) forgetLeader(name string) {
 
 	if a.leader == name {
 		a.leader = ""
-		a.notify()
+		a.notifyLocked()
 	}
 }
 
 // handleRenewResponse processes the answer to a renewal that was sent at the given time.
-func (a *Authority) renewed(from string, epoch uint64, sent time.Time, answer *antlerv1.RenewResponse) {
+func (a *Authority) handleRenewResponse(from string, epoch uint64, sent time.Time, answer *antlerv1.RenewResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if answer.GetLeader() != from {
 		if a.leader = answer.GetLeader(); a.leader != "" {
-			a.kick()
+			a.requestRenewal()
 		}
 
 		return
 	}
 
 	now := a.config.Now()
-	mayServe := func() bool { return a.holds() && a.lease.Valid(now, a.record.Epoch) }
+	mayServe := func() bool { return a.holdsLocked() && a.lease.Valid(now, a.state.Epoch) }
 	// Most answers only extend the lease and the contact with the quorum. That needs no notification, because Status
 	// returns the time of their expiry.
-	served, news := mayServe(), a.leader != from || a.reason != answer.GetReason() || !now.Before(a.answered.Add(a.config.Timing.LeaseTTL))
+	served, changed := mayServe(), a.leader != from || a.reason != answer.GetReason() || !now.Before(a.lastContact.Add(a.config.Timing.LeaseTTL))
 
 	if answer.GetRenewed() {
-		a.lease.Answered(a.config.Timing, epoch, sent)
+		a.lease.Extend(a.config.Timing, epoch, sent)
 	}
 
-	a.leader, a.reason, a.answered = from, answer.GetReason(), sent
+	a.leader, a.reason, a.lastContact = from, answer.GetReason(), sent
 
 	for _, m := range answer.GetMembers() {
-		news = a.see(m, now) || news
+		changed = a.updateMemberLocked(m, now) || changed
 	}
 
-	a.learn(recordFromWire(answer.GetRecord()), answer.GetIndex())
+	a.adoptStateLocked(recordFromWire(answer.GetRecord()), answer.GetIndex())
 
-	if news || mayServe() != served {
-		a.notify()
+	if changed || mayServe() != served {
+		a.notifyLocked()
 	}
 }
 
 // updateMemberLocked adopts the leader's view of a node, and reports whether it has changed. The caller holds a.mu.
-func (a *Authority) see(m *antlerv1.MemberView, now time.Time) (news bool) {
+func (a *Authority) updateMemberLocked(m *antlerv1.MemberView, now time.Time) (changed bool) {
 	name := m.GetName()
-	news = a.alive[name] != m.GetAlive()
+	changed = a.alive[name] != m.GetAlive()
 	a.alive[name] = m.GetAlive()
 
 	if m.GetAge() == nil {
-		return news
+		return changed
 	}
 
 	view := lease.NodeView{LastSeen: now.Add(-m.GetAge().AsDuration()), Report: reportFromWire(m.GetReport())}
-	was, known := a.nodes[name]
+	prev, known := a.nodes[name]
 	a.nodes[name] = view
 
-	return news || !known || !reflect.DeepEqual(was.Report, view.Report)
+	return changed || !known || !reflect.DeepEqual(prev.Report, view.Report)
 }
 
 // compareClocks computes the offset of this node's wall clock from the active node's. The leader read that clock
@@ -209,7 +209,7 @@ func (a *Authority) compareClocks(sent time.Time, answer *antlerv1.RenewResponse
 	ahead, serving := time.Duration(0), answer.GetRecord().GetHolder()
 
 	if at := answer.GetTime(); at != nil && serving != a.config.Self {
-		a.config.Heard(serving, at.AsTime())
+		a.config.OnActiveClock(serving, at.AsTime())
 
 		// Use the current wall clock, which OnActiveClock may just have set.
 		now := a.config.Now()
@@ -223,26 +223,26 @@ func (a *Authority) compareClocks(sent time.Time, answer *antlerv1.RenewResponse
 }
 
 // saveLease saves the lease expiry for the next run of antlerd, extended by the hold that this run has requested.
-func (a *Authority) rememberLease() {
-	a.remembering.Lock()
-	defer a.remembering.Unlock()
+func (a *Authority) saveLease() {
+	a.leaseStoreMu.Lock()
+	defer a.leaseStoreMu.Unlock()
 
 	a.mu.Lock()
 	left := a.lease.Until().Sub(a.config.Now())
 	a.mu.Unlock()
 
 	// Save without a.mu, so that the write cannot delay the reporting of the lease's expiry.
-	err := a.config.Memory.Remember(max(left, 0) + a.heldFor)
-	if err != nil && !a.forgets {
+	err := a.config.LeaseStore.Remember(max(left, 0) + a.requestedHold)
+	if err != nil && !a.leaseSaveFailed {
 		a.config.Logger.Warn("cannot save the lease expiry for the next run of antlerd", zap.Error(err))
 	}
 
-	a.forgets = err != nil
+	a.leaseSaveFailed = err != nil
 }
 
 // serveRenew answers a lease renewal if this node is the leader, and otherwise redirects to the leader.
-func (a *Authority) answerRenew(ctx context.Context, from string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
-	l, leader := a.readyLeadership(ctx)
+func (a *Authority) serveRenew(ctx context.Context, from string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
+	l, leader := a.awaitLeadership(ctx)
 	if l == nil {
 		return &antlerv1.RenewResponse{Leader: leader}, nil
 	}
@@ -250,7 +250,7 @@ func (a *Authority) answerRenew(ctx context.Context, from string, request *antle
 	report := reportFromWire(request.GetReport())
 
 	if request.GetEpoch() != 0 || report.Guard.TTLMS != 0 {
-		if err := l.confirm(ctx, from, request.GetTerm()); err != nil {
+		if err := l.confirmLeadership(ctx, from, request.GetTerm()); err != nil {
 			return nil, err
 		}
 	}
@@ -260,13 +260,13 @@ func (a *Authority) answerRenew(ctx context.Context, from string, request *antle
 		renewed = l.renew(from, request.GetEpoch(), request.GetRun())
 	}
 
-	l.note(from, report, wallFromWire(request.GetTime()))
-	l.quorum.Transport.AckHeartbeat(raft.ServerID(from), request.GetTerm())
+	l.recordReport(from, report, wallFromWire(request.GetTime()))
+	l.raftNode.Transport.AckHeartbeat(raft.ServerID(from), request.GetTerm())
 
 	answer := l.view(a.config)
 	answer.Leader, answer.Renewed = a.config.Self, renewed
 
-	if l.quorum.IsLeaderInTerm(l.term) {
+	if l.raftNode.IsLeaderInTerm(l.term) {
 		answer.Term = l.term
 	}
 
@@ -275,7 +275,7 @@ func (a *Authority) answerRenew(ctx context.Context, from string, request *antle
 
 // awaitLeadership is like leadership, but waits while this node is elected and not ready yet. The sender has just
 // learned of the election, and would otherwise have to retry later.
-func (a *Authority) readyLeadership(ctx context.Context) (*leadership, string) {
+func (a *Authority) awaitLeadership(ctx context.Context) (*leadership, string) {
 	// If it takes much longer than expected, answer anyway, because the sender has a timeout too.
 	ctx, cancel := context.WithTimeout(ctx, 2*a.config.Timing.RaftTakeover)
 	defer cancel()
@@ -301,7 +301,7 @@ func (a *Authority) elected() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.quorum != nil && a.quorum.Raft.State() == raft.Leader
+	return a.raftNode != nil && a.raftNode.Raft.State() == raft.Leader
 }
 
 // leadership returns this node's term as the leader, or nil, and the name of the known leader.
@@ -324,13 +324,13 @@ func (l *leadership) renew(node string, epoch, run uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, _ := l.quorum.FSM.Read()
+	state, _ := l.raftNode.FSM.Read()
 
-	return record.Epoch == epoch && record.Holder == node && l.lease.Renew(l.now(), epoch, run)
+	return state.Epoch == epoch && state.Holder == node && l.lease.Renew(l.now(), epoch, run)
 }
 
 // recordReport stores a node's report, and requests a new decision if the report can affect it.
-func (l *leadership) note(node string, r resources.Report, clock time.Time) {
+func (l *leadership) recordReport(node string, r resources.Report, clock time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -348,11 +348,11 @@ func (l *leadership) view(c Config) *antlerv1.RenewResponse {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	record, index := l.quorum.FSM.Read()
-	answer := &antlerv1.RenewResponse{Index: index, Record: recordToWire(record), Reason: l.reason}
+	state, index := l.raftNode.FSM.Read()
+	answer := &antlerv1.RenewResponse{Index: index, Record: recordToWire(state), Reason: l.reason}
 	now := l.now()
 
-	if holder := l.nodes[record.Holder]; holder.Alive(now, l.timing) && !holder.Clock.IsZero() {
+	if holder := l.nodes[state.Holder]; holder.Alive(now, l.timing) && !holder.Clock.IsZero() {
 		answer.Time = timestamppb.New(holder.Clock.Add(now.Sub(holder.LastSeen)))
 	}
 

@@ -14,23 +14,23 @@ import (
 
 // renewalStream sends this node's renewals to the leader, one at a time, on one gRPC stream. A unary call for each
 // would be most of an idle node's load. It is not safe for concurrent use.
-type renewals struct {
+type renewalStream struct {
 	authority *Authority
 	// call has the stream's connection. It is nil while no stream is open.
 	call   *call
 	stream antlerv1.PeerService_RenewStreamClient
-	end    context.CancelFunc
+	cancel context.CancelFunc
 }
 
 // send sends a renewal to the node and returns the answer. The request may be delivered twice.
-func (r *renewals) ask(ctx context.Context, to string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
-	ctx, cancel := r.authority.peers.untilAnotherLeads(ctx, to, r.authority.config.Timing.RenewTimeout)
+func (r *renewalStream) send(ctx context.Context, to string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
+	ctx, cancel := r.authority.peers.leaderContext(ctx, to, r.authority.config.Timing.RenewTimeout)
 	defer cancel()
 
 	if to == r.authority.config.Self {
-		r.hangUp()
+		r.close()
 
-		return r.authority.answerRenew(ctx, to, request)
+		return r.authority.serveRenew(ctx, to, request)
 	}
 
 	if r.call != nil && r.call.name == to {
@@ -45,43 +45,43 @@ func (r *renewals) ask(ctx context.Context, to string, request *antlerv1.RenewRe
 		return nil, err
 	}
 
-	one := r.call
+	client := r.call
 
 	answer, err := r.exchange(ctx, request)
 	if status.Code(err) == codes.Unimplemented {
-		return one.Renew(ctx, request) // the node runs an older antlerd without RenewStream
+		return client.Renew(ctx, request) // the node runs an older antlerd without RenewStream
 	}
 
 	return answer, err
 }
 
 // open opens a stream to the node.
-func (r *renewals) open(ctx context.Context, to string) error {
-	r.hangUp()
+func (r *renewalStream) open(ctx context.Context, to string) error {
+	r.close()
 
 	call, err := r.authority.peers.call(to)
 	if err != nil {
 		return err
 	}
 
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer context.AfterFunc(ctx, end)()
+	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, cancel)()
 
-	stream, err := call.RenewStream(life)
+	stream, err := call.RenewStream(streamCtx)
 	if err != nil {
-		end()
+		cancel()
 
 		return fmt.Errorf("send lease renewal to %s: %w", to, err)
 	}
 
-	r.call, r.stream, r.end = call, stream, end
+	r.call, r.stream, r.cancel = call, stream, cancel
 
 	return nil
 }
 
 // exchange sends a renewal and waits for the answer. It closes the stream after an error.
-func (r *renewals) exchange(ctx context.Context, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
-	defer context.AfterFunc(ctx, r.end)()
+func (r *renewalStream) exchange(ctx context.Context, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
+	defer context.AfterFunc(ctx, r.cancel)()
 
 	err := r.stream.Send(&antlerv1.RenewStreamRequest{Renew: request})
 
@@ -102,16 +102,16 @@ func (r *renewals) exchange(ctx context.Context, request *antlerv1.RenewRequest)
 
 	r.call.failed(err)
 	err = fmt.Errorf("send lease renewal to %s: %w", r.call.name, err)
-	r.hangUp()
+	r.close()
 
 	return nil, err
 }
 
 // close closes the stream, if one is open.
-func (r *renewals) hangUp() {
+func (r *renewalStream) close() {
 	if r.call != nil {
-		r.end()
+		r.cancel()
 	}
 
-	r.call, r.stream, r.end = nil, nil, nil
+	r.call, r.stream, r.cancel = nil, nil, nil
 }

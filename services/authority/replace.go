@@ -37,7 +37,7 @@ type Replacement struct {
 // Replacement checks whether the node has lost its store. If the store cannot be replaced, the error is a Rejection
 // with the reason.
 func (a *Authority) Replacement(ctx context.Context, node string) (Replacement, error) {
-	return a.askReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node})
+	return a.requestReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node})
 }
 
 // ReplaceStore restores the node's vote with its new store. forget names the old store, which is retired permanently.
@@ -47,16 +47,16 @@ func (a *Authority) ReplaceStore(ctx context.Context, node, forget, who, why str
 		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: the ID of the store to forget is required", node)
 	}
 
-	_, err := a.askReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node, Forget: forget, Who: who, Why: why})
+	_, err := a.requestReplace(ctx, &antlerv1.ReplaceStoreRequest{Node: node, Forget: forget, Who: who, Why: why})
 
 	return err
 }
 
 // requestReplace sends the request to the leader.
-func (a *Authority) askReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (Replacement, error) {
-	answer, err := askLeader(ctx, a, func(ctx context.Context, to string) (*antlerv1.ReplaceStoreResponse, error) {
+func (a *Authority) requestReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (Replacement, error) {
+	answer, err := callLeader(ctx, a, func(ctx context.Context, to string) (*antlerv1.ReplaceStoreResponse, error) {
 		if to == a.config.Self {
-			return a.answerReplace(ctx, request)
+			return a.serveReplace(ctx, request)
 		}
 
 		leader, err := a.peers.call(to)
@@ -83,15 +83,15 @@ func replacementFrom(node string, answer *antlerv1.ReplaceStoreResponse) (Replac
 }
 
 // serveReplace checks whether the store can be replaced, and replaces it if the request names the store to forget.
-func (a *Authority) answerReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (*antlerv1.ReplaceStoreResponse, error) {
+func (a *Authority) serveReplace(ctx context.Context, request *antlerv1.ReplaceStoreRequest) (*antlerv1.ReplaceStoreResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
 		return &antlerv1.ReplaceStoreResponse{NotLeader: true, Leader: leader}, nil
 	}
 
-	found, err := a.replaceable(ctx, l, request.GetNode())
+	found, err := a.checkReplaceable(ctx, l, request.GetNode())
 	if err == nil && request.GetForget() != "" {
-		err = a.replace(ctx, l, found, request)
+		err = a.replaceStore(ctx, l, found, request)
 	}
 
 	answer := &antlerv1.ReplaceStoreResponse{OldStore: found.Old, NewStore: found.New}
@@ -106,13 +106,13 @@ func (a *Authority) answerReplace(ctx context.Context, request *antlerv1.Replace
 }
 
 // waitForReady makes a call for an operator's request wait for a reconnect, in case the node has just started.
-var patient = grpc.WaitForReady(true)
+var waitForReady = grpc.WaitForReady(true)
 
 // replaceHardwareAdvice describes the steps that must precede a replacement.
-const replaceFirst = "to replace the machine, power it off permanently, and start the new one with the same configuration file, a blank disk for its replica, and the old chunk disks"
+const replaceHardwareAdvice = "to replace the machine, power it off permanently, and start the new one with the same configuration file, a blank disk for its replica, and the old chunk disks"
 
 // checkReplaceable returns the old and the new store, and an error if the replacement is not possible.
-func (a *Authority) replaceable(ctx context.Context, l *leadership, node string) (Replacement, error) {
+func (a *Authority) checkReplaceable(ctx context.Context, l *leadership, node string) (Replacement, error) {
 	found := Replacement{Node: node, Old: a.rosterEntry(node)}
 	voters := a.voters()
 
@@ -126,10 +126,10 @@ func (a *Authority) replaceable(ctx context.Context, l *leadership, node string)
 	}
 
 	if node == a.config.Self {
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is the Raft leader, so it has lost nothing: %s", node, replaceFirst)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is the Raft leader, so it has lost nothing: %s", node, replaceHardwareAdvice)
 	}
 
-	answer, err := a.hello(ctx, voters[i], patient)
+	answer, err := a.hello(ctx, voters[i], waitForReady)
 	if err != nil {
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is unreachable (%v): start it with the configuration of the node that it replaces", node, err)
 	}
@@ -139,26 +139,26 @@ func (a *Authority) replaceable(ctx context.Context, l *leadership, node string)
 	switch {
 	case found.New == "":
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store is unusable, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
-	case found.New == found.Old && l.counts(node):
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceFirst)
+	case found.New == found.Old && l.isVoter(node):
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceHardwareAdvice)
 	case answer.GetTakenPart() && found.New != found.Old:
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store %s has voted before and was retired: stop antlerd there, move %s away, start antlerd", node, found.New, a.config.Dir)
 	}
 
-	return found, a.othersReady(ctx, l, node)
+	return found, a.checkOtherVoters(ctx, l, node)
 }
 
 // isVoter reports whether the node is a voter in Raft's configuration.
-func (l *leadership) counts(node string) bool {
-	return slices.ContainsFunc(l.quorum.Raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
+func (l *leadership) isVoter(node string) bool {
+	return slices.ContainsFunc(l.raftNode.Raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
 		return string(s.ID) == node && s.Suffrage == raft.Voter
 	})
 }
 
 // checkOtherVoters fails if another voter is unavailable. Each must record the new store, and a majority of them must
 // keep running while the node is out of the quorum.
-func (a *Authority) othersReady(ctx context.Context, l *leadership, node string) error {
-	if err := l.confirm(ctx, "", 0); err != nil {
+func (a *Authority) checkOtherVoters(ctx context.Context, l *leadership, node string) error {
+	if err := l.confirmLeadership(ctx, "", 0); err != nil {
 		return fmt.Errorf("%w: bring back a majority of the voters", err) // or the leadership has moved
 	}
 
@@ -167,7 +167,7 @@ func (a *Authority) othersReady(ctx context.Context, l *leadership, node string)
 			continue
 		}
 
-		answer, err := a.hello(ctx, m, patient)
+		answer, err := a.hello(ctx, m, waitForReady)
 		if err == nil && !answer.GetTakenPart() {
 			err = errors.New("it does not vote")
 		}
@@ -181,29 +181,29 @@ func (a *Authority) othersReady(ctx context.Context, l *leadership, node string)
 }
 
 // replaceStore performs the steps described at the top of this file.
-func (a *Authority) replace(ctx context.Context, l *leadership, found Replacement, request *antlerv1.ReplaceStoreRequest) error {
+func (a *Authority) replaceStore(ctx context.Context, l *leadership, found Replacement, request *antlerv1.ReplaceStoreRequest) error {
 	// Once the roster has the new store, the old ID is no longer known, so a retry cannot be checked against it.
 	if request.GetForget() != found.Old && found.Old != found.New {
 		return fsm.Reject(fsm.ErrCannotReplace, "replace %s: its old store is %s, not %s: check the store ID and retry", found.Node, found.Old, request.GetForget())
 	}
 
-	signed := l.apply(ctx, fsm.Command{
+	audited := l.apply(ctx, fsm.Command{
 		Kind: fsm.KindReplaceStore, Node: found.Node, Who: request.GetWho(), Why: request.GetWhy(), At: a.config.Now().Unix(),
 	})
-	if signed.Err != nil {
-		return signed.Err
+	if audited.Err != nil {
+		return audited.Err
 	}
 
 	id := raft.ServerID(found.Node)
-	if err := consensus.Await(ctx, l.quorum.Raft.RemoveServer(id, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, l.raftNode.Raft.RemoveServer(id, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("remove %s from the quorum: %w", found.Node, err)
 	}
 
-	if err := a.acceptEverywhere(ctx, found.Node, found.New); err != nil {
+	if err := a.updateRosters(ctx, found.Node, found.New); err != nil {
 		return err
 	}
 
-	if err := a.admitVoter(ctx, l, found.Node); err != nil {
+	if err := a.addVoter(ctx, l, found.Node); err != nil {
 		return err
 	}
 
@@ -213,13 +213,13 @@ func (a *Authority) replace(ctx context.Context, l *leadership, found Replacemen
 }
 
 // addVoter adds the node to Raft's configuration as a voter.
-func (a *Authority) admitVoter(ctx context.Context, l *leadership, name string) error {
-	address, err := a.parts().ServerAddr(raft.ServerID(name))
+func (a *Authority) addVoter(ctx context.Context, l *leadership, name string) error {
+	address, err := a.raftConfig().ServerAddr(raft.ServerID(name))
 	if err != nil {
 		return err
 	}
 
-	if err := consensus.Await(ctx, l.quorum.Raft.AddVoter(raft.ServerID(name), address, 0, a.config.Timing.ApplyTimeout)); err != nil {
+	if err := consensus.Await(ctx, l.raftNode.Raft.AddVoter(raft.ServerID(name), address, 0, a.config.Timing.ApplyTimeout)); err != nil {
 		return fmt.Errorf("add %s to the quorum: %w", name, err)
 	}
 
@@ -228,13 +228,13 @@ func (a *Authority) admitVoter(ctx context.Context, l *leadership, name string) 
 
 // updateRosters makes store the node's only valid store in the roster of every other voter that has ever voted. An
 // empty store removes the node's entry.
-func (a *Authority) acceptEverywhere(ctx context.Context, node, store string) error {
+func (a *Authority) updateRosters(ctx context.Context, node, store string) error {
 	for _, m := range a.voters() {
 		if m.Name == node || a.rosterEntry(m.Name) == "" {
 			continue
 		}
 
-		if err := a.acceptAt(ctx, m.Name, node, store); err != nil {
+		if err := a.updateRosterOn(ctx, m.Name, node, store); err != nil {
 			return fmt.Errorf("update the roster on %s with the store of %s: %w", m.Name, node, err)
 		}
 	}
@@ -242,9 +242,9 @@ func (a *Authority) acceptEverywhere(ctx context.Context, node, store string) er
 	return nil
 }
 
-func (a *Authority) acceptAt(ctx context.Context, at, node, store string) error {
+func (a *Authority) updateRosterOn(ctx context.Context, at, node, store string) error {
 	if at == a.config.Self {
-		return a.accept(node, store)
+		return a.acceptStore(node, store)
 	}
 
 	voter, err := a.peers.call(at)
@@ -258,13 +258,13 @@ func (a *Authority) acceptAt(ctx context.Context, at, node, store string) error 
 }
 
 // acceptStore saves the only valid store of another voter in the roster. An empty incarnation removes the entry.
-func (a *Authority) accept(node, incarnation string) error {
+func (a *Authority) acceptStore(node, incarnation string) error {
 	if node == "" || node == a.config.Self {
 		return fmt.Errorf("accept store %q of %q: the node must be a voter other than %s", incarnation, node, a.config.Self)
 	}
 
-	a.writing.Lock()
-	defer a.writing.Unlock()
+	a.identityMu.Lock()
+	defer a.identityMu.Unlock()
 
 	a.mu.Lock()
 	id := a.identity

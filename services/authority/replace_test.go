@@ -13,7 +13,7 @@ import (
 )
 
 // A voter that has lost its store gets its vote back on the operator's request. Its old store is never accepted again.
-func TestReplaceALostStore(t *testing.T) {
+func TestReplaceLostStore(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)

@@ -110,13 +110,13 @@ func BuildReport(ctx context.Context, r controller.Reader, version string) (reso
 		report.StateError = disk.Error
 	}
 
-	logger, err := resources.Spec[*resources.MetaloggerStatus](ctx, r, resources.MetaloggerStatusID)
+	metalogger, err := resources.Spec[*resources.MetaloggerStatus](ctx, r, resources.MetaloggerStatusID)
 	if err != nil {
 		return report, err
 	}
 
-	if logger != nil {
-		report.Metalogger = resources.MetaloggerReport{MetaVersion: logger.MetaVersion, LastChange: logger.LastChange}
+	if metalogger != nil {
+		report.Metalogger = resources.MetaloggerReport{MetaVersion: metalogger.MetaVersion, LastChange: metalogger.LastChange}
 	}
 
 	return report, nil

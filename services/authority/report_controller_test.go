@@ -24,7 +24,7 @@ type reportChannel chan resources.Report
 func (l reportChannel) Report(r resources.Report) { l <- r }
 
 // The leader decides by these values, which nodes of other versions report too.
-func TestWordsThatTheLeaderDecidesBy(t *testing.T) {
+func TestReplicaPhaseValuesAreStable(t *testing.T) {
 	require.EqualValues(t, "blank", resources.ReplicaPhaseBlank)
 	require.EqualValues(t, "up", resources.ReplicaPhaseUp)
 }
@@ -47,11 +47,11 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 		}
 	})
 
-	until := func(is func(resources.Report) bool) resources.Report {
+	until := func(condition func(resources.Report) bool) resources.Report {
 		for {
 			select {
 			case r := <-reports:
-				if is(r) {
+				if condition(r) {
 					return r
 				}
 			case <-ctx.Done():

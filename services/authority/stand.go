@@ -21,32 +21,32 @@ import (
 // leader. But this follower would otherwise have to stop serving.
 
 // leaderContact is this node's last contact with a leader, and its current term.
-type silence struct {
-	heard time.Time
-	term  uint64
+type leaderContact struct {
+	at   time.Time
+	term uint64
 }
 
 // campaignLoop monitors the contact with the leader until ctx is done, and campaigns if the lease is at risk.
-func (a *Authority) standForever(ctx context.Context, q *consensus.Node) {
+func (a *Authority) campaignLoop(ctx context.Context, raftNode *consensus.Node) {
 	timing := a.config.Timing
 	// Send the pre-votes early, so that their answers arrive before LeaderSilence has passed.
-	preVoteDelay := timing.AskAfter()
+	preVoteDelay := timing.PreVoteDelay()
 
-	var stood silence
+	var campaigned leaderContact
 
 	for {
-		is := a.silence(q)
-		wait := preVoteDelay - a.config.Now().Sub(is.heard)
+		contact := a.lastLeaderContact(raftNode)
+		wait := preVoteDelay - a.config.Now().Sub(contact.at)
 
 		if wait <= 0 {
 			wait = timing.RenewInterval / 2 // retry before Raft's own heartbeat timeout expires
 
-			if is != stood && a.wouldStop(q) && a.othersAnswer(ctx, q) && a.staysSilent(ctx, q, is) && a.stand(q) {
-				stood = is
+			if contact != campaigned && a.leaseAtRisk(raftNode) && a.quorumReachable(ctx, raftNode) && a.leaderStaysSilent(ctx, raftNode, contact) && a.campaign(raftNode) {
+				campaigned = contact
 			}
 		}
 
-		a.hearAgain(q)
+		a.probeDeposedLeader(raftNode)
 
 		select {
 		case <-ctx.Done():
@@ -57,47 +57,47 @@ func (a *Authority) standForever(ctx context.Context, q *consensus.Node) {
 }
 
 // lastLeaderContact returns the later of Raft's last contact and the last answered renewal.
-func (a *Authority) silence(q *consensus.Node) silence {
+func (a *Authority) lastLeaderContact(raftNode *consensus.Node) leaderContact {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	heard := a.answered
-	if contact := q.Raft.LastContact(); contact.After(heard) {
-		heard = contact
+	at := a.lastContact
+	if contact := raftNode.Raft.LastContact(); contact.After(at) {
+		at = contact
 	}
 
-	return silence{heard, q.Raft.CurrentTerm()}
+	return leaderContact{at, raftNode.Raft.CurrentTerm()}
 }
 
 // leaseAtRisk reports whether this node has a valid lease, and depends on another node as the leader to renew it.
-func (a *Authority) wouldStop(q *consensus.Node) bool {
+func (a *Authority) leaseAtRisk(raftNode *consensus.Node) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	return a.holds() && a.lease.Valid(a.config.Now(), a.record.Epoch) && q.Raft.State() == raft.Follower
+	return a.holdsLocked() && a.lease.Valid(a.config.Now(), a.state.Epoch) && raftNode.Raft.State() == raft.Follower
 }
 
 // quorumReachable reports whether this node and the voters that answer it form a quorum without the leader. An
 // isolated node gains nothing from a campaign, and would return with a higher term that deposes the working leader.
 // The probe is Raft's pre-vote request, which changes no state on the receiver.
-func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
+func (a *Authority) quorumReachable(ctx context.Context, raftNode *consensus.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.config.Timing.RaftHeartbeat)
 	defer cancel()
 
-	voters, leader := q.Voters(), q.Leader()
+	voters, leader := raftNode.Voters(), raftNode.Leader()
 	answers := make(chan error, len(voters))
-	asked := 0
+	outstanding := 0
 
 	for _, v := range voters {
 		if name := string(v.ID); name != a.config.Self && name != leader {
-			asked++
+			outstanding++
 
-			go func() { answers <- q.PreVote(v) }()
+			go func() { answers <- raftNode.PreVote(v) }()
 		}
 	}
 
 	for missing := len(voters) / 2; missing > 0; {
-		if asked < missing {
+		if outstanding < missing {
 			return false
 		}
 
@@ -105,7 +105,7 @@ func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
 		case <-ctx.Done():
 			return false
 		case err := <-answers:
-			asked--
+			outstanding--
 
 			if err == nil {
 				missing--
@@ -118,8 +118,8 @@ func (a *Authority) othersAnswer(ctx context.Context, q *consensus.Node) bool {
 
 // leaderStaysSilent waits until LeaderSilence has passed. It reports whether there was still no contact and the lease
 // is still at risk. If this node is no longer a follower, its Raft has started an election of its own.
-func (a *Authority) staysSilent(ctx context.Context, q *consensus.Node, is silence) bool {
-	timer := time.NewTimer(a.config.Timing.LeaderSilence - a.config.Now().Sub(is.heard))
+func (a *Authority) leaderStaysSilent(ctx context.Context, raftNode *consensus.Node, contact leaderContact) bool {
+	timer := time.NewTimer(a.config.Timing.LeaderSilence - a.config.Now().Sub(contact.at))
 	defer timer.Stop()
 
 	select {
@@ -128,16 +128,16 @@ func (a *Authority) staysSilent(ctx context.Context, q *consensus.Node, is silen
 	case <-timer.C:
 	}
 
-	return a.silence(q) == is && a.wouldStop(q)
+	return a.lastLeaderContact(raftNode) == contact && a.leaseAtRisk(raftNode)
 }
 
 // campaign starts an election immediately, without a pre-vote.
-func (a *Authority) stand(q *consensus.Node) bool {
-	leader := q.Leader()
+func (a *Authority) campaign(raftNode *consensus.Node) bool {
+	leader := raftNode.Leader()
 	a.config.Logger.Info("campaigning for Raft leadership: the leader is unreachable and the lease would expire", zap.String("leader", leader))
 
-	err := q.Transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
-		&raft.TimeoutNowRequest{RPCHeader: q.Header()}, &raft.TimeoutNowResponse{})
+	err := raftNode.Transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
+		&raft.TimeoutNowRequest{RPCHeader: raftNode.Header()}, &raft.TimeoutNowResponse{})
 	if err != nil {
 		a.config.Logger.Warn("campaign failed", zap.Error(fmt.Errorf("send TimeoutNow to the local Raft: %w", err)))
 
@@ -147,36 +147,36 @@ func (a *Authority) stand(q *consensus.Node) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.unheard, a.unheardAt = leader, a.config.Now()
+	a.deposedLeader, a.deposedProbedAt = leader, a.config.Now()
 
 	return true
 }
 
 // probeDeposedLeader probes the leader that this node has deposed, once per DeposedLeaderBackoff. It must not get the
 // leadership back until it answers, because it would be deposed again.
-func (a *Authority) hearAgain(q *consensus.Node) {
+func (a *Authority) probeDeposedLeader(raftNode *consensus.Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	unheard := a.unheard
-	if unheard == "" || a.config.Now().Sub(a.unheardAt) < a.config.Timing.UnheardFor {
+	deposed := a.deposedLeader
+	if deposed == "" || a.config.Now().Sub(a.deposedProbedAt) < a.config.Timing.DeposedLeaderBackoff {
 		return
 	}
 
-	a.unheardAt = a.config.Now()
+	a.deposedProbedAt = a.config.Now()
 
-	for _, v := range q.Voters() {
-		if string(v.ID) == unheard {
-			go func() { a.heardAgain(unheard, q.PreVote(v)) }()
+	for _, v := range raftNode.Voters() {
+		if string(v.ID) == deposed {
+			go func() { a.handleProbeResult(deposed, raftNode.PreVote(v)) }()
 		}
 	}
 }
 
-func (a *Authority) heardAgain(name string, err error) {
+func (a *Authority) handleProbeResult(name string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if err == nil && a.unheard == name {
-		a.unheard = ""
+	if err == nil && a.deposedLeader == name {
+		a.deposedLeader = ""
 	}
 }

@@ -17,7 +17,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 
 	now := a.config.Now()
 	t := a.config.Timing
-	r := a.record.Clone()
+	r := a.state.Clone()
 	s = resources.AuthorityStatusSpec{
 		Phase: resources.AuthorityPhase(r.Phase), ConsentID: r.ConsentID, ClusterID: r.ClusterID,
 		Epoch: r.Epoch, Holder: r.Holder, LastHolder: r.LastHolder, Target: r.Target, Discard: r.Discard, Hold: r.HoldFor(),
@@ -27,38 +27,38 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		Guards:  convertMap(r.Guards, func(g fsm.Guard) resources.Guard { return resources.Guard(g) }),
 
 		Self:       a.config.Self,
-		IsHolder:   a.holds(),
-		LeaseValid: a.holds() && a.lease.Valid(now, r.Epoch),
+		IsHolder:   a.holdsLocked(),
+		LeaseValid: a.holdsLocked() && a.lease.Valid(now, r.Epoch),
 		Leaving:    a.report.Leaving,
-		Starting:   a.mayInherit() && now.Before(a.inherited),
+		Starting:   a.mayInheritLocked() && now.Before(a.inheritedUntil),
 
 		Leader:     a.leader,
-		HaveQuorum: !a.answered.IsZero() && now.Before(a.answered.Add(t.LeaseTTL)),
-		Voting:     a.quorum != nil,
+		HaveQuorum: !a.lastContact.IsZero() && now.Before(a.lastContact.Add(t.LeaseTTL)),
+		Voting:     a.raftNode != nil,
 		Reason:     a.reason,
 	}
 
 	// Until a leader has answered, the local state may predate a move of this node's replica.
-	if !a.answered.IsZero() {
+	if !a.lastContact.IsZero() {
 		s.OwnConsent = r.ConsentFor(a.config.Self)
 		s.Away = r.ConsentID != "" && s.OwnConsent == ""
 	}
 
-	ends := []time.Time{a.answered.Add(t.LeaseTTL), a.inherited}
+	expiries := []time.Time{a.lastContact.Add(t.LeaseTTL), a.inheritedUntil}
 
 	if s.IsHolder {
 		// Strip the monotonic reading: the value is for display and for YAML.
 		s.LeaseUntil = a.lease.Until().Round(0)
-		ends = append(ends, a.lease.Until())
+		expiries = append(expiries, a.lease.Until())
 	}
 
-	a.explain(&s)
+	a.explainLocked(&s)
 
 	for _, m := range a.config.Members {
-		s.Members = append(s.Members, a.member(m, s.HaveQuorum))
+		s.Members = append(s.Members, a.memberStatusLocked(m, s.HaveQuorum))
 	}
 
-	return s, next(now, ends)
+	return s, earliestAfter(now, expiries)
 }
 
 // auditStatus converts the audit trail to the resource's type.
@@ -73,12 +73,12 @@ func auditStatus(trail []fsm.Audit) []resources.Audit {
 
 // mayInheritLocked reports whether the previous run's lease may still apply: no leader has answered yet, or this node
 // is the holder and has no lease of its own yet. The caller holds a.mu.
-func (a *Authority) mayInherit() bool {
-	return a.answered.IsZero() || a.holds() && a.lease.Until().IsZero()
+func (a *Authority) mayInheritLocked() bool {
+	return a.lastContact.IsZero() || a.holdsLocked() && a.lease.Until().IsZero()
 }
 
 // explainLocked fills in the error and the wait reason. The caller holds a.mu.
-func (a *Authority) explain(s *resources.AuthorityStatusSpec) {
+func (a *Authority) explainLocked(s *resources.AuthorityStatusSpec) {
 	if a.voteError != nil {
 		s.Error = a.voteError.Error()
 	}
@@ -93,7 +93,7 @@ func (a *Authority) explain(s *resources.AuthorityStatusSpec) {
 }
 
 // memberStatusLocked returns the leader's last view of a node. The caller holds a.mu.
-func (a *Authority) member(m Member, haveQuorum bool) resources.MemberStatus {
+func (a *Authority) memberStatusLocked(m Member, haveQuorum bool) resources.MemberStatus {
 	alive := haveQuorum && a.alive[m.Name]
 
 	return resources.MemberStatus{
@@ -116,7 +116,7 @@ func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	haveQuorum := a.config.Now().Before(a.answered.Add(a.config.Timing.LeaseTTL))
+	haveQuorum := a.config.Now().Before(a.lastContact.Add(a.config.Timing.LeaseTTL))
 	out := map[string]resources.NodeReportSpec{}
 
 	for name, n := range a.nodes {
@@ -128,10 +128,10 @@ func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 }
 
 // earliestAfter returns the earliest of the times that is after now, or the zero time.
-func next(now time.Time, moments []time.Time) time.Time {
+func earliestAfter(now time.Time, times []time.Time) time.Time {
 	var first time.Time
 
-	for _, m := range moments {
+	for _, m := range times {
 		if m.After(now) && (first.IsZero() || m.Before(first)) {
 			first = m
 		}

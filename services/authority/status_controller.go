@@ -21,7 +21,7 @@ type StatusController struct {
 	// Events may be nil.
 	Events events.Emitter
 
-	told resources.AuthorityStatusSpec
+	previous resources.AuthorityStatusSpec
 	// written and writtenReports cache the resources' content. Most updates change nothing, and the runtime would copy
 	// and compare the whole resource each time.
 	written        resources.AuthorityStatusSpec
@@ -75,9 +75,9 @@ func (c *StatusController) Run(ctx context.Context, r controller.Runtime, _ *zap
 
 func (c *StatusController) write(ctx context.Context, r controller.Runtime) (time.Time, error) {
 	status, until := c.Authority.Status()
-	c.tell(status)
+	c.emitEvents(status)
 
-	if worthWriting(c.written, status) {
+	if statusChanged(c.written, status) {
 		err := safe.WriterModify(ctx, r, resources.NewAuthorityStatus(), func(res *resources.AuthorityStatus) error {
 			*res.TypedSpec() = status
 
@@ -95,7 +95,7 @@ func (c *StatusController) write(ctx context.Context, r controller.Runtime) (tim
 
 func (c *StatusController) writeReports(ctx context.Context, r controller.Runtime) error {
 	for name, report := range c.Authority.Reports() {
-		if was, there := c.writtenReports[name]; there && reflect.DeepEqual(was, report) {
+		if prev, ok := c.writtenReports[name]; ok && reflect.DeepEqual(prev, report) {
 			continue
 		}
 
@@ -115,23 +115,23 @@ func (c *StatusController) writeReports(ctx context.Context, r controller.Runtim
 }
 
 // emitEvents emits the events since the previous status. The state found at the start of antlerd causes none.
-func (c *StatusController) tell(s resources.AuthorityStatusSpec) {
-	was := c.told
-	c.told = s
+func (c *StatusController) emitEvents(s resources.AuthorityStatusSpec) {
+	prev := c.previous
+	c.previous = s
 
-	if c.Events == nil || was.Self == "" || was.Starting {
+	if c.Events == nil || prev.Self == "" || prev.Starting {
 		return
 	}
 
-	for _, e := range eventsBetween(was, s) {
+	for _, e := range eventsBetween(prev, s) {
 		c.Events.Emit(e.kind, s.Epoch, e.message)
 	}
 }
 
 // statusChanged reports whether anything has changed, apart from the times that advance with each renewal. Writing
 // those would wake every watcher.
-func worthWriting(was, is resources.AuthorityStatusSpec) bool {
-	return !reflect.DeepEqual(withoutTimes(was), withoutTimes(is))
+func statusChanged(prev, cur resources.AuthorityStatusSpec) bool {
+	return !reflect.DeepEqual(withoutTimes(prev), withoutTimes(cur))
 }
 
 func withoutTimes(s resources.AuthorityStatusSpec) resources.AuthorityStatusSpec {

@@ -13,7 +13,7 @@ import (
 )
 
 // A voter with a corrupt store does not vote and reports why. The other voters continue.
-func TestDamagedStoreDoesNotVoteAndHarmsNobody(t *testing.T) {
+func TestCorruptStoreDisablesOnlyItsVoter(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -83,7 +83,7 @@ func TestAnotherNodesStoreIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "belongs to node n2, not to n3")
 }
 
-func TestFlippedBitInACommandIsFound(t *testing.T) {
+func TestCorruptCommandIsDetected(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)

@@ -17,16 +17,16 @@ import (
 )
 
 // startRun allocates this run's number in a voter's identity file. On a non-voter it archives any old store instead.
-func (a *Authority) countRun() (identity, error) {
+func (a *Authority) startRun() (identity, error) {
 	if !a.self.Voter {
-		return identity{}, a.setAside()
+		return identity{}, a.archiveStore()
 	}
 
 	if err := os.MkdirAll(a.config.Dir, 0o700); err != nil {
 		return identity{}, fmt.Errorf("create the Raft store directory: %w", err)
 	}
 
-	id, err := loadIdentity(a.config.Dir, a.config.ClusterID, a.config.Self, a.started)
+	id, err := loadIdentity(a.config.Dir, a.config.ClusterID, a.config.Self, a.startedAt)
 	if err != nil {
 		return identity{}, err
 	}
@@ -40,8 +40,8 @@ func (a *Authority) countRun() (identity, error) {
 }
 
 // archiveStore moves away the store of a node that is no longer a voter. See voters.go.
-func (a *Authority) setAside() error {
-	left := a.config.Dir + ".left"
+func (a *Authority) archiveStore() error {
+	archive := a.config.Dir + ".left"
 
 	_, err := os.Lstat(filepath.Join(a.config.Dir, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -49,18 +49,18 @@ func (a *Authority) setAside() error {
 	}
 
 	if err == nil {
-		err = os.RemoveAll(left)
+		err = os.RemoveAll(archive)
 	}
 
 	if err == nil {
-		err = os.Rename(a.config.Dir, left)
+		err = os.Rename(a.config.Dir, archive)
 	}
 
 	if err != nil {
 		return fmt.Errorf("archive the Raft store of this former voter: %w", err)
 	}
 
-	a.config.Logger.Info("this node is no longer a voter; archived its Raft store", zap.String("to", left))
+	a.config.Logger.Info("this node is no longer a voter; archived its Raft store", zap.String("to", archive))
 
 	return nil
 }
@@ -89,7 +89,7 @@ func (a *Authority) openStore(id identity) (consensus.Store, error) {
 }
 
 // disableVoting keeps this node out of Raft. Everything else keeps running.
-func (a *Authority) doNotVote(err error) {
+func (a *Authority) disableVoting(err error) {
 	a.config.Logger.Error("this node does not vote", zap.Error(err))
 
 	if closeErr := a.config.Listener.Close(); closeErr != nil {
@@ -100,17 +100,17 @@ func (a *Authority) doNotVote(err error) {
 }
 
 // runVoter joins the quorum and runs Raft until ctx is done.
-func (a *Authority) vote(ctx context.Context, id identity) error {
+func (a *Authority) runVoter(ctx context.Context, id identity) error {
 	s, err := a.openStore(id)
 	if err != nil {
-		a.doNotVote(err)
+		a.disableVoting(err)
 
 		return nil
 	}
 
-	if err := a.introduce(ctx, s); err != nil {
+	if err := a.verifyMembership(ctx, s); err != nil {
 		if ctx.Err() == nil {
-			a.doNotVote(err)
+			a.disableVoting(err)
 
 			return s.Close()
 		}
@@ -118,36 +118,36 @@ func (a *Authority) vote(ctx context.Context, id identity) error {
 		return errors.Join(a.config.Listener.Close(), s.Close())
 	}
 
-	q, err := a.parts().Start(s)
+	raftNode, err := a.raftConfig().Start(s)
 	if err != nil {
-		a.doNotVote(err)
+		a.disableVoting(err)
 
 		return s.Close()
 	}
 
 	a.update(func() {
-		a.quorum = q
-		a.learn(q.FSM.Read())
+		a.raftNode = raftNode
+		a.adoptStateLocked(raftNode.FSM.Read())
 	})
 
 	var wg sync.WaitGroup
 
-	wg.Go(func() { a.standForever(ctx, q) })
-	a.lead(ctx, q)
-	q.StopDialing() // a campaign could otherwise block on a connection
+	wg.Go(func() { a.campaignLoop(ctx, raftNode) })
+	a.watchLeadership(ctx, raftNode)
+	raftNode.StopDialing() // a campaign could otherwise block on a connection
 	wg.Wait()
 
-	a.update(func() { a.quorum = nil })
+	a.update(func() { a.raftNode = nil })
 
-	return q.Shutdown()
+	return raftNode.Shutdown()
 }
 
-func (a *Authority) parts() consensus.Config {
+func (a *Authority) raftConfig() consensus.Config {
 	return consensus.Config{
 		Self: a.self.raftPeer(), Members: raftPeers(a.config.Members), Voters: raftPeers(a.voters()),
 		Dir: a.config.Dir, Timing: a.config.Timing,
 		Listener: a.config.Listener, ServerTLS: a.config.ServerTLS, ClientTLS: a.config.ClientTLS, Dial: a.config.Dial,
-		Logger: a.config.Logger, OnChange: a.applied,
+		Logger: a.config.Logger, OnChange: a.onApply,
 	}
 }
 

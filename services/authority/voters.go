@@ -31,7 +31,7 @@ type VoterChange struct{ Voters, Join, Leave []string }
 // VoterChange returns the pending change without applying it. If the change is not possible now, it returns it
 // together with a Rejection that has the reason.
 func (a *Authority) VoterChange(ctx context.Context) (VoterChange, error) {
-	return a.askVoters(ctx, &antlerv1.AlignVotersRequest{})
+	return a.requestVoters(ctx, &antlerv1.AlignVotersRequest{})
 }
 
 // ChangeVoters applies the voters of the configuration file to the quorum, and returns the change. who and why go into
@@ -43,18 +43,18 @@ func (a *Authority) ChangeVoters(ctx context.Context, who, why string) (VoterCha
 	}
 
 	// If another leader had to finish the change, its response lists only the remaining part.
-	change, err := a.askVoters(ctx, &antlerv1.AlignVotersRequest{Apply: true, Who: who, Why: why})
+	change, err := a.requestVoters(ctx, &antlerv1.AlignVotersRequest{Apply: true, Who: who, Why: why})
 	change.Join, change.Leave = planned.Join, planned.Leave
 
 	return change, err
 }
 
-func (a *Authority) askVoters(ctx context.Context, request *antlerv1.AlignVotersRequest) (VoterChange, error) {
+func (a *Authority) requestVoters(ctx context.Context, request *antlerv1.AlignVotersRequest) (VoterChange, error) {
 	request.Voters = namesOf(a.voters())
 
-	answer, err := askLeader(ctx, a, func(ctx context.Context, to string) (*antlerv1.AlignVotersResponse, error) {
+	answer, err := callLeader(ctx, a, func(ctx context.Context, to string) (*antlerv1.AlignVotersResponse, error) {
 		if to == a.config.Self {
-			return a.answerVoters(ctx, request)
+			return a.serveAlignVoters(ctx, request)
 		}
 
 		leader, err := a.peers.call(to)
@@ -77,7 +77,7 @@ func (a *Authority) askVoters(ctx context.Context, request *antlerv1.AlignVoters
 }
 
 // serveAlignVoters computes the change, and applies it if requested.
-func (a *Authority) answerVoters(ctx context.Context, request *antlerv1.AlignVotersRequest) (*antlerv1.AlignVotersResponse, error) {
+func (a *Authority) serveAlignVoters(ctx context.Context, request *antlerv1.AlignVotersRequest) (*antlerv1.AlignVotersResponse, error) {
 	l, leader := a.leadership()
 	if l == nil {
 		return &antlerv1.AlignVotersResponse{NotLeader: true, Leader: leader}, nil
@@ -85,12 +85,12 @@ func (a *Authority) answerVoters(ctx context.Context, request *antlerv1.AlignVot
 
 	leaves := !slices.Contains(request.GetVoters(), a.config.Self)
 	if leaves && request.GetApply() {
-		return &antlerv1.AlignVotersResponse{NotLeader: true}, a.handOver(ctx, l, request.GetVoters())
+		return &antlerv1.AlignVotersResponse{NotLeader: true}, a.transferLeadership(ctx, l, request.GetVoters())
 	}
 
 	var err error
 
-	change := l.difference(request.GetVoters())
+	change := l.diffVoters(request.GetVoters())
 
 	// A leader that is leaving cannot check the change, because it has the old configuration.
 	if !leaves {
@@ -113,7 +113,7 @@ func (a *Authority) alignVoters(ctx context.Context, l *leadership, change Voter
 		return nil
 	}
 
-	stores, err := a.agree(ctx, l, change, request.GetVoters())
+	stores, err := a.checkVotersAgree(ctx, l, change, request.GetVoters())
 	if err != nil || !request.GetApply() {
 		return err
 	}
@@ -123,15 +123,15 @@ func (a *Authority) alignVoters(ctx context.Context, l *leadership, change Voter
 
 // transferLeadership transfers the leadership to the first of the nodes that accepts it, because this node is leaving
 // the quorum.
-func (a *Authority) handOver(ctx context.Context, l *leadership, to []string) error {
+func (a *Authority) transferLeadership(ctx context.Context, l *leadership, to []string) error {
 	failed := fmt.Errorf("%s is the Raft leader and must leave the quorum, but none of %s can take over the leadership", a.config.Self, strings.Join(to, ", "))
 
-	for _, v := range l.quorum.Voters() {
+	for _, v := range l.raftNode.Voters() {
 		if !slices.Contains(to, string(v.ID)) {
 			continue
 		}
 
-		err := consensus.Await(ctx, l.quorum.Raft.LeadershipTransferToServer(v.ID, v.Address))
+		err := consensus.Await(ctx, l.raftNode.Raft.LeadershipTransferToServer(v.ID, v.Address))
 		if err == nil {
 			return nil
 		}
@@ -143,7 +143,7 @@ func (a *Authority) handOver(ctx context.Context, l *leadership, to []string) er
 }
 
 // diffVoters compares Raft's voters with the wanted ones.
-func (l *leadership) difference(wanted []string) VoterChange {
+func (l *leadership) diffVoters(wanted []string) VoterChange {
 	change := VoterChange{Voters: l.voterNames()}
 
 	for _, name := range wanted {
@@ -164,7 +164,7 @@ func (l *leadership) difference(wanted []string) VoterChange {
 // voterNames returns the sorted names of Raft's voters.
 func (l *leadership) voterNames() []string {
 	var names []string
-	for _, v := range l.quorum.Voters() {
+	for _, v := range l.raftNode.Voters() {
 		names = append(names, string(v.ID))
 	}
 

@@ -27,7 +27,7 @@ func (c *cluster) configure(name string, members []authority.Member) {
 }
 
 // The voters change from three to five and back, while n1 keeps serving.
-func TestMoreVotersAndFewer(t *testing.T) {
+func TestAddAndRemoveVoters(t *testing.T) {
 	t.Parallel()
 
 	c := newClusterOf(t, "n1", "n2", "n3", "n5", "n6")
@@ -114,7 +114,7 @@ func TestMoreVotersAndFewer(t *testing.T) {
 }
 
 // The roster of a voter that has left may be outdated.
-func TestVoterThatLeftBeginsAnew(t *testing.T) {
+func TestFormerVoterRejoinsWithNewStore(t *testing.T) {
 	t.Parallel()
 
 	c := newClusterOf(t, "n1", "n2", "n3", "n5", "n6")

@@ -11,7 +11,7 @@ import (
 )
 
 // Every field of a report survives the conversion to protobuf and back.
-func TestReportsCrossTheWireWhole(t *testing.T) {
+func TestReportRoundTrip(t *testing.T) {
 	var report resources.Report
 
 	fill(t, reflect.ValueOf(&report).Elem())

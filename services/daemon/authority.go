@@ -43,9 +43,9 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 		Members: authority.MembersOf(cfg.Cluster), AwaitRestore: cfg.Cluster.Metadata.AwaitRestore,
 		Self: cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
 		Timing: times, ServerTLS: serverTLS, ClientTLS: clientTLS, Now: time.Now, Logger: logger,
-		Heard: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, Keep: wall.UndoBackwardStep,
-		Memory: leaseMemory{constants.LeasePath, lasting},
-		Boot:   bootID(logger), GuardMemory: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(constants.RunDir, "guard"))},
+		OnActiveClock: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, OnRenewal: wall.UndoBackwardStep,
+		LeaseStore: leaseMemory{constants.LeasePath, lasting},
+		Boot:       bootID(logger), GuardStore: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(constants.RunDir, "guard"))},
 	}
 
 	if cfg.Self().Voter() {

@@ -105,7 +105,7 @@ func (d *antlerd) fence() *node.FenceController {
 
 // selfFence resets this node, provided that another node can take over.
 func (d *antlerd) relieve(why string) error {
-	if !d.authority.Replaceable() {
+	if !d.authority.PeerCanTakeOver() {
 		return nil
 	}
 
@@ -142,9 +142,9 @@ func (d *antlerd) serving() []controller.Controller {
 
 	return []controller.Controller{
 		&authority.HolderController{
-			Quorum: d.authority, Look: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
-			Changed: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
-			Lossy:   d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
+			Authority: d.authority, PeerUpToDate: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
+			ChangedSince: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
+			Lossy:        d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
 		},
 		&replication.SpecController{},
 		&replication.ReplicaController{

@@ -167,10 +167,10 @@ func timingFor(cmdline *procfs.Cmdline) (timing.Timing, error) {
 
 	n, err := strconv.Atoi(*given)
 	if err != nil {
-		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: use a number from 1 to %d", patienceParameter, *given, timing.MaxPatience)
+		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: use a number from 1 to %d", patienceParameter, *given, timing.MaxMultiplier)
 	}
 
-	times, err := timing.Default().Patient(n)
+	times, err := timing.Default().Scaled(n)
 	if err != nil {
 		return times, fmt.Errorf("kernel parameter %s: %w", patienceParameter, err)
 	}
@@ -278,7 +278,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},
-		Systems: appliance.System{Upgrader: appliance.NewUpgrader(), Leave: d.authority.Leave}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
+		Systems: appliance.System{Upgrader: appliance.NewUpgrader(), Leave: d.authority.BeginShutdown}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
 		Interrupt: func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
 		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
 			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))

@@ -56,7 +56,7 @@ func (d *antlerd) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.platform.patience.handOver)
 	defer cancel()
 
-	d.authority.Leave()
+	d.authority.BeginShutdown()
 
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()

@@ -65,7 +65,7 @@ type Timing struct {
 	LeaderSilence time.Duration
 	// DeposedLeaderBackoff is how long a leader that the holder has deposed is not given the leadership back. After
 	// that, it is eligible as soon as it answers the holder.
-	UnheardFor time.Duration
+	DeposedLeaderBackoff time.Duration
 	// HeartbeatInterval is the interval between the heartbeats that the leader sends to a voter. Each renewal replaces
 	// one heartbeat, so with a value slightly above RenewInterval none is sent while the renewals arrive.
 	HeartbeatInterval time.Duration
@@ -99,7 +99,7 @@ type Timing struct {
 	SettleTime, DrainTime time.Duration
 	// FailureBackoff is how long a node is granted no epoch after it released one because of a failure. It doubles
 	// with each consecutive failure, up to FailureBackoffMax.
-	GiveUpBackOff, GiveUpBackOffMax time.Duration
+	FailureBackoff, FailureBackoffMax time.Duration
 
 	// ReplicaPingInterval, ReplicaPingTimeout and ReplicaTimeout are DRBD's ping-int, ping-timeout and timeout, whose
 	// units are 1 s, 0.1 s and 0.1 s. DRBD detects the failure of an idle link after the sum of the first two.
@@ -129,7 +129,7 @@ type Timing struct {
 	// few chunkservers have registered for the configured copies.
 	ChunkserverWait time.Duration
 	// Multiplier is the timeout multiplier that has been applied to the defaults. See Scaled.
-	Patience int
+	Multiplier int
 	// VersionInterval is the interval at which the holder records the metadata version that it serves. Metadata older
 	// than the recorded version is never started, so this bounds how stale it can be.
 	VersionInterval time.Duration
@@ -155,16 +155,16 @@ func Default() Timing {
 		DeadWait:        config.DeadWait,
 		GuardMin:        config.MinDeadAfter - config.DeadWait,
 
-		RaftHeartbeat:     1025 * ms,
-		RaftElection:      1025 * ms,
-		LeaderSilence:     800 * ms,
-		UnheardFor:        time.Minute,
-		HeartbeatInterval: 510 * ms,
-		RaftLeaderLease:   1025 * ms,
-		RaftCommit:        3 * time.Second,
-		RaftTakeover:      300 * ms,
-		RaftIO:            2 * time.Second,
-		ApplyTimeout:      2 * time.Second,
+		RaftHeartbeat:        1025 * ms,
+		RaftElection:         1025 * ms,
+		LeaderSilence:        800 * ms,
+		DeposedLeaderBackoff: time.Minute,
+		HeartbeatInterval:    510 * ms,
+		RaftLeaderLease:      1025 * ms,
+		RaftCommit:           3 * time.Second,
+		RaftTakeover:         300 * ms,
+		RaftIO:               2 * time.Second,
+		ApplyTimeout:         2 * time.Second,
 
 		ConnectTimeout:   2 * time.Second,
 		HandshakeTimeout: 10 * time.Second,
@@ -173,8 +173,8 @@ func Default() Timing {
 		SwitchoverDeadline: 30 * time.Second,
 		SettleTime:         3 * time.Second,
 		DrainTime:          200 * ms,
-		GiveUpBackOff:      5 * time.Second,
-		GiveUpBackOffMax:   60 * time.Second,
+		FailureBackoff:     5 * time.Second,
+		FailureBackoffMax:  60 * time.Second,
 
 		ReplicaPingInterval: time.Second,
 		ReplicaPingTimeout:  500 * ms,
@@ -198,20 +198,20 @@ func Default() Timing {
 
 		ChunkserverWait: 10 * time.Second,
 		VersionInterval: 15 * time.Second,
-		Patience:        1,
+		Multiplier:      1,
 	}
 }
 
 // MaxMultiplier is the largest timeout multiplier that fits within the shortest guard.
-const MaxPatience = 4
+const MaxMultiplier = 4
 
 // Scaled returns the table with all failure detection times, and therefore the failover time, multiplied by n (the
 // kernel parameter antler.patience). It is for healthy nodes that stall for longer than a lease, such as three
 // emulated nodes on two shared CPUs. All nodes must use the same multiplier, because the leader computes the lease
 // expiry from its own table.
-func (t Timing) Patient(n int) (Timing, error) {
-	if n < 1 || n > MaxPatience {
-		return t, fmt.Errorf("timeout multiplier %d is out of range: use 1 to %d", n, MaxPatience)
+func (t Timing) Scaled(n int) (Timing, error) {
+	if n < 1 || n > MaxMultiplier {
+		return t, fmt.Errorf("timeout multiplier %d is out of range: use 1 to %d", n, MaxMultiplier)
 	}
 
 	for _, d := range []*time.Duration{
@@ -223,7 +223,7 @@ func (t Timing) Patient(n int) (Timing, error) {
 		*d *= time.Duration(n)
 	}
 
-	t.Patience = n
+	t.Multiplier = n
 	t.RestartHold = min(t.RestartHold, t.GuardMin-t.GrantWait)
 
 	return t, t.Validate()
@@ -231,17 +231,17 @@ func (t Timing) Patient(n int) (Timing, error) {
 
 // rule is an inequality between the times. violation describes the consequence if it does not hold.
 type rule struct {
-	kept   bool
-	broken string
+	holds     bool
+	violation string
 }
 
 // Validate checks the inequalities between the times, and returns all violations in one error.
 func (t Timing) Validate() error {
 	var errs []error
 
-	for _, r := range append(t.safety(), t.service()...) {
-		if !r.kept {
-			errs = append(errs, errors.New(r.broken))
+	for _, r := range append(t.safetyRules(), t.livenessRules()...) {
+		if !r.holds {
+			errs = append(errs, errors.New(r.violation))
 		}
 	}
 
@@ -253,7 +253,7 @@ func (t Timing) Validate() error {
 }
 
 // safetyRules returns the inequalities that prevent two masters from serving at once.
-func (t Timing) safety() []rule {
+func (t Timing) safetyRules() []rule {
 	return []rule{
 		{t.positive(), "every value must be positive"},
 		// The holder's lease expires LeaseTTL after it sent a renewal, which is before the leader answered it.
@@ -283,7 +283,7 @@ func (t Timing) safety() []rule {
 
 // livenessRules returns the inequalities that keep a healthy holder serving, and let another node take over from a
 // failed one.
-func (t Timing) service() []rule {
+func (t Timing) livenessRules() []rule {
 	probes := time.Duration(t.ProbesFailed) * (t.ProbeInterval + t.ProbeTimeout)
 
 	return []rule{
@@ -296,7 +296,7 @@ func (t Timing) service() []rule {
 			"LeaseTTL < 2 RaftHeartbeat + RaftTakeover + RenewInterval: a failure of the Raft leader would stop the master",
 		},
 		{
-			t.HeartbeatInterval < t.AskAfter() && t.LeaderSilence < t.RaftHeartbeat,
+			t.HeartbeatInterval < t.PreVoteDelay() && t.LeaderSilence < t.RaftHeartbeat,
 			"3/4 LeaderSilence <= HeartbeatInterval, or LeaderSilence >= RaftHeartbeat: the holder would depose healthy leaders, or campaign too late",
 		},
 		{
@@ -321,7 +321,7 @@ func (t Timing) service() []rule {
 			"ReplicaPingInterval + ReplicaPingTimeout >= GrantWait: the next holder would be granted before DRBD detects the loss of its peer, and could not promote",
 		},
 		{
-			probes <= time.Duration(t.Patience)*3*time.Second,
+			probes <= time.Duration(t.Multiplier)*3*time.Second,
 			"ProbesFailed * (ProbeInterval + ProbeTimeout) > 3 s: a master that hangs would be detected too late for the failover target",
 		},
 		{
@@ -337,7 +337,7 @@ func (t Timing) service() []rule {
 			"HandshakeTimeout <= ConnectTimeout or RenewTimeout: busy nodes would restart handshakes without ever completing one",
 		},
 		{
-			t.GiveUpBackOff <= t.GiveUpBackOffMax,
+			t.FailureBackoff <= t.FailureBackoffMax,
 			"FailureBackoff > FailureBackoffMax",
 		},
 		{
@@ -350,15 +350,15 @@ func (t Timing) service() []rule {
 // PreVoteDelay returns the time without leader contact after which the holder checks whether it could reach a quorum
 // without the leader. It is later than the next heartbeat is due, and early enough for the answers to arrive within
 // LeaderSilence.
-func (t Timing) AskAfter() time.Duration { return t.LeaderSilence * 3 / 4 }
+func (t Timing) PreVoteDelay() time.Duration { return t.LeaderSilence * 3 / 4 }
 
 // positive reports whether every value is set.
 func (t Timing) positive() bool {
 	for _, d := range []time.Duration{
 		t.RenewInterval, t.ReportInterval, t.RenewTimeout, t.AliveWithin, t.LeaseTTL, t.FenceDeadline, t.ClockMargin,
-		t.GrantWait, t.RestartHold, t.WatchdogTimeout, t.DeadWait, t.GuardMin, t.RaftHeartbeat, t.RaftElection, t.LeaderSilence, t.UnheardFor, t.HeartbeatInterval, t.RaftLeaderLease,
+		t.GrantWait, t.RestartHold, t.WatchdogTimeout, t.DeadWait, t.GuardMin, t.RaftHeartbeat, t.RaftElection, t.LeaderSilence, t.DeposedLeaderBackoff, t.HeartbeatInterval, t.RaftLeaderLease,
 		t.RaftCommit, t.RaftTakeover, t.RaftIO, t.ConnectTimeout, t.HandshakeTimeout, t.ApplyTimeout, t.TransferDelay, t.SwitchoverDeadline,
-		t.GiveUpBackOff, t.GiveUpBackOffMax, t.ReplicaPingInterval, t.ReplicaPingTimeout, t.ReplicaTimeout,
+		t.FailureBackoff, t.FailureBackoffMax, t.ReplicaPingInterval, t.ReplicaPingTimeout, t.ReplicaTimeout,
 		t.CompareAfter, t.CompareEvery,
 		t.ProbeInterval, t.ProbeTimeout, t.PromoteDeadline, t.FsckDeadline, t.MountDeadline,
 		t.StartDeadline, t.ContainerDeadline, t.LoadDeadline, t.StopDeadline, t.SettleTime,
@@ -369,5 +369,5 @@ func (t Timing) positive() bool {
 		}
 	}
 
-	return t.ProbesFailed > 0 && t.Patience > 0
+	return t.ProbesFailed > 0 && t.Multiplier > 0
 }

@@ -14,28 +14,28 @@ func TestDefaultTimingIsValid(t *testing.T) {
 	require.NoError(t, timing.Default().Validate())
 }
 
-func TestPatientTimingIsValid(t *testing.T) {
-	for n := 1; n <= timing.MaxPatience; n++ {
-		patient, err := timing.Default().Patient(n)
+func TestScaledTimingIsValid(t *testing.T) {
+	for n := 1; n <= timing.MaxMultiplier; n++ {
+		scaled, err := timing.Default().Scaled(n)
 		require.NoError(t, err, n)
-		require.Equal(t, time.Duration(n)*timing.Default().LeaseTTL, patient.LeaseTTL)
+		require.Equal(t, time.Duration(n)*timing.Default().LeaseTTL, scaled.LeaseTTL)
 	}
 
-	for _, n := range []int{0, timing.MaxPatience + 1} {
-		_, err := timing.Default().Patient(n)
+	for _, n := range []int{0, timing.MaxMultiplier + 1} {
+		_, err := timing.Default().Scaled(n)
 		require.Error(t, err, n)
 	}
 }
 
 // A power cut must delay a client by at most 8 s, assuming that the takeover needs up to 2.5 s and the client's retry
-// up to 1.2 s. The client retransmits an unanswered SYN after 1 s (see the client gate in services/traffic).
-func TestDefaultTimingKeepsThePromise(t *testing.T) {
+// up to 1.2 s. The client retransmits an unanswered SYN after 1 s (traffic.ClientGate).
+func TestDefaultTimingMeetsFailoverTarget(t *testing.T) {
 	const takeOver, retry, commit = 2500 * time.Millisecond, 1200 * time.Millisecond, 100 * time.Millisecond
 
 	require.LessOrEqual(t, timing.Default().GrantWait+commit+takeOver+retry, 8*time.Second)
 }
 
-func TestTimingValidateNamesWhatIsBroken(t *testing.T) {
+func TestValidateReportsViolation(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*timing.Timing)
 		want   string

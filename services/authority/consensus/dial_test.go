@@ -14,8 +14,8 @@ import (
 	"antler/services/timing"
 )
 
-func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
-	n2 := newBusy(t)
+func TestDialDoesNotRestartHandshake(t *testing.T) {
+	n2 := newStalledServer(t)
 	own, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 
@@ -27,7 +27,7 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 	})
 
 	for range 3 {
-		_, err = s.Dial(raft.ServerAddress(n2.address), briefly)
+		_, err = s.Dial(raft.ServerAddress(n2.address), shortTimeout)
 		require.ErrorContains(t, err, "no connection within")
 	}
 
@@ -35,7 +35,7 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 	require.EqualValues(t, 1, n2.dialed.Load())
 
 	// A shutdown does not wait for an unresponsive voter either.
-	s.dialNoMore()
+	s.stopDialing()
 
 	_, err = s.Dial(raft.ServerAddress(n2.address), time.Hour)
 	require.ErrorIs(t, err, net.ErrClosed)
@@ -43,24 +43,24 @@ func TestRaftWaitsForTheHandshakeUnderWay(t *testing.T) {
 }
 
 // stalledServer accepts TCP connections, but never completes a TLS handshake.
-type busy struct {
+type stalledServer struct {
 	address string
 	dialed  atomic.Int32
 	// called receives a value for each dial.
 	called chan struct{}
 }
 
-func newBusy(t *testing.T) *busy {
+func newStalledServer(t *testing.T) *stalledServer {
 	t.Helper()
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 
-	return &busy{address: listener.Addr().String(), called: make(chan struct{}, 10)}
+	return &stalledServer{address: listener.Addr().String(), called: make(chan struct{}, 10)}
 }
 
-func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (b *stalledServer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	b.dialed.Add(1)
 	b.called <- struct{}{}
 
@@ -68,4 +68,4 @@ func (b *busy) dial(ctx context.Context, network, address string) (net.Conn, err
 }
 
 // shortTimeout expires before a handshake with a stalledServer completes.
-const briefly = 20 * time.Millisecond
+const shortTimeout = 20 * time.Millisecond

@@ -27,29 +27,29 @@ import (
 type CoalescingTransport struct {
 	*raft.NetworkTransport
 
-	every time.Duration
+	interval time.Duration
 	// SendHeartbeat sends a heartbeat over the network immediately.
 	SendHeartbeat func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 	// shutdown is closed when Raft is shutting down, and aborts the delayed heartbeats.
-	ended <-chan struct{}
+	shutdown <-chan struct{}
 	// isLeader reports whether this node is still the leader of the term. It is set once Raft has started.
-	leads atomic.Pointer[func(term uint64) bool]
+	isLeader atomic.Pointer[func(term uint64) bool]
 
 	mu sync.Mutex
 	// last is the time of the last heartbeat to each node, sent or coalesced.
-	last map[raft.ServerID]time.Time
-	held map[raft.ServerID]*heldBack
+	last    map[raft.ServerID]time.Time
+	pending map[raft.ServerID]*pendingHeartbeat
 
 	// handlerMu is held while handler processes a heartbeat derived from the answer to a renewal.
-	hearing sync.Mutex
-	hear    func(raft.RPC)
+	handlerMu sync.Mutex
+	handler   func(raft.RPC)
 }
 
 // pendingHeartbeat is a delayed heartbeat. acked is closed when the node has confirmed by other means that it follows
 // this leader in the heartbeat's term.
-type heldBack struct {
-	term     uint64
-	answered chan struct{}
+type pendingHeartbeat struct {
+	term  uint64
+	acked chan struct{}
 }
 
 var (
@@ -60,10 +60,10 @@ var (
 
 // NewCoalescingTransport wraps t. It sends at most one heartbeat to each node per interval, unless the previous one
 // failed. Closing shutdown aborts the delayed heartbeats.
-func NewCoalescingTransport(t *raft.NetworkTransport, every time.Duration, ended <-chan struct{}) *CoalescingTransport {
+func NewCoalescingTransport(t *raft.NetworkTransport, interval time.Duration, shutdown <-chan struct{}) *CoalescingTransport {
 	return &CoalescingTransport{
-		NetworkTransport: t, every: every, SendHeartbeat: t.AppendEntries, ended: ended,
-		last: map[raft.ServerID]time.Time{}, held: map[raft.ServerID]*heldBack{},
+		NetworkTransport: t, interval: interval, SendHeartbeat: t.AppendEntries, shutdown: shutdown,
+		last: map[raft.ServerID]time.Time{}, pending: map[raft.ServerID]*pendingHeartbeat{},
 	}
 }
 
@@ -75,12 +75,12 @@ func (t *CoalescingTransport) AppendEntries(
 		return t.NetworkTransport.AppendEntries(id, target, request, response)
 	}
 
-	answered, err := t.pause(id, request.Term)
+	acked, err := t.delay(id, request.Term)
 	if err != nil {
 		return err
 	}
 
-	if answered {
+	if acked {
 		*response = raft.AppendEntriesResponse{Term: request.Term, Success: true}
 
 		return nil
@@ -88,7 +88,7 @@ func (t *CoalescingTransport) AppendEntries(
 
 	err = t.SendHeartbeat(id, target, request, response)
 	if err != nil {
-		t.forget(id) // Raft's own backoff after a failure is enough
+		t.resetDelay(id) // Raft's own backoff after a failure is enough
 	}
 
 	return err
@@ -105,49 +105,49 @@ var ErrTermEnded = errors.New("the leader's term has ended")
 
 // delay blocks until the next heartbeat to the node is due or acknowledged. A heartbeat whose term has ended meanwhile
 // must not be sent, because it would keep the other voters from electing a leader.
-func (t *CoalescingTransport) pause(id raft.ServerID, term uint64) (answered bool, err error) {
-	due, held := t.hold(id, term)
+func (t *CoalescingTransport) delay(id raft.ServerID, term uint64) (acked bool, err error) {
+	due, pending := t.addPending(id, term)
 
 	timer := time.NewTimer(due)
 	defer timer.Stop()
 
 	select {
 	case <-timer.C:
-	case <-held.answered:
-	case <-t.ended:
+	case <-pending.acked:
+	case <-t.shutdown:
 		return false, ErrTermEnded
 	}
 
-	if leads := t.leads.Load(); leads != nil && !(*leads)(term) {
+	if isLeader := t.isLeader.Load(); isLeader != nil && !(*isLeader)(term) {
 		return false, ErrTermEnded
 	}
 
-	return t.letGo(id, held), nil
+	return t.removePending(id, pending), nil
 }
 
 // addPending registers a delayed heartbeat to the node, and returns the time until it is due.
-func (t *CoalescingTransport) hold(id raft.ServerID, term uint64) (due time.Duration, held *heldBack) {
+func (t *CoalescingTransport) addPending(id raft.ServerID, term uint64) (due time.Duration, pending *pendingHeartbeat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	held = &heldBack{term, make(chan struct{})}
-	t.held[id] = held
+	pending = &pendingHeartbeat{term, make(chan struct{})}
+	t.pending[id] = pending
 
-	return t.every - time.Since(t.last[id]), held
+	return t.interval - time.Since(t.last[id]), pending
 }
 
 // removePending unregisters a delayed heartbeat, and reports whether it was already acknowledged.
-func (t *CoalescingTransport) letGo(id raft.ServerID, held *heldBack) (answered bool) {
+func (t *CoalescingTransport) removePending(id raft.ServerID, pending *pendingHeartbeat) (acked bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	select {
-	case <-held.answered:
+	case <-pending.acked:
 		return true
 	default:
 	}
 
-	delete(t.held, id)
+	delete(t.pending, id)
 	t.last[id] = time.Now()
 
 	return false
@@ -158,16 +158,16 @@ func (t *CoalescingTransport) AckHeartbeat(id raft.ServerID, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if held := t.held[id]; held != nil && held.term == term {
-		delete(t.held, id)
+	if pending := t.pending[id]; pending != nil && pending.term == term {
+		delete(t.pending, id)
 		t.last[id] = time.Now()
 
-		close(held.answered)
+		close(pending.acked)
 	}
 }
 
 // resetDelay makes the next heartbeat to the node due immediately.
-func (t *CoalescingTransport) forget(id raft.ServerID) {
+func (t *CoalescingTransport) resetDelay(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -176,27 +176,27 @@ func (t *CoalescingTransport) forget(id raft.ServerID) {
 
 // SetHeartbeatHandler implements raft.Transport.
 func (t *CoalescingTransport) SetHeartbeatHandler(handler func(raft.RPC)) {
-	t.hearing.Lock()
-	t.hear = handler
-	t.hearing.Unlock()
+	t.handlerMu.Lock()
+	t.handler = handler
+	t.handlerMu.Unlock()
 
 	t.NetworkTransport.SetHeartbeatHandler(handler)
 }
 
 // deliver passes a heartbeat, derived from the answer to a renewal, to this node's Raft.
-func (t *CoalescingTransport) heard(heartbeat *raft.AppendEntriesRequest) {
-	t.hearing.Lock()
-	defer t.hearing.Unlock()
+func (t *CoalescingTransport) deliver(heartbeat *raft.AppendEntriesRequest) {
+	t.handlerMu.Lock()
+	defer t.handlerMu.Unlock()
 
-	if t.hear != nil {
-		t.hear(raft.RPC{Command: heartbeat, RespChan: make(chan raft.RPCResponse, 1)})
+	if t.handler != nil {
+		t.handler(raft.RPC{Command: heartbeat, RespChan: make(chan raft.RPCResponse, 1)})
 	}
 }
 
 // stopDelivery makes all later calls of deliver do nothing.
-func (t *CoalescingTransport) deaf() {
-	t.hearing.Lock()
-	defer t.hearing.Unlock()
+func (t *CoalescingTransport) stopDelivery() {
+	t.handlerMu.Lock()
+	defer t.handlerMu.Unlock()
 
-	t.hear = nil
+	t.handler = nil
 }

@@ -15,37 +15,37 @@ import (
 )
 
 // heartbeatDelay returns the time for which a heartbeat of term 1 is delayed.
-func paused(t *CoalescingTransport, id raft.ServerID) time.Duration {
+func heartbeatDelay(t *CoalescingTransport, id raft.ServerID) time.Duration {
 	begun := time.Now()
-	if _, err := t.pause(id, 1); err != nil {
+	if _, err := t.delay(id, 1); err != nil {
 		return -1
 	}
 
 	return time.Since(begun)
 }
 
-func TestHeartbeatsThatNobodyWaitsForArePaced(t *testing.T) {
+func TestHeartbeatsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const every = 500 * time.Millisecond
+		const interval = 500 * time.Millisecond
 
-		tr := NewCoalescingTransport(nil, every, nil)
-		require.Zero(t, paused(tr, "n2"), "the first heartbeat is not delayed")
-		require.Zero(t, paused(tr, "n3"), "each node has its own interval")
-		require.Equal(t, every, paused(tr, "n2"))
+		tr := NewCoalescingTransport(nil, interval, nil)
+		require.Zero(t, heartbeatDelay(tr, "n2"), "the first heartbeat is not delayed")
+		require.Zero(t, heartbeatDelay(tr, "n3"), "each node has its own interval")
+		require.Equal(t, interval, heartbeatDelay(tr, "n2"))
 
-		time.Sleep(every / 2)
-		require.Equal(t, every/2, paused(tr, "n2"), "the interval counts from the previous heartbeat")
+		time.Sleep(interval / 2)
+		require.Equal(t, interval/2, heartbeatDelay(tr, "n2"), "the interval counts from the previous heartbeat")
 	})
 }
 
 // A voter's renewals acknowledge the heartbeats to it, so none is sent. Heartbeats resume as soon as the renewals stop
 // or are for another term.
-func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
+func TestAcknowledgedHeartbeatIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const every, renewal = 500 * time.Millisecond, 400 * time.Millisecond
+		const interval, renewal = 500 * time.Millisecond, 400 * time.Millisecond
 
 		sent := 0
-		tr := NewCoalescingTransport(nil, every, nil)
+		tr := NewCoalescingTransport(nil, interval, nil)
 		tr.SendHeartbeat = func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
 			sent++
 
@@ -81,63 +81,63 @@ func TestHeartbeatThatARenewalAnswersIsNotSent(t *testing.T) {
 		})
 
 		_, took = heartbeat(7)
-		require.Equal(t, every, took)
+		require.Equal(t, interval, took)
 		require.Equal(t, 2, sent, "an acknowledgement for another term or node has no effect")
 
 		tr.AckHeartbeat("n2", 7) // no heartbeat is pending
 
 		_, took = heartbeat(7)
-		require.Equal(t, every, took)
+		require.Equal(t, interval, took)
 		require.Equal(t, 3, sent)
 	})
 }
 
 // Raft receives the heartbeats derived from renewal answers until it shuts down.
-func TestWhatComesWithAnAnswerIsHeard(t *testing.T) {
+func TestDeliverPassesHeartbeatToRaft(t *testing.T) {
 	tr := NewCoalescingTransport(raft.NewNetworkTransport(&stream{done: make(chan struct{})}, 1, time.Second, io.Discard), time.Hour, nil)
-	tr.heard(&raft.AppendEntriesRequest{Term: 1}) // Raft has not started yet
+	tr.deliver(&raft.AppendEntriesRequest{Term: 1}) // Raft has not started yet
 
-	var heard []uint64
+	var delivered []uint64
 
 	tr.SetHeartbeatHandler(func(r raft.RPC) {
 		request, ok := r.Command.(*raft.AppendEntriesRequest)
 		require.True(t, ok)
 		require.True(t, IsHeartbeat(request))
 
-		heard = append(heard, request.Term)
+		delivered = append(delivered, request.Term)
 		r.Respond(nil, nil) // must not block, although the response is never read
 	})
 
-	tr.heard(&raft.AppendEntriesRequest{Term: 2})
-	tr.deaf()
-	tr.heard(&raft.AppendEntriesRequest{Term: 3})
-	require.Equal(t, []uint64{2}, heard)
+	tr.deliver(&raft.AppendEntriesRequest{Term: 2})
+	tr.stopDelivery()
+	tr.deliver(&raft.AppendEntriesRequest{Term: 3})
+	require.Equal(t, []uint64{2}, delivered)
 }
 
-func TestHeartbeatAfterOneThatFailedLeavesAtOnce(t *testing.T) {
+func TestHeartbeatAfterFailureIsNotDelayed(t *testing.T) {
 	tr := NewCoalescingTransport(nil, time.Hour, nil)
-	require.GreaterOrEqual(t, paused(tr, "n2"), time.Duration(0))
+	require.GreaterOrEqual(t, heartbeatDelay(tr, "n2"), time.Duration(0))
 
-	tr.forget("n2")
-	require.Less(t, paused(tr, "n2"), time.Minute)
+	tr.resetDelay("n2")
+	require.Less(t, heartbeatDelay(tr, "n2"), time.Minute)
 }
 
 // A delayed heartbeat that is sent after its term has ended would make its sender the leader again for the voters that
 // have lost it.
-func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
+func TestHeartbeatOfEndedTermIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ended := make(chan struct{})
 		tr := NewCoalescingTransport(nil, time.Second, ended)
 
-		var leads atomic.Bool
+		var isLeader atomic.Bool
 
-		leads.Store(true)
+		isLeader.Store(true)
 
-		in := func(term uint64) bool { return leads.Load() && term == 1 }
-		tr.leads.Store(&in)
+		in := func(term uint64) bool { return isLeader.Load() && term == 1 }
+		tr.isLeader.Store(&in)
 
 		ask := func(id raft.ServerID, term uint64) error {
-			_, err := tr.pause(id, term)
+			_, err := tr.delay(id, term)
 
 			return err
 		}
@@ -148,10 +148,10 @@ func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
 		waited := make(chan error, 1)
 		go func() { waited <- ask("n2", 1) }()
 
-		leads.Store(false)
+		isLeader.Store(false)
 		require.ErrorIs(t, <-waited, ErrTermEnded)
 
-		leads.Store(true)
+		isLeader.Store(true)
 		time.Sleep(time.Second)
 		require.NoError(t, ask("n2", 1))
 
@@ -161,7 +161,7 @@ func TestHeartbeatOfATermThatIsOverIsNotSent(t *testing.T) {
 }
 
 // As a warning, it would look like a failure at every leadership change.
-func TestHeartbeatThatIsNotSentIsNoNews(t *testing.T) {
+func TestLoggerDemotesErrTermEnded(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	logger := NewLogger(zap.New(core))
 
@@ -172,7 +172,7 @@ func TestHeartbeatThatIsNotSentIsNoNews(t *testing.T) {
 	require.Equal(t, zapcore.WarnLevel, logs.All()[1].Level)
 }
 
-func TestOnlyHeartbeatsAreHeldBack(t *testing.T) {
+func TestIsHeartbeat(t *testing.T) {
 	require.True(t, IsHeartbeat(&raft.AppendEntriesRequest{Term: 1}))
 
 	for name, request := range map[string]raft.AppendEntriesRequest{
@@ -185,7 +185,7 @@ func TestOnlyHeartbeatsAreHeldBack(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsAwayDoesNotFillTheLog(t *testing.T) {
+func TestLoggerLimitsRepeatedMessages(t *testing.T) {
 	core, logged := observer.New(zap.InfoLevel)
 	logger := NewLogger(zap.New(core))
 
@@ -194,5 +194,5 @@ func TestANodeThatIsAwayDoesNotFillTheLog(t *testing.T) {
 	}
 
 	logger.Error("failed to take snapshot")
-	require.Equal(t, raftRepeats+1, logged.Len())
+	require.Equal(t, maxRepeats+1, logged.Len())
 }

@@ -25,12 +25,12 @@ var _ hclog.Logger = (*Logger)(nil)
 
 // maxRepeats is the number of times per minute that the same message is logged. Raft reports an unreachable node every
 // second, which would soon push the cause out of the console and the journal.
-const raftRepeats = 3
+const maxRepeats = 3
 
 // NewLogger returns a rate-limited Logger that writes to logger.
 func NewLogger(logger *zap.Logger) *Logger {
 	sampled := zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		return zapcore.NewSamplerWithOptions(core, time.Minute, raftRepeats, 0)
+		return zapcore.NewSamplerWithOptions(core, time.Minute, maxRepeats, 0)
 	})
 
 	return &Logger{zap: logger.WithOptions(sampled), name: "raft"}
@@ -38,17 +38,17 @@ func NewLogger(logger *zap.Logger) *Logger {
 
 // Log implements hclog.Logger.
 func (l *Logger) Log(level hclog.Level, msg string, args ...any) {
-	ours := zapLevel(level)
-	if slices.ContainsFunc(args, isOver) {
-		ours = zapcore.DebugLevel // a heartbeat that was deliberately not sent
+	mapped := zapLevel(level)
+	if slices.ContainsFunc(args, isTermEnded) {
+		mapped = zapcore.DebugLevel // a heartbeat that was deliberately not sent
 	}
 
-	if entry := l.zap.Check(ours, msg); entry != nil {
+	if entry := l.zap.Check(mapped, msg); entry != nil {
 		entry.Write(append(fields(l.args), fields(args)...)...)
 	}
 }
 
-func isOver(arg any) bool {
+func isTermEnded(arg any) bool {
 	err, ok := arg.(error)
 
 	return ok && errors.Is(err, ErrTermEnded)

@@ -43,7 +43,7 @@ type Config struct {
 
 // Start starts Raft; from then on this node votes. The caller must have verified that this node has not lost an
 // earlier store (bootstrap.go in package authority).
-func (p Config) Start(s Store) (q *Node, err error) {
+func (p Config) Start(s Store) (n *Node, err error) {
 	defer catchFault(&err, "start Raft from the store in "+p.Dir)()
 
 	stream := newStream(p)
@@ -54,17 +54,17 @@ func (p Config) Start(s Store) (q *Node, err error) {
 		Timeout:               p.Timing.RaftIO,
 		ServerAddressProvider: p,
 	}), p.Timing.HeartbeatInterval, stream.dialing.Done())
-	q = &Node{Self: p.Self, FSM: NewStateMachine(p.OnChange), store: s, stream: stream, Transport: transport}
+	n = &Node{Self: p.Self, FSM: NewStateMachine(p.OnChange), store: s, stream: stream, Transport: transport}
 
-	q.Raft, err = raft.NewRaft(p.config(), q.FSM, p.cached(s), s.log, s.snapshots, transport)
+	n.Raft, err = raft.NewRaft(p.raftConfig(), n.FSM, p.cachedLog(s), s.log, s.snapshots, transport)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start Raft from the store in %s: %w: %s", p.Dir, err, ReplaceAdvice), transport.Close())
 	}
 
-	leads := q.IsLeaderInTerm
-	transport.leads.Store(&leads)
+	isLeader := n.IsLeaderInTerm
+	transport.isLeader.Store(&isLeader)
 
-	return q, nil
+	return n, nil
 }
 
 // Bootstrap writes the initial Raft configuration to an empty store. All voters write the same one.
@@ -77,14 +77,14 @@ func (p Config) Bootstrap(s Store) error {
 		})
 	}
 
-	if err := raft.BootstrapCluster(p.config(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
+	if err := raft.BootstrapCluster(p.raftConfig(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
 		return fmt.Errorf("write the initial Raft configuration to %s: %w", p.Dir, err)
 	}
 
 	return nil
 }
 
-func (p Config) config() *raft.Config {
+func (p Config) raftConfig() *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(p.Self.Name)
 	config.HeartbeatTimeout = p.Timing.RaftHeartbeat
@@ -102,7 +102,7 @@ func (p Config) config() *raft.Config {
 }
 
 // cachedLog keeps the most recent entries in memory, for replication to followers.
-func (p Config) cached(s Store) raft.LogStore {
+func (p Config) cachedLog(s Store) raft.LogStore {
 	cache, err := raft.NewLogCache(64, s.log)
 	if err != nil {
 		return s.log // fails only for a capacity below 1
@@ -132,35 +132,35 @@ func (p Config) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 }
 
 // Shutdown stops Raft and closes the store. It returns once Raft and its connections have stopped.
-func (q *Node) Shutdown() error {
+func (n *Node) Shutdown() error {
 	// Transfer the leadership first, which takes at most an election timeout. Otherwise the other voters would have to
 	// detect the loss of the leader and hold an election, and a lease could expire meanwhile.
-	if q.Raft.State() == raft.Leader {
-		_ = q.Raft.LeadershipTransfer().Error()
+	if n.Raft.State() == raft.Leader {
+		_ = n.Raft.LeadershipTransfer().Error()
 	}
 
-	ended := q.Raft.Shutdown()
-	q.stream.dialNoMore()
-	q.Transport.deaf()
+	stopped := n.Raft.Shutdown()
+	n.stream.stopDialing()
+	n.Transport.stopDelivery()
 
-	return errors.Join(ended.Error(), q.stream.Close(), q.store.Close())
+	return errors.Join(stopped.Error(), n.stream.Close(), n.store.Close())
 }
 
 // StopDialing fails all pending and future connection attempts, and the heartbeats that are being delayed.
-func (q *Node) StopDialing() { q.stream.dialNoMore() }
+func (n *Node) StopDialing() { n.stream.stopDialing() }
 
 // Leader returns the name of the leader that this voter knows, or "".
-func (q *Node) Leader() string {
-	_, id := q.Raft.LeaderWithID()
+func (n *Node) Leader() string {
+	_, id := n.Raft.LeaderWithID()
 
 	return string(id)
 }
 
 // Voters returns the voters in Raft's configuration.
-func (q *Node) Voters() []raft.Server {
+func (n *Node) Voters() []raft.Server {
 	var voters []raft.Server
 
-	for _, s := range q.Raft.GetConfiguration().Configuration().Servers {
+	for _, s := range n.Raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
 			voters = append(voters, s)
 		}
@@ -171,19 +171,19 @@ func (q *Node) Voters() []raft.Server {
 
 // IsLeaderInTerm reports whether this node is the leader of the term. It reads the term after the role: terms only
 // increase, so a term that is still current was also current at the first read.
-func (q *Node) IsLeaderInTerm(term uint64) bool {
-	return q.Raft.State() == raft.Leader && q.Raft.CurrentTerm() == term
+func (n *Node) IsLeaderInTerm(term uint64) bool {
+	return n.Raft.State() == raft.Leader && n.Raft.CurrentTerm() == term
 }
 
 // ObserveLeader passes the leader and term from the answer to a renewal to Raft, as a heartbeat. It does nothing
 // unless this node already follows that leader in that term; any change needs a real heartbeat.
-func (q *Node) ObserveLeader(leader string, term uint64) {
-	address, known := q.Raft.LeaderWithID()
-	if string(known) != leader || q.Raft.State() != raft.Follower || q.Raft.CurrentTerm() != term {
+func (n *Node) ObserveLeader(leader string, term uint64) {
+	address, known := n.Raft.LeaderWithID()
+	if string(known) != leader || n.Raft.State() != raft.Follower || n.Raft.CurrentTerm() != term {
 		return
 	}
 
-	q.Transport.heard(&raft.AppendEntriesRequest{
+	n.Transport.deliver(&raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(address)},
 		Term:      term, Leader: []byte(address),
 	})
@@ -193,13 +193,13 @@ func (q *Node) ObserveLeader(leader string, term uint64) {
 // which it may already have voted. Whether the vote is granted is ignored, because a voter refuses while it has
 // contact with the leader. So it is unknown whether the voter's log is longer than this node's. If it is, a campaign
 // deposes the leader without electing this node.
-func (q *Node) PreVote(v raft.Server) error {
-	index, term := q.Raft.LastIndex(), q.Raft.CurrentTerm()
+func (n *Node) PreVote(v raft.Server) error {
+	index, term := n.Raft.LastIndex(), n.Raft.CurrentTerm()
 
 	var answer raft.RequestPreVoteResponse
 
-	err := q.Transport.RequestPreVote(v.ID, v.Address,
-		&raft.RequestPreVoteRequest{RPCHeader: q.Header(), Term: term, LastLogIndex: index}, &answer)
+	err := n.Transport.RequestPreVote(v.ID, v.Address,
+		&raft.RequestPreVoteRequest{RPCHeader: n.Header(), Term: term, LastLogIndex: index}, &answer)
 	if err == nil && answer.Term > term {
 		err = fmt.Errorf("%s is in term %d, but this node is in term %d", v.ID, answer.Term, term)
 	}
@@ -208,21 +208,21 @@ func (q *Node) PreVote(v raft.Server) error {
 }
 
 // Header returns the header for an RPC from this node.
-func (q *Node) Header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(q.Self.Name), Addr: []byte(q.Self.Address)}
+func (n *Node) Header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.Self.Name), Addr: []byte(n.Self.Address)}
 }
 
 // Await waits for the future until ctx is done. The limit is needed because Raft never completes an entry that it
 // passed to the state machine at the moment of its shutdown.
 func Await(ctx context.Context, future raft.Future) error {
-	answered := make(chan error, 1)
+	result := make(chan error, 1)
 
-	go func() { answered <- future.Error() }()
+	go func() { result <- future.Error() }()
 
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case err := <-answered:
+	case err := <-result:
 		return err
 	}
 }

@@ -17,20 +17,20 @@ import (
 // which sends TimeoutNow to itself to campaign (campaign.go in package authority).
 
 // idleConn is an established connection that is not in use yet.
-type readyConn struct {
+type idleConn struct {
 	net.Conn
 	// readDone is closed when the monitoring read has returned, with err as its result.
-	ended chan struct{}
-	err   error
+	readDone chan struct{}
+	err      error
 }
 
 // newIdleConn monitors the connection with a read. The server sends nothing before a request, so any result of the
 // read means that the connection is dead.
-func newReadyConn(conn net.Conn) *readyConn {
-	r := &readyConn{Conn: conn, ended: make(chan struct{})}
+func newIdleConn(conn net.Conn) *idleConn {
+	r := &idleConn{Conn: conn, readDone: make(chan struct{})}
 
 	go func() {
-		defer close(r.ended)
+		defer close(r.readDone)
 
 		_, r.err = conn.Read(make([]byte, 1))
 	}()
@@ -39,9 +39,9 @@ func newReadyConn(conn net.Conn) *readyConn {
 }
 
 // take stops the monitoring, and reports whether the connection is usable.
-func (r *readyConn) take() bool {
+func (r *idleConn) take() bool {
 	err := r.SetReadDeadline(time.Unix(1, 0))
-	<-r.ended
+	<-r.readDone
 
 	if err != nil || !errors.Is(r.err, os.ErrDeadlineExceeded) {
 		_ = r.Close()
@@ -53,22 +53,22 @@ func (r *readyConn) take() bool {
 }
 
 // redialInterval is the delay before a retry, after a voter was unreachable or closed the connection.
-const retryReady = 500 * time.Millisecond
+const redialInterval = 500 * time.Millisecond
 
 // spare supplies connections to one voter, one at a time.
 type spare struct {
-	ready chan *readyConn
+	ready chan *idleConn
 	// lastErr is the error of the last connection attempt, or nil if it succeeded.
-	trouble atomic.Pointer[error]
+	lastErr atomic.Pointer[error]
 }
 
-func newSpare() *spare { return &spare{ready: make(chan *readyConn)} }
+func newSpare() *spare { return &spare{ready: make(chan *idleConn)} }
 
 // maintainSpare keeps a spare connection to the voter until ctx is done.
-func (s *stream) keepReady(ctx context.Context, address raft.ServerAddress) {
+func (s *stream) maintainSpare(ctx context.Context, address raft.ServerAddress) {
 	for ctx.Err() == nil {
 		conn, err := s.connect(ctx, address)
-		s.spare[address].tried(err)
+		s.spare[address].recordAttempt(err)
 
 		if err == nil && s.offer(ctx, address, conn) {
 			continue
@@ -76,22 +76,22 @@ func (s *stream) keepReady(ctx context.Context, address raft.ServerAddress) {
 
 		select {
 		case <-ctx.Done():
-		case <-time.After(retryReady):
+		case <-time.After(redialInterval):
 		}
 	}
 }
 
-func (p *spare) tried(err error) {
+func (p *spare) recordAttempt(err error) {
 	if err == nil {
-		p.trouble.Store(nil)
+		p.lastErr.Store(nil)
 	} else {
-		p.trouble.Store(&err)
+		p.lastErr.Store(&err)
 	}
 }
 
 // timeoutCause returns the reason why no connection is available yet.
-func (p *spare) late() error {
-	if err := p.trouble.Load(); err != nil {
+func (p *spare) timeoutCause() error {
+	if err := p.lastErr.Load(); err != nil {
 		return *err
 	}
 
@@ -100,12 +100,12 @@ func (p *spare) late() error {
 
 // offer blocks until Dial takes the connection. It returns false if the connection dies or ctx is done first.
 func (s *stream) offer(ctx context.Context, address raft.ServerAddress, conn net.Conn) bool {
-	ready := newReadyConn(conn)
+	ready := newIdleConn(conn)
 
 	select {
 	case s.spare[address].ready <- ready:
 		return true
-	case <-ready.ended:
+	case <-ready.readDone:
 	case <-ctx.Done():
 	}
 
@@ -116,7 +116,7 @@ func (s *stream) offer(ctx context.Context, address raft.ServerAddress, conn net
 
 // dialFormerVoter dials a node that is no longer a voter in the configuration file, but is still in Raft's
 // configuration.
-func (s *stream) dialFormer(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *stream) dialFormerVoter(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.names[address] == "" {
 		return nil, fmt.Errorf("dial Raft address %s: no configured node has this address", address)
 	}
@@ -130,9 +130,9 @@ func (s *stream) dialFormer(address raft.ServerAddress, timeout time.Duration) (
 // Dial implements raft.StreamLayer. It waits for a connection from maintainSpare. A timeout does not abort the
 // handshake in progress, because restarting a slow handshake would add to the load of a busy machine.
 func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	spare, votes := s.spare[address]
-	if !votes {
-		return s.dialFormer(address, timeout)
+	spare, isVoter := s.spare[address]
+	if !isVoter {
+		return s.dialFormerVoter(address, timeout)
 	}
 
 	deadline := time.NewTimer(timeout)
@@ -147,7 +147,7 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 		case <-s.dialing.Done():
 			return nil, net.ErrClosed
 		case <-deadline.C:
-			return nil, fmt.Errorf("no connection within %s: %w", timeout, spare.late())
+			return nil, fmt.Errorf("no connection within %s: %w", timeout, spare.timeoutCause())
 		}
 	}
 }

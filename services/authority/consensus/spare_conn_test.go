@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReadyConnCanBeUsed(t *testing.T) {
+func TestIdleConnIsUsableAfterTake(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
 
-	ready := newReadyConn(ours)
+	ready := newIdleConn(ours)
 	require.True(t, ready.take())
 
 	go func() { _, _ = theirs.Write([]byte{7}) }()
@@ -23,11 +23,11 @@ func TestReadyConnCanBeUsed(t *testing.T) {
 	require.NoError(t, ready.Close())
 }
 
-func TestReadyConnThatEnded(t *testing.T) {
+func TestIdleConnDetectsClose(t *testing.T) {
 	ours, theirs := net.Pipe()
-	ready := newReadyConn(ours)
+	ready := newIdleConn(ours)
 
 	require.NoError(t, theirs.Close())
-	<-ready.ended
+	<-ready.readDone
 	require.False(t, ready.take())
 }

@@ -52,7 +52,7 @@ func (r *StateMachine) apply(entry *raft.Log) Result {
 	// A leader proposes a grant because its in-memory lease tracking shows that the last lease has expired. If it lost
 	// and regained the leadership before the proposal entered the log, another leader may have extended that lease in
 	// between.
-	if err == nil && grants(c.Kind) && c.Term != entry.Term {
+	if err == nil && isGrant(c.Kind) && c.Term != entry.Term {
 		err = fsm.Reject(fsm.ErrStaleTerm, "%s of epoch %d to %s was decided in Raft term %d, but logged in term %d", c.Kind, c.Epoch, c.Node, c.Term, entry.Term)
 	}
 
@@ -64,7 +64,7 @@ func (r *StateMachine) apply(entry *raft.Log) Result {
 }
 
 // isGrant reports whether a command of this kind starts an epoch.
-func grants(k fsm.Kind) bool {
+func isGrant(k fsm.Kind) bool {
 	return k == fsm.KindGrant || k == fsm.KindForceGrant || k == fsm.KindRestore
 }
 
@@ -85,7 +85,7 @@ func (r *StateMachine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 
-	return encoded(raw), nil
+	return encodedSnapshot(raw), nil
 }
 
 // Restore implements raft.FSM.
@@ -110,10 +110,10 @@ func (r *StateMachine) Restore(from io.ReadCloser) error {
 }
 
 // encodedSnapshot is a snapshot that is ready to be persisted.
-type encoded []byte
+type encodedSnapshot []byte
 
 // Persist implements raft.FSMSnapshot.
-func (e encoded) Persist(sink raft.SnapshotSink) error {
+func (e encodedSnapshot) Persist(sink raft.SnapshotSink) error {
 	if _, err := sink.Write(e); err != nil {
 		return errors.Join(fmt.Errorf("write Raft snapshot: %w", err), sink.Cancel())
 	}
@@ -122,4 +122,4 @@ func (e encoded) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (encoded) Release() {}
+func (encodedSnapshot) Release() {}

@@ -21,7 +21,7 @@ func entry(t *testing.T, index, term uint64, c fsm.Command) *raft.Log {
 }
 
 // A leader that lost its term and won another before its grant entered the log has decided on stale lease information.
-func TestGrantCountsOnlyInTheTermInWhichItWasDecided(t *testing.T) {
+func TestApplyRejectsGrantFromAnotherTerm(t *testing.T) {
 	for _, kind := range []fsm.Kind{fsm.KindForceGrant, fsm.KindRestore} {
 		r := &StateMachine{onChange: func() {}}
 
@@ -47,7 +47,7 @@ func TestGrantCountsOnlyInTheTermInWhichItWasDecided(t *testing.T) {
 	require.EqualValues(t, 1, out.State.Epoch)
 }
 
-func TestGarbageInTheLogIsRejected(t *testing.T) {
+func TestApplyRejectsMalformedEntry(t *testing.T) {
 	r := &StateMachine{onChange: func() {}}
 
 	out, ok := r.Apply(&raft.Log{Index: 1, Term: 1, Data: []byte("garbage that is long enough")}).(Result)
@@ -55,9 +55,9 @@ func TestGarbageInTheLogIsRejected(t *testing.T) {
 	require.ErrorIs(t, out.Err, fsm.ErrMalformed)
 }
 
-func TestRestoreTakesOverTheRecord(t *testing.T) {
-	told := 0
-	r := &StateMachine{onChange: func() { told++ }}
+func TestRestoreReplacesState(t *testing.T) {
+	calls := 0
+	r := &StateMachine{onChange: func() { calls++ }}
 	raw, err := fsm.EncodeState(fsm.State{Epoch: 3, Holder: "n1"}, 17)
 	require.NoError(t, err)
 
@@ -66,6 +66,6 @@ func TestRestoreTakesOverTheRecord(t *testing.T) {
 	state, index := r.Read()
 	require.EqualValues(t, 3, state.Epoch)
 	require.EqualValues(t, 17, index)
-	require.Equal(t, 1, told)
+	require.Equal(t, 1, calls)
 	require.Error(t, r.Restore(io.NopCloser(bytes.NewReader([]byte(`{"v":99}`)))))
 }

@@ -70,14 +70,14 @@ func (s Store) Close() error {
 
 // catchFault converts a panic in bbolt, or a fault from reading past the end of a mapped file, into an error. Use it
 // as: defer catchFault(&err, operation)().
-func catchFault(err *error, doing string) func() {
+func catchFault(err *error, operation string) func() {
 	before := debug.SetPanicOnFault(true)
 
 	return func() {
 		debug.SetPanicOnFault(before)
 
 		if r := recover(); r != nil {
-			*err = fmt.Errorf("%s: the store is corrupt: %v: %s", doing, r, ReplaceAdvice)
+			*err = fmt.Errorf("%s: the store is corrupt: %v: %s", operation, r, ReplaceAdvice)
 		}
 	}
 }
@@ -111,14 +111,14 @@ func checkLog(path string) error {
 }
 
 // inspect calls check in a read-only transaction.
-func inspect(path string, freePages bool, look func(*bbolt.Tx) error) error {
+func inspect(path string, freePages bool, check func(*bbolt.Tx) error) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: freePages, Timeout: time.Second})
 	if err != nil {
 		return err
 	}
 
 	// Not deferred: after a panic in a transaction, Close would wait for it.
-	err = db.View(look)
+	err = db.View(check)
 
 	return errors.Join(err, db.Close())
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // Without the check, bbolt would panic in a goroutine of its own at every start of antlerd.
-func TestDamagedListOfFreePagesIsFound(t *testing.T) {
+func TestOpenStoreDetectsCorruptFreelist(t *testing.T) {
 	dir, logger := t.TempDir(), NewLogger(zaptest.NewLogger(t))
 
 	s, err := OpenStore(dir, logger)
@@ -60,7 +60,7 @@ func freeList(raw []byte, page int) uint64 {
 }
 
 // Raft must not start without a snapshot that exists but is unreadable.
-func TestDamagedSnapshotDoesNotVote(t *testing.T) {
+func TestStartFailsOnCorruptSnapshot(t *testing.T) {
 	for name, damage := range map[string]func(raw []byte) []byte{
 		"a flipped bit": func(raw []byte) []byte {
 			raw[len(raw)/2] ^= 1
@@ -72,7 +72,7 @@ func TestDamagedSnapshotDoesNotVote(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			require.NoError(t, takePart(t, dir, func(q *Node) { require.NoError(t, q.Raft.Snapshot().Error()) }))
+			require.NoError(t, runSoleVoter(t, dir, func(n *Node) { require.NoError(t, n.Raft.Snapshot().Error()) }))
 
 			states, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
 			require.NoError(t, err)
@@ -82,19 +82,19 @@ func TestDamagedSnapshotDoesNotVote(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, os.WriteFile(states[0], damage(bytes.Clone(raw)), 0o600))
 
-			err = takePart(t, dir, func(*Node) {})
+			err = runSoleVoter(t, dir, func(*Node) {})
 			require.ErrorContains(t, err, "snapshots")
 			require.ErrorContains(t, err, ReplaceAdvice)
 
 			// The corruption was the only cause.
 			require.NoError(t, os.WriteFile(states[0], raw, 0o600))
-			require.NoError(t, takePart(t, dir, func(*Node) {}))
+			require.NoError(t, runSoleVoter(t, dir, func(*Node) {}))
 		})
 	}
 }
 
 // runSoleVoter starts a sole voter on the store in dir, calls do once it is the leader, and shuts it down.
-func takePart(t *testing.T, dir string, do func(*Node)) error {
+func runSoleVoter(t *testing.T, dir string, do func(*Node)) error {
 	t.Helper()
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -114,19 +114,19 @@ func takePart(t *testing.T, dir string, do func(*Node)) error {
 		require.NoError(t, parts.Bootstrap(s))
 	}
 
-	q, err := parts.Start(s)
+	n, err := parts.Start(s)
 	if err != nil {
 		return errors.Join(err, s.Close())
 	}
 
 	select {
-	case <-q.Raft.LeaderCh():
+	case <-n.Raft.LeaderCh():
 	case <-time.After(30 * time.Second):
 		require.Fail(t, "the sole voter did not become the leader")
 	}
 
-	require.NoError(t, q.Raft.Barrier(0).Error())
-	do(q)
+	require.NoError(t, n.Raft.Barrier(0).Error())
+	do(n)
 
-	return q.Shutdown()
+	return n.Shutdown()
 }

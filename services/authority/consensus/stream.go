@@ -30,8 +30,8 @@ type stream struct {
 	// spare has an established connection to each voter. See maintainSpare.
 	spare map[raft.ServerAddress]*spare
 	// dialing is canceled before Raft stops, because Raft waits for its pending requests to other nodes.
-	dialing    context.Context
-	dialNoMore context.CancelFunc
+	dialing     context.Context
+	stopDialing context.CancelFunc
 
 	stop  context.CancelFunc
 	close func() error
@@ -62,7 +62,7 @@ func newStream(p Config) *stream {
 		ready: make(chan net.Conn), spare: map[raft.ServerAddress]*spare{}, stop: stop, done: ctx.Done(),
 	}
 
-	s.dialing, s.dialNoMore = context.WithCancel(ctx)
+	s.dialing, s.stopDialing = context.WithCancel(ctx)
 
 	for _, v := range p.Voters {
 		// A sole voter never sends a request to itself.
@@ -76,7 +76,7 @@ func newStream(p Config) *stream {
 	s.wg.Go(func() { s.accept(ctx, p.ServerTLS) })
 
 	for address := range s.spare {
-		s.wg.Go(func() { s.keepReady(s.dialing, address) })
+		s.wg.Go(func() { s.maintainSpare(s.dialing, address) })
 	}
 
 	return s
@@ -109,8 +109,8 @@ func (s *stream) accept(ctx context.Context, config *tls.Config) {
 
 // handshake completes the TLS handshake before Raft gets the connection, because Raft would wait for the first byte
 // without a timeout.
-func (s *stream) handshake(life context.Context, conn *tls.Conn) {
-	ctx, cancel := context.WithTimeout(life, s.timing.HandshakeTimeout)
+func (s *stream) handshake(streamCtx context.Context, conn *tls.Conn) {
+	ctx, cancel := context.WithTimeout(streamCtx, s.timing.HandshakeTimeout)
 	defer cancel()
 
 	if err := conn.HandshakeContext(ctx); err != nil {
@@ -119,7 +119,7 @@ func (s *stream) handshake(life context.Context, conn *tls.Conn) {
 		return
 	}
 
-	accepted := s.accepted(life, conn)
+	accepted := s.track(streamCtx, conn)
 
 	select {
 	case s.ready <- accepted:
@@ -132,21 +132,21 @@ func (s *stream) handshake(life context.Context, conn *tls.Conn) {
 type acceptedConn struct {
 	net.Conn
 
-	ended func() error
-	close func() error
+	streamErr func() error
+	close     func() error
 }
 
 // track counts the connection in wg until Raft closes it. Closing the stream closes the underlying connection but does
 // not release the count, because Raft may still be writing to the store for a request.
-func (s *stream) accepted(life context.Context, conn *tls.Conn) acceptedConn {
+func (s *stream) track(streamCtx context.Context, conn *tls.Conn) acceptedConn {
 	s.wg.Add(1)
 
-	hangUp := context.AfterFunc(life, func() { _ = conn.NetConn().Close() })
+	stopAutoClose := context.AfterFunc(streamCtx, func() { _ = conn.NetConn().Close() })
 
-	return acceptedConn{conn, life.Err, sync.OnceValue(func() error {
+	return acceptedConn{conn, streamCtx.Err, sync.OnceValue(func() error {
 		defer s.wg.Done()
 
-		hangUp()
+		stopAutoClose()
 
 		return conn.Close()
 	})}
@@ -156,7 +156,7 @@ func (s *stream) accepted(life context.Context, conn *tls.Conn) acceptedConn {
 // peer's error.
 func (c acceptedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if err != nil && c.ended() != nil {
+	if err != nil && c.streamErr() != nil {
 		err = io.EOF
 	}
 

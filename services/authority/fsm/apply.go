@@ -82,7 +82,7 @@ func (s *State) apply(c Command) error {
 		return s.dead(c)
 	case KindReplaceStore:
 		// Only the audit trail changes. The voters are in Raft's configuration.
-		return s.sign(c)
+		return s.audit(c)
 	}
 
 	return Reject(ErrUnknownCommand, "unknown command %q: upgrade this node", c.Kind)
@@ -107,7 +107,7 @@ func (s *State) consent(c Command) error {
 
 // formatted completes the bootstrap: the holder has created the file system and the metadata.
 func (s *State) formatted(c Command) error {
-	if err := s.fromHolder(c); err != nil {
+	if err := s.checkHolder(c); err != nil {
 		return err
 	}
 
@@ -123,7 +123,7 @@ func (s *State) formatted(c Command) error {
 // grant starts the next epoch. The command's epoch number makes it a compare-and-swap on the epoch in which it was
 // decided.
 func (s *State) grant(c Command) error {
-	if err := s.nextEpoch(c); err != nil {
+	if err := s.checkNextEpoch(c); err != nil {
 		return err
 	}
 
@@ -131,14 +131,14 @@ func (s *State) grant(c Command) error {
 		return Reject(ErrNotUpToDate, "grant epoch %d to %s: its replica may lack acknowledged writes; the up-to-date replicas are %q", c.Epoch, c.Node, s.UpToDate)
 	}
 
-	s.begin(c)
+	s.beginEpoch(c)
 
 	return nil
 }
 
 // release records that the holder has stopped serving and will not serve again in this epoch.
 func (s *State) release(c Command) error {
-	if err := s.fromHolder(c); err != nil {
+	if err := s.checkHolder(c); err != nil {
 		return err
 	}
 
@@ -161,7 +161,7 @@ func (s *State) release(c Command) error {
 // replicated because the next leader must wait too. It has a sequence number so that a delayed request to clear an
 // earlier hold cannot clear a later one.
 func (s *State) hold(c Command) error {
-	if err := s.fromHolder(c); err != nil {
+	if err := s.checkHolder(c); err != nil {
 		return err
 	}
 
@@ -180,7 +180,7 @@ func (s *State) hold(c Command) error {
 
 // outdate removes a replica from UpToDate. From now on, writes are acknowledged without it.
 func (s *State) outdate(c Command) error {
-	if err := s.observed(c); err != nil {
+	if err := s.checkObservation(c); err != nil {
 		return err
 	}
 
@@ -197,7 +197,7 @@ func (s *State) outdate(c Command) error {
 // markUpToDate adds a replica to UpToDate. DRBD has reported to the holder that the replica has every write, and again
 // acknowledges no write without it.
 func (s *State) markUpToDate(c Command) error {
-	if err := s.observed(c); err != nil {
+	if err := s.checkObservation(c); err != nil {
 		return err
 	}
 
@@ -216,7 +216,7 @@ func (s *State) markUpToDate(c Command) error {
 func (s *State) setTarget(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
-		return s.stale(c)
+		return s.staleEpoch(c)
 	case !s.IsReplica(c.Node):
 		return Reject(ErrNotReplica, "switch over to %s: the node holds no replica; the replicas are on %q", c.Node, s.Replicas)
 	case c.Node == s.Holder:
@@ -233,7 +233,7 @@ func (s *State) setTarget(c Command) error {
 // clearTarget cancels the switchover request.
 func (s *State) clearTarget(c Command) error {
 	if c.Epoch != s.Epoch {
-		return s.stale(c)
+		return s.staleEpoch(c)
 	}
 
 	s.Target = ""
@@ -244,7 +244,7 @@ func (s *State) clearTarget(c Command) error {
 // recordVersion records the highest metadata version served. The holder is evidently serving, so its failure streak is
 // reset.
 func (s *State) recordVersion(c Command) error {
-	if err := s.fromHolder(c); err != nil {
+	if err := s.checkHolder(c); err != nil {
 		return err
 	}
 
@@ -269,10 +269,10 @@ func (s *State) recordVersion(c Command) error {
 // acceptVersion records the operator's decision that older or foreign metadata may be started.
 func (s *State) acceptVersion(c Command) error {
 	if c.Epoch != s.Epoch {
-		return s.stale(c)
+		return s.staleEpoch(c)
 	}
 
-	if err := s.sign(c); err != nil {
+	if err := s.audit(c); err != nil {
 		return err
 	}
 
@@ -284,7 +284,7 @@ func (s *State) acceptVersion(c Command) error {
 // forceGrant records the operator's decision to grant the next epoch to Node, and to lose the writes that only other
 // replicas have.
 func (s *State) forceGrant(c Command) error {
-	if err := s.nextEpoch(c); err != nil {
+	if err := s.checkNextEpoch(c); err != nil {
 		return err
 	}
 
@@ -292,11 +292,11 @@ func (s *State) forceGrant(c Command) error {
 		return Reject(ErrNotReplica, "force-grant epoch %d to %s: the node holds no replica; the replicas are on %q", c.Epoch, c.Node, s.Replicas)
 	}
 
-	if err := s.sign(c); err != nil {
+	if err := s.audit(c); err != nil {
 		return err
 	}
 
-	s.begin(c)
+	s.beginEpoch(c)
 	s.UpToDate = []string{c.Node}
 
 	return nil
@@ -324,7 +324,7 @@ func (s *State) restore(c Command) error {
 func (s *State) discard(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
-		return s.stale(c)
+		return s.staleEpoch(c)
 	case !s.IsReplica(c.Node):
 		return Reject(ErrNotReplica, "discard the changes on %s: the node holds no replica; the replicas are on %q", c.Node, s.Replicas)
 	case s.Holder == "":
@@ -335,7 +335,7 @@ func (s *State) discard(c Command) error {
 		return Reject(ErrUpToDate, "discard the changes on %s: its replica has every acknowledged write", c.Node)
 	}
 
-	if err := s.sign(c); err != nil {
+	if err := s.audit(c); err != nil {
 		return err
 	}
 
@@ -349,7 +349,7 @@ func (s *State) discard(c Command) error {
 func (s *State) moveReplica(c Command) error {
 	switch {
 	case c.Epoch != s.Epoch:
-		return s.stale(c)
+		return s.staleEpoch(c)
 	case c.Node == "" || c.ConsentID == "":
 		return Reject(ErrMalformed, "move the replica of %s to %q: a destination node and a consent ID are required", c.Peer, c.Node)
 	case !s.IsReplica(c.Peer):
@@ -362,14 +362,14 @@ func (s *State) moveReplica(c Command) error {
 		return Reject(ErrHolder, "move the replica of %s: the node holds epoch %d: switch over first", c.Peer, s.Epoch)
 	}
 
-	if err := s.sign(c); err != nil {
+	if err := s.audit(c); err != nil {
 		return err
 	}
 
-	gone := func(n string) bool { return n == c.Peer }
+	isPeer := func(n string) bool { return n == c.Peer }
 
-	s.Replicas = slices.Sorted(slices.Values(append(slices.DeleteFunc(s.Replicas, gone), c.Node)))
-	s.UpToDate = slices.DeleteFunc(s.UpToDate, gone)
+	s.Replicas = slices.Sorted(slices.Values(append(slices.DeleteFunc(s.Replicas, isPeer), c.Node)))
+	s.UpToDate = slices.DeleteFunc(s.UpToDate, isPeer)
 	s.Consents = with(s.Consents, c.Node, c.ConsentID)
 	s.Moves++
 

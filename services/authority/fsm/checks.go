@@ -3,9 +3,9 @@ package fsm
 import "maps"
 
 // checkHolder rejects a command unless it comes from the holder of the current epoch.
-func (s *State) fromHolder(c Command) error {
+func (s *State) checkHolder(c Command) error {
 	if c.Epoch != s.Epoch {
-		return s.stale(c)
+		return s.staleEpoch(c)
 	}
 
 	if s.Holder == "" || c.Node != s.Holder {
@@ -17,8 +17,8 @@ func (s *State) fromHolder(c Command) error {
 
 // checkObservation rejects a command unless it comes from the holder, refers to another replica, and is later than
 // every recorded observation of that replica.
-func (s *State) observed(c Command) error {
-	if err := s.fromHolder(c); err != nil {
+func (s *State) checkObservation(c Command) error {
+	if err := s.checkHolder(c); err != nil {
 		return err
 	}
 
@@ -38,29 +38,29 @@ func (s *State) observed(c Command) error {
 }
 
 // checkNextEpoch rejects a grant unless it was decided in the current epoch.
-func (s *State) nextEpoch(c Command) error {
+func (s *State) checkNextEpoch(c Command) error {
 	if c.Epoch == 0 || c.Epoch-1 != s.Epoch {
-		return s.stale(c)
+		return s.staleEpoch(c)
 	}
 
 	return nil
 }
 
-func (s *State) stale(c Command) error {
+func (s *State) staleEpoch(c Command) error {
 	return Reject(ErrStaleEpoch, "%s by or for %s names epoch %d, but the current epoch is %d", c.Kind, c.Node, c.Epoch, s.Epoch)
 }
 
 // beginEpoch starts the command's epoch. It clears the requests and sequence numbers of the previous epoch. That is
 // safe because a command from an earlier epoch is rejected for its epoch number.
-func (s *State) begin(c Command) {
+func (s *State) beginEpoch(c Command) {
 	s.Epoch, s.Holder, s.LastHolder = c.Epoch, c.Node, c.Node
 	s.Target, s.HoldMS, s.HoldSeq, s.Observed, s.Discard = "", 0, 0, nil, ""
 }
 
 // audit appends an operator command to the audit trail. It rejects a command without an author or a reason.
-func (s *State) sign(c Command) error {
+func (s *State) audit(c Command) error {
 	if c.Who == "" || c.Why == "" {
-		return Reject(ErrNobodySigned, "%s: an author and a reason are required", c.Kind)
+		return Reject(ErrUnsigned, "%s: an author and a reason are required", c.Kind)
 	}
 
 	s.Audit = append(s.Audit, Audit{Kind: c.Kind, Node: c.Node, Epoch: c.Epoch, Who: c.Who, Why: c.Why, At: c.At})

@@ -107,7 +107,7 @@ func TestReleasedRejectionCodesExist(t *testing.T) {
 	for _, code := range []Code{
 		ErrUnknownCommand, ErrMalformed, ErrNoConsent, ErrAlreadyConsented, ErrAlreadyFormatted, ErrStaleEpoch,
 		ErrNotHolder, ErrHolder, ErrNotReplica, ErrReplica, ErrNotUpToDate, ErrUpToDate, ErrStaleObservation,
-		ErrOldVersion, ErrForeignMetadata, ErrHoldTooLong, ErrNobodySigned, ErrStaleRun, ErrStaleTerm, ErrLeaseRunning,
+		ErrOldVersion, ErrForeignMetadata, ErrHoldTooLong, ErrUnsigned, ErrStaleRun, ErrStaleTerm, ErrLeaseRunning,
 		ErrDead, ErrCannotReplace, ErrCannotChangeVoters, ErrNoLeader,
 	} {
 		codes = append(codes, string(code))

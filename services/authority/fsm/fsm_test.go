@@ -41,7 +41,7 @@ func TestRandomHistories(t *testing.T) {
 		}
 
 		checkOutdated(t, history)
-		checkReplicasHaveTheWrites(t, history)
+		checkNoWriteIsLost(t, history)
 	})
 }
 
@@ -58,12 +58,12 @@ func checkStep(t *rapid.T, s step) {
 	}
 
 	restored := s.command.Kind == fsm.KindRestore
-	byPerson := s.command.Kind == fsm.KindForceGrant || restored
+	byOperator := s.command.Kind == fsm.KindForceGrant || restored
 
 	switch s.command.Kind {
 	case fsm.KindGrant, fsm.KindForceGrant, fsm.KindRestore:
 		require.Equal(t, s.before.Epoch+1, s.after.Epoch)
-		require.True(t, byPerson || s.before.IsUpToDate(s.after.Holder), "granted to a replica that isn't up to date")
+		require.True(t, byOperator || s.before.IsUpToDate(s.after.Holder), "granted to a replica that isn't up to date")
 	default:
 		require.Equal(t, s.before.Epoch, s.after.Epoch, "%s changed the epoch", s.command.Kind)
 		require.True(t, s.after.Holder == s.before.Holder || s.after.Holder == "", "%s changed the holder", s.command.Kind)
@@ -113,16 +113,16 @@ func checkOutdated(t *rapid.T, history []step) {
 			require.GreaterOrEqual(t, c.Seq, s.before.HoldSeq)
 		case fsm.KindForceGrant, fsm.KindRestore:
 			delete(outdated, c.Node)
-			forget(outdated)
+			resetSequences(outdated)
 		case fsm.KindGrant:
 			require.NotContains(t, outdated, c.Node)
-			forget(outdated)
+			resetSequences(outdated)
 		}
 	}
 }
 
 // resetSequences resets the sequence numbers, which restart in each epoch. The replicas stay outdated.
-func forget(outdated map[string]uint64) {
+func resetSequences(outdated map[string]uint64) {
 	for n := range outdated {
 		outdated[n] = 0
 	}
@@ -131,7 +131,7 @@ func forget(outdated map[string]uint64) {
 // checkNoWriteIsLost models the purpose of the state machine. The holder writes between any two commands. A write
 // reaches the replicas in UpToDate, and a replica that is marked up to date receives all writes. No grant may lose a
 // write.
-func checkReplicasHaveTheWrites(t *rapid.T, history []step) {
+func checkNoWriteIsLost(t *rapid.T, history []step) {
 	written, has := 0, map[string]int{}
 
 	for _, s := range history {
@@ -250,8 +250,8 @@ func TestRejections(t *testing.T) {
 		"switch to a witness":     {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n3"}, fsm.ErrNotReplica},
 		"switch to outdated":      {formed(t, outdated), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n2"}, fsm.ErrNotUpToDate},
 		"switch to holder":        {formed(t), fsm.Command{Kind: fsm.KindSetTarget, Epoch: 1, Node: "n1"}, fsm.ErrHolder},
-		"force without an author": {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, fsm.ErrNobodySigned},
-		"force without a reason":  {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, fsm.ErrNobodySigned},
+		"force without an author": {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Why: "fire"}, fsm.ErrUnsigned},
+		"force without a reason":  {formed(t, outdated), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann"}, fsm.ErrUnsigned},
 		"force a witness":         {formed(t), fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n3", Who: "ann", Why: "fire"}, fsm.ErrNotReplica},
 		"delayed clearing of a hold": {
 			formed(t, fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 9, Seq: 2}),
@@ -269,7 +269,7 @@ func TestRejections(t *testing.T) {
 			formed(t, outdated, fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"}), discard("n2", 1), fsm.ErrNotHolder,
 		},
 		"discard without an author": {
-			formed(t, outdated), fsm.Command{Kind: fsm.KindDiscard, Epoch: 1, Node: "n2", Why: "fire"}, fsm.ErrNobodySigned,
+			formed(t, outdated), fsm.Command{Kind: fsm.KindDiscard, Epoch: 1, Node: "n2", Why: "fire"}, fsm.ErrUnsigned,
 		},
 		"move the holder":         {formed(t), move("n1", "n3", 1), fsm.ErrHolder},
 		"move from a non-replica": {formed(t), move("n3", "n4", 1), fsm.ErrNotReplica},
@@ -280,7 +280,7 @@ func TestRejections(t *testing.T) {
 			formed(t, fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"}), move("n2", "n3", 1), fsm.ErrNotHolder,
 		},
 		"move without an author": {
-			formed(t), fsm.Command{Kind: fsm.KindMoveReplica, Epoch: 1, Peer: "n2", Node: "n3", ConsentID: "d", Why: "fire"}, fsm.ErrNobodySigned,
+			formed(t), fsm.Command{Kind: fsm.KindMoveReplica, Epoch: 1, Peer: "n2", Node: "n3", ConsentID: "d", Why: "fire"}, fsm.ErrUnsigned,
 		},
 		"grant to the source of a move":      {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n2"}, fsm.ErrNotUpToDate},
 		"grant to the destination of a move": {formed(t, move("n2", "n3", 1)), fsm.Command{Kind: fsm.KindGrant, Epoch: 2, Node: "n3"}, fsm.ErrNotUpToDate},
@@ -311,7 +311,7 @@ func move(from, to string, epoch uint64) fsm.Command {
 	return fsm.Command{Kind: fsm.KindMoveReplica, Epoch: epoch, Peer: from, Node: to, ConsentID: "for " + to, Who: "ann", Why: "retire n2"}
 }
 
-func TestAReplicaThatMovedAwayCountsForNothing(t *testing.T) {
+func TestMoveReplicaInvalidatesOldConsent(t *testing.T) {
 	moved := formed(t, move("n2", "n3", 1))
 	require.Equal(t, []string{"n1", "n3"}, moved.Replicas)
 	require.Equal(t, []string{"n1"}, moved.UpToDate)
@@ -324,7 +324,7 @@ func TestAReplicaThatMovedAwayCountsForNothing(t *testing.T) {
 	require.Empty(t, back.ConsentFor("n3"))
 }
 
-func TestDiscardIsGoodForItsEpochOnly(t *testing.T) {
+func TestDiscardEndsWithEpoch(t *testing.T) {
 	forced := formed(t,
 		fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 1},
 		fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"},
@@ -339,7 +339,7 @@ func TestDiscardIsGoodForItsEpochOnly(t *testing.T) {
 	require.Empty(t, next.Discard)
 }
 
-func TestForceGrantMakesTheNodeTheOnlyCurrentOne(t *testing.T) {
+func TestForceGrantOutdatesOtherReplicas(t *testing.T) {
 	s := formed(t,
 		fsm.Command{Kind: fsm.KindOutdate, Epoch: 1, Node: "n1", Peer: "n2", Seq: 1},
 		fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2", Who: "ann", Why: "n1 burnt"})
@@ -349,7 +349,7 @@ func TestForceGrantMakesTheNodeTheOnlyCurrentOne(t *testing.T) {
 	require.Equal(t, []fsm.Audit{{Kind: fsm.KindForceGrant, Node: "n2", Epoch: 2, Who: "ann", Why: "n1 burnt"}}, s.Audit)
 }
 
-func TestRestoreFormsTheClusterAnew(t *testing.T) {
+func TestRestoreReturnsToForming(t *testing.T) {
 	before := formed(t, fsm.Command{Kind: fsm.KindRecordVersion, Epoch: 1, Node: "n1", MetaVersion: 90, MetadataID: 7})
 	restore := fsm.Command{Kind: fsm.KindRestore, Epoch: 2, Node: "n2", MetaVersion: 80, MetadataID: 7, Who: "ann", Why: "both disks died"}
 
@@ -378,7 +378,7 @@ func TestRestoreFormsTheClusterAnew(t *testing.T) {
 	}
 }
 
-func TestFailuresInARowAreCountedUntilItServes(t *testing.T) {
+func TestFailureStreakResetsWhenServing(t *testing.T) {
 	fail := func(epoch uint64) []fsm.Command {
 		return []fsm.Command{
 			{Kind: fsm.KindRelease, Epoch: epoch, Node: "n1", Failed: true, Reason: "fsck"},
@@ -393,7 +393,7 @@ func TestFailuresInARowAreCountedUntilItServes(t *testing.T) {
 	require.Zero(t, s.GiveUps["n1"].Streak)
 }
 
-func TestStateSurvivesASnapshot(t *testing.T) {
+func TestSnapshotRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := fsm.State{}
 
@@ -414,12 +414,12 @@ func TestStateSurvivesASnapshot(t *testing.T) {
 	})
 }
 
-func TestCommandOfAnotherVersionIsRejected(t *testing.T) {
-	_, err := fsm.DecodeCommand(signed(`{"v":2,"kind":"grant","epoch":1,"node":"n1"}`))
+func TestDecodeRejectsUnknownVersion(t *testing.T) {
+	_, err := fsm.DecodeCommand(withChecksum(`{"v":2,"kind":"grant","epoch":1,"node":"n1"}`))
 	require.ErrorIs(t, err, fsm.ErrUnknownCommand)
 }
 
-func TestCommandThatTheDiskChangedIsNoticed(t *testing.T) {
+func TestDecodeDetectsCorruption(t *testing.T) {
 	raw, err := fsm.Command{Kind: fsm.KindGrant, Epoch: 1, Node: "n1"}.Encode()
 	require.NoError(t, err)
 
@@ -435,7 +435,7 @@ func TestCommandThatTheDiskChangedIsNoticed(t *testing.T) {
 }
 
 // withChecksum prefixes a command with its log checksum.
-func signed(text string) []byte {
+func withChecksum(text string) []byte {
 	return fmt.Appendf(nil, "%08x %s", crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)), text)
 }
 
@@ -452,7 +452,7 @@ func FuzzDecodeAndApply(f *testing.F) {
 			state = fsm.State{}
 		}
 
-		c, err := fsm.DecodeCommand(signed(command))
+		c, err := fsm.DecodeCommand(withChecksum(command))
 		if err == nil {
 			_, err = state.Apply(c)
 		}

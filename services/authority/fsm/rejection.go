@@ -41,7 +41,7 @@ const (
 	// ErrHoldTooLong means that the hold is negative or exceeds constants.MaxHold.
 	ErrHoldTooLong Code = "hold-too-long"
 	// ErrUnsigned means that an operator command lacks its author or its reason.
-	ErrNobodySigned Code = "nobody-signed"
+	ErrUnsigned Code = "nobody-signed"
 	// ErrStaleRun means that antlerd on the node has restarted since it proposed the command.
 	ErrStaleRun Code = "stale-run"
 	// ErrStaleTerm means that the Raft term in which the grant was decided has ended.

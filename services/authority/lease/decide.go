@@ -12,7 +12,7 @@ import (
 )
 
 // Input is everything that the leader's decision depends on.
-type Situation struct {
+type Input struct {
 	Now     time.Time
 	Self    string
 	Timing  timing.Timing
@@ -20,18 +20,18 @@ type Situation struct {
 	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
 	// State is the last applied state.
-	Record fsm.State
+	State fsm.State
 	// Nodes has the last report of each node.
 	Nodes map[string]NodeView
 	// GrantAt is the earliest time at which the next epoch may be granted. See LeaderLease.GrantAt.
 	GrantAt time.Time
 	// LeaderSince is when this leader's term began, and LastTransfer is when it last tried to transfer the leadership.
-	LedSince, TransferTried time.Time
+	LeaderSince, LastTransfer time.Time
 	// EpochSince, ReleasedSince and TargetSince are when the leader first saw the current epoch, its release and the
 	// switchover target.
-	EpochSince, ReleasedSince, TargetSet time.Time
+	EpochSince, ReleasedSince, TargetSince time.Time
 	// FailedAt is when the leader first saw each node's last release after a failure.
-	GaveUp map[string]time.Time
+	FailedAt map[string]time.Time
 }
 
 // Member is a node of the cluster.
@@ -78,13 +78,13 @@ type Action struct {
 
 // Decide returns the leader's next action. It is a pure function. The leader calls it after every event, and at least
 // once per RenewInterval.
-func Decide(s Situation) Action {
-	action := s.serve()
-	if action.Kind != ActWait || s.Record.Phase == fsm.PhaseNone {
+func Decide(s Input) Action {
+	action := s.decideEpoch()
+	if action.Kind != ActWait || s.State.Phase == fsm.PhaseNone {
 		return action
 	}
 
-	if guard, due := s.guards(); due {
+	if guard, due := s.decideGuards(); due {
 		guard.Reason = action.Reason
 
 		return guard
@@ -94,22 +94,22 @@ func Decide(s Situation) Action {
 }
 
 // decideEpoch decides on the consent, the grant and the placement of the leader.
-func (s Situation) serve() Action {
+func (s Input) decideEpoch() Action {
 	switch {
-	case s.Record.Phase == fsm.PhaseNone:
-		return s.form()
-	case s.Record.Holder != "" && s.Now.Before(s.GrantAt):
-		return s.watch()
+	case s.State.Phase == fsm.PhaseNone:
+		return s.decideConsent()
+	case s.State.Holder != "" && s.Now.Before(s.GrantAt):
+		return s.decideWhileLeased()
 	case s.Now.Before(s.GrantAt):
-		return Action{Kind: ActWait, Reason: fmt.Sprintf("epoch %d was released; waiting for its last lease to expire", s.Record.Epoch)}
+		return Action{Kind: ActWait, Reason: fmt.Sprintf("epoch %d was released; waiting for its last lease to expire", s.State.Epoch)}
 	default:
-		return s.appoint()
+		return s.decideGrant()
 	}
 }
 
 // decideConsent gives the consent once every metadata node has a blank device and every voter is reachable to record
 // it.
-func (s Situation) form() Action {
+func (s Input) decideConsent() Action {
 	var replicas, missing []string
 
 	for _, m := range s.Members {
@@ -145,17 +145,17 @@ func (s Situation) form() Action {
 }
 
 // decideWhileLeased handles the normal case, in which the holder's lease may be valid.
-func (s Situation) watch() Action {
-	if s.Record.Target != "" && !s.Now.Before(s.TargetSet.Add(s.Timing.SwitchoverDeadline)) {
+func (s Input) decideWhileLeased() Action {
+	if s.State.Target != "" && !s.Now.Before(s.TargetSince.Add(s.Timing.SwitchoverDeadline)) {
 		return Action{Kind: ActClearTarget}
 	}
 
-	settled := latest(s.LedSince, s.EpochSince, s.TransferTried).Add(s.Timing.TransferDelay)
-	if s.Now.Before(settled) || s.catchingUp() {
+	settled := latest(s.LeaderSince, s.EpochSince, s.LastTransfer).Add(s.Timing.TransferDelay)
+	if s.Now.Before(settled) || s.hasOutdatedReplica() {
 		return Action{Kind: ActWait}
 	}
 
-	if to := s.successor(); to != "" {
+	if to := s.preferredLeader(); to != "" {
 		return Action{Kind: ActTransfer, Node: to}
 	}
 
@@ -165,24 +165,24 @@ func (s Situation) watch() Action {
 // hasOutdatedReplica reports whether a replica lacks acknowledged writes. No failover is possible then, so a better
 // placed leader gains nothing. A leadership transfer between nodes that are busy with a resync could also cost the
 // holder its lease.
-func (s Situation) catchingUp() bool { return len(s.Record.UpToDate) < len(s.Record.Replicas) }
+func (s Input) hasOutdatedReplica() bool { return len(s.State.UpToDate) < len(s.State.Replicas) }
 
 // preferredLeader returns the node to transfer the leadership to, or "" if the leader should stay.
 //
 // A witness is preferred, because the holder must reach the leader while its link to the other replica is cut. The
 // holder is avoided, so that its power failure does not also cause an election. A node that the holder cannot reach is
 // skipped, because the holder would depose it (campaign.go in package authority).
-func (s Situation) successor() string {
+func (s Input) preferredLeader() string {
 	var witness, other string
 
-	unheard := s.Nodes[s.Record.Holder].Report.Unheard
+	unreachable := s.Nodes[s.State.Holder].Report.Unheard
 
 	for _, m := range s.Members {
 		switch {
-		case !m.Voter || m.Name != s.Self && (!s.alive(m.Name) || m.Name == unheard):
-		case !s.Record.IsReplica(m.Name) && (witness == "" || m.Name == s.Self):
+		case !m.Voter || m.Name != s.Self && (!s.alive(m.Name) || m.Name == unreachable):
+		case !s.State.IsReplica(m.Name) && (witness == "" || m.Name == s.Self):
 			witness = m.Name
-		case s.Record.IsReplica(m.Name) && m.Name != s.Self && other == "":
+		case s.State.IsReplica(m.Name) && m.Name != s.Self && other == "":
 			other = m.Name
 		}
 	}
@@ -192,7 +192,7 @@ func (s Situation) successor() string {
 		return ""
 	case witness != "":
 		return witness
-	case s.Record.Holder == s.Self:
+	case s.State.Holder == s.Self:
 		return other
 	}
 
@@ -200,62 +200,62 @@ func (s Situation) successor() string {
 }
 
 // decideGrant selects the next holder, once every lease has expired.
-func (s Situation) appoint() Action {
-	var unfit []string
+func (s Input) decideGrant() Action {
+	var reasons []string
 
 	// The first holder declares the blank replicas identical, so all of them must be available.
-	if waiting := s.missingAtFirst(); waiting != "" {
+	if waiting := s.firstGrantBlocker(); waiting != "" {
 		return Action{Kind: ActWait, Reason: "the consent is recorded, but " + waiting}
 	}
 
-	if s.AwaitRestore && s.Record.Phase == fsm.PhaseForming && s.Record.MetaVersion == 0 {
-		return Action{Kind: ActWait, Reason: awaitsRestore}
+	if s.AwaitRestore && s.State.Phase == fsm.PhaseForming && s.State.MetaVersion == 0 {
+		return Action{Kind: ActWait, Reason: awaitRestoreReason}
 	}
 
 	for _, n := range s.candidates() {
-		why := s.unfit(n)
+		why := s.whyIneligible(n)
 		if why == "" {
 			return Action{Kind: ActGrant, Node: n}
 		}
 
 		// The report of a switchover's target may be one or two renewals late. After that, any holder is better than
 		// none.
-		if n == s.Record.Target && s.Now.Before(s.ReleasedSince.Add(s.Timing.AliveWithin)) {
+		if n == s.State.Target && s.Now.Before(s.ReleasedSince.Add(s.Timing.AliveWithin)) {
 			return Action{Kind: ActWait, Reason: fmt.Sprintf("waiting for %s, the target of the switchover: %s", n, why)}
 		}
 
-		unfit = append(unfit, n+" "+why)
+		reasons = append(reasons, n+" "+why)
 	}
 
-	if s.Record.Holder != "" {
-		unfit = append(unfit, s.Record.Holder+" holds the epoch, but its lease has expired")
+	if s.State.Holder != "" {
+		reasons = append(reasons, s.State.Holder+" holds the epoch, but its lease has expired")
 	}
 
-	for _, n := range s.Record.Replicas {
-		if !s.Record.IsUpToDate(n) {
-			unfit = append(unfit, n+" lacks acknowledged writes")
+	for _, n := range s.State.Replicas {
+		if !s.State.IsUpToDate(n) {
+			reasons = append(reasons, n+" lacks acknowledged writes")
 		}
 	}
 
-	return Action{Kind: ActWait, Reason: "no node can become active: " + strings.Join(unfit, "; ") +
+	return Action{Kind: ActWait, Reason: "no node can become active: " + strings.Join(reasons, "; ") +
 		": bring back an up-to-date replica, or accept the loss of writes with \"antlerctl failover NODE --force --reason WHY\"; " +
 		"if no replica is left, see \"antlerctl metadata sources\""}
 }
 
 // awaitRestoreReason is the wait reason of a new cluster that is configured to restore the metadata of a lost one. It
 // serves nothing first, so there is no other metadata to confuse with the restored one.
-const awaitsRestore = "the replicas are created, and metadata.awaitRestore prevents this cluster from creating a new file system: " +
+const awaitRestoreReason = "the replicas are created, and metadata.awaitRestore prevents this cluster from creating a new file system: " +
 	"copy a backup to /var/lib/antler/backups on a node, then see \"antlerctl metadata sources\" and \"antlerctl metadata restore\"; " +
 	"to start with an empty file system, remove the setting from the configuration of all nodes"
 
 // firstGrantBlocker describes a replica that the first grant is waiting for, or returns "".
-func (s Situation) missingAtFirst() string {
-	if s.Record.Epoch > 0 {
+func (s Input) firstGrantBlocker() string {
+	if s.State.Epoch > 0 {
 		return ""
 	}
 
-	for _, n := range s.Record.Replicas {
-		if why := s.unfit(n); why != "" {
+	for _, n := range s.State.Replicas {
+		if why := s.whyIneligible(n); why != "" {
 			return n + " " + why
 		}
 	}
@@ -266,34 +266,34 @@ func (s Situation) missingAtFirst() string {
 // candidates returns the up-to-date replicas in order of preference: the switchover target, the last holder, the
 // others by name, and finally a node that released the last epoch. A holder whose lease has expired is excluded: if it
 // returns, it keeps its epoch by renewing the lease.
-func (s Situation) candidates() []string {
+func (s Input) candidates() []string {
 	rank := func(n string) int {
 		switch {
-		case n == s.Record.Target:
+		case n == s.State.Target:
 			return 0
-		case s.gaveUpLastEpoch(n):
+		case s.releasedLastEpoch(n):
 			return 3
-		case n == s.Record.LastHolder:
+		case n == s.State.LastHolder:
 			return 1
 		default:
 			return 2
 		}
 	}
 
-	nodes := slices.DeleteFunc(slices.Clone(s.Record.UpToDate), func(n string) bool { return n == s.Record.Holder })
+	nodes := slices.DeleteFunc(slices.Clone(s.State.UpToDate), func(n string) bool { return n == s.State.Holder })
 	slices.SortStableFunc(nodes, func(a, b string) int { return rank(a) - rank(b) })
 
 	return nodes
 }
 
-func (s Situation) gaveUpLastEpoch(n string) bool {
-	g, ok := s.Record.GiveUps[n]
+func (s Input) releasedLastEpoch(n string) bool {
+	g, ok := s.State.GiveUps[n]
 
-	return ok && g.Epoch == s.Record.Epoch
+	return ok && g.Epoch == s.State.Epoch
 }
 
 // whyIneligible returns the reason why the node cannot be granted an epoch now, or "".
-func (s Situation) unfit(n string) string {
+func (s Input) whyIneligible(n string) string {
 	report := s.Nodes[n].Report
 
 	switch {
@@ -303,12 +303,12 @@ func (s Situation) unfit(n string) string {
 		return "is shutting down"
 	case report.Replica.Phase != string(resources.ReplicaPhaseUp):
 		return fmt.Sprintf("has no running replica (%s): %s", orUnknown(report.Replica.Phase), orUnknown(report.Replica.Error))
-	case s.Record.Formatted() && !slices.Contains([]string{"UpToDate", "Consistent"}, report.Replica.Disk):
+	case s.State.Formatted() && !slices.Contains([]string{"UpToDate", "Consistent"}, report.Replica.Disk):
 		return fmt.Sprintf("has a replica that is %s", orUnknown(report.Replica.Disk))
 	}
 
-	if until := s.backOff(n); s.Now.Before(until) {
-		return fmt.Sprintf("failed (%s) and will be retried in %s", s.Record.GiveUps[n].Reason, until.Sub(s.Now).Round(time.Second))
+	if until := s.backoffUntil(n); s.Now.Before(until) {
+		return fmt.Sprintf("failed (%s) and will be retried in %s", s.State.GiveUps[n].Reason, until.Sub(s.Now).Round(time.Second))
 	}
 
 	return ""
@@ -317,31 +317,31 @@ func (s Situation) unfit(n string) string {
 // backoffUntil returns the time until which a failed node is granted no epoch. The backoff doubles with each
 // consecutive failure, unless another node has held an epoch since without failing. In that case the cause of the
 // failure may be gone, and this node may be the only candidate left.
-func (s Situation) backOff(n string) time.Time {
-	g := s.Record.GiveUps[n]
+func (s Input) backoffUntil(n string) time.Time {
+	g := s.State.GiveUps[n]
 	if !g.Failed || g.Streak == 0 {
 		return time.Time{}
 	}
 
-	wait := s.Timing.GiveUpBackOff
+	wait := s.Timing.FailureBackoff
 
-	if g.Epoch == s.Record.Epoch || s.lastFailed() {
-		for i := 1; i < g.Streak && wait < s.Timing.GiveUpBackOffMax; i++ {
+	if g.Epoch == s.State.Epoch || s.lastHolderFailed() {
+		for i := 1; i < g.Streak && wait < s.Timing.FailureBackoffMax; i++ {
 			wait *= 2
 		}
 	}
 
-	return s.GaveUp[n].Add(min(wait, s.Timing.GiveUpBackOffMax))
+	return s.FailedAt[n].Add(min(wait, s.Timing.FailureBackoffMax))
 }
 
 // lastHolderFailed reports whether the holder of the last epoch released it because of a failure.
-func (s Situation) lastFailed() bool {
-	g := s.Record.GiveUps[s.Record.LastHolder]
+func (s Input) lastHolderFailed() bool {
+	g := s.State.GiveUps[s.State.LastHolder]
 
-	return g.Epoch == s.Record.Epoch && g.Failed
+	return g.Epoch == s.State.Epoch && g.Failed
 }
 
-func (s Situation) alive(n string) bool { return s.Nodes[n].Alive(s.Now, s.Timing) }
+func (s Input) alive(n string) bool { return s.Nodes[n].Alive(s.Now, s.Timing) }
 
 // Alive reports whether the node has reported within AliveWithin.
 func (n NodeView) Alive(now time.Time, t timing.Timing) bool {

@@ -43,12 +43,12 @@ type LeaderLease struct {
 	timing timing.Timing
 	// lastRenewal is when the last renewal of epoch was answered. Before the first, it is the time of the election or
 	// of the grant.
-	from  time.Time
-	epoch uint64
-	run   uint64
+	lastRenewal time.Time
+	epoch       uint64
+	run         uint64
 	// pendingGrants counts the proposed grants of the next epoch that may still be applied. While it is positive, no
 	// renewal of epoch is answered.
-	grants int
+	pendingGrants int
 	// closed is true once the holder is releasing the epoch. No further renewal is answered.
 	closed bool
 	// released is true if the run of antlerd that renewed last has abandoned its lease.
@@ -57,7 +57,7 @@ type LeaderLease struct {
 
 // NewLeaderLease returns a LeaderLease that counts from electedAt, which must not be earlier than the election.
 func NewLeaderLease(timing timing.Timing, electedAt time.Time, epoch uint64) *LeaderLease {
-	return &LeaderLease{timing: timing, from: electedAt, epoch: epoch}
+	return &LeaderLease{timing: timing, lastRenewal: electedAt, epoch: epoch}
 }
 
 // Renew reports whether a lease renewal may be answered, and if so records it. The caller must have confirmed its
@@ -65,11 +65,11 @@ func NewLeaderLease(timing timing.Timing, electedAt time.Time, epoch uint64) *Le
 func (l *LeaderLease) Renew(now time.Time, epoch, run uint64) bool {
 	l.Begin(now, epoch)
 
-	if epoch != l.epoch || run < l.run || l.closed || l.grants > 0 {
+	if epoch != l.epoch || run < l.run || l.closed || l.pendingGrants > 0 {
 		return false
 	}
 
-	l.from, l.run = now, run
+	l.lastRenewal, l.run = now, run
 
 	return true
 }
@@ -77,7 +77,7 @@ func (l *LeaderLease) Renew(now time.Time, epoch, run uint64) bool {
 // Begin starts tracking epoch if it is new. The holder has as long for its first renewal as for any other.
 func (l *LeaderLease) Begin(now time.Time, epoch uint64) {
 	if epoch > l.epoch {
-		*l = LeaderLease{timing: l.timing, from: now, epoch: epoch}
+		*l = LeaderLease{timing: l.timing, lastRenewal: now, epoch: epoch}
 	}
 }
 
@@ -108,26 +108,26 @@ func (l *LeaderLease) GrantAt(s fsm.State) time.Time {
 		return time.Time{}
 	}
 
-	return l.from.Add(l.timing.GrantWait + s.HoldFor())
+	return l.lastRenewal.Add(l.timing.GrantWait + s.HoldFor())
 }
 
 // Close blocks renewals of the epoch, because a grant of the next one is about to be proposed. Call Reopen only if
 // that proposal definitely failed: the epoch must stay closed while the outcome is unknown.
 func (l *LeaderLease) Close(epoch uint64) {
 	if epoch == l.epoch {
-		l.grants++
+		l.pendingGrants++
 	}
 }
 
 // Reopen undoes one Close of the epoch.
 func (l *LeaderLease) Reopen(epoch uint64) {
-	if epoch == l.epoch && l.grants > 0 {
-		l.grants--
+	if epoch == l.epoch && l.pendingGrants > 0 {
+		l.pendingGrants--
 	}
 }
 
 // LastRenewal returns the time from which the grant wait is counted.
-func (l *LeaderLease) LastRenewal() time.Time { return l.from }
+func (l *LeaderLease) LastRenewal() time.Time { return l.lastRenewal }
 
 // Sequence generates the sequence numbers of one run of antlerd. They increase, and exceed those of every earlier run.
 // It is not safe for concurrent use.
@@ -156,7 +156,7 @@ type HolderLease struct {
 
 // Extend extends the lease after the leader has answered the renewal of epoch that was sent at sentAt. Answers may be
 // late, duplicated or reordered.
-func (h *HolderLease) Answered(timing timing.Timing, epoch uint64, sentAt time.Time) {
+func (h *HolderLease) Extend(timing timing.Timing, epoch uint64, sentAt time.Time) {
 	if epoch < h.epoch || epoch <= h.abandoned {
 		return
 	}
@@ -167,7 +167,7 @@ func (h *HolderLease) Answered(timing timing.Timing, epoch uint64, sentAt time.T
 }
 
 // ObserveEpoch invalidates the lease if the replicated state is in a later epoch.
-func (h *HolderLease) Learn(epoch uint64) {
+func (h *HolderLease) ObserveEpoch(epoch uint64) {
 	if epoch > h.epoch {
 		h.until = time.Time{}
 	}

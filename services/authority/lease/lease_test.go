@@ -16,7 +16,7 @@ var start = time.Unix(1000, 0)
 // held returns a state in which n1 holds epoch 1.
 func held(t *testing.T) fsm.State { return formed(t) }
 
-func TestLeaderWaitsFromItsElection(t *testing.T) {
+func TestGrantWaitCountsFromElection(t *testing.T) {
 	timing := timing.Default()
 	l := lease.NewLeaderLease(timing, start, 1)
 
@@ -24,7 +24,7 @@ func TestLeaderWaitsFromItsElection(t *testing.T) {
 	require.True(t, l.MayGrant(start.Add(timing.GrantWait), held(t)))
 }
 
-func TestLeaderWaitsFromTheLastRenewal(t *testing.T) {
+func TestGrantWaitCountsFromLastRenewal(t *testing.T) {
 	timing := timing.Default()
 	l := lease.NewLeaderLease(timing, start, 1)
 	renewed := start.Add(time.Hour)
@@ -34,7 +34,7 @@ func TestLeaderWaitsFromTheLastRenewal(t *testing.T) {
 	require.True(t, l.MayGrant(renewed.Add(timing.GrantWait), held(t)))
 }
 
-func TestLeaderWaitsForAHold(t *testing.T) {
+func TestHoldExtendsGrantWait(t *testing.T) {
 	timing := timing.Default()
 	l := lease.NewLeaderLease(timing, start, 1)
 	s := apply(t, held(t), fsm.Command{Kind: fsm.KindHold, Epoch: 1, Node: "n1", HoldMS: 15_000, Seq: 1})
@@ -42,7 +42,7 @@ func TestLeaderWaitsForAHold(t *testing.T) {
 	require.Equal(t, start.Add(timing.GrantWait+15*time.Second), l.GrantAt(s))
 }
 
-func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
+func TestCloseBlocksRenewals(t *testing.T) {
 	l := lease.NewLeaderLease(timing.Default(), start, 1)
 	l.Close(1)
 	require.False(t, l.Renew(start, 1, 1))
@@ -55,7 +55,7 @@ func TestNoRenewalAfterTheDecisionToGrant(t *testing.T) {
 	require.True(t, l.Renew(start, 1, 1))
 }
 
-func TestReleaseByTheRunThatRenewedNeedsNoWait(t *testing.T) {
+func TestReleaseByRenewingRunSkipsGrantWait(t *testing.T) {
 	released := apply(t, held(t), fsm.Command{Kind: fsm.KindRelease, Epoch: 1, Node: "n1"})
 	l := lease.NewLeaderLease(timing.Default(), start, 1)
 
@@ -77,7 +77,7 @@ func TestReleaseByAnotherRun(t *testing.T) {
 	require.False(t, l.MayGrant(start, released), "but the leases of run 7 may still be valid")
 }
 
-func TestHolderCountsFromWhenItSent(t *testing.T) {
+func TestHolderLeaseCountsFromSendTime(t *testing.T) {
 	timing := timing.Default()
 
 	var l lease.HolderLease
@@ -85,27 +85,27 @@ func TestHolderCountsFromWhenItSent(t *testing.T) {
 	require.False(t, l.Valid(start, 0))
 	require.False(t, l.Valid(start, 1))
 
-	l.Answered(timing, 1, start)
-	l.Answered(timing, 1, start.Add(-time.Second)) // a late answer to an earlier renewal
+	l.Extend(timing, 1, start)
+	l.Extend(timing, 1, start.Add(-time.Second)) // a late answer to an earlier renewal
 
 	require.True(t, l.Valid(start.Add(timing.LeaseTTL-1), 1))
 	require.False(t, l.Valid(start.Add(timing.LeaseTTL), 1))
 	require.False(t, l.Valid(start, 2))
 
-	l.Learn(2)
+	l.ObserveEpoch(2)
 	require.False(t, l.Valid(start, 1))
 }
 
-func TestAbandonedEpochNeverComesBack(t *testing.T) {
+func TestAbandonedEpochCannotBeExtended(t *testing.T) {
 	timing := timing.Default()
 
 	var l lease.HolderLease
 
-	l.Answered(timing, 1, start)
+	l.Extend(timing, 1, start)
 	l.Abandon(1)
-	l.Answered(timing, 1, start)
+	l.Extend(timing, 1, start)
 	require.False(t, l.Valid(start, 1))
 
-	l.Answered(timing, 2, start)
+	l.Extend(timing, 2, start)
 	require.True(t, l.Valid(start, 2))
 }

@@ -23,7 +23,7 @@ type world struct {
 	now    time.Time
 	nodes  []*modelNode
 	terms  []*modelLeader
-	record fsm.State
+	state  fsm.State
 
 	renewals  []renewal
 	releases  []renewal
@@ -39,7 +39,7 @@ type modelNode struct {
 	lease lease.HolderLease
 	// servesUntil is the latest time at which the node can be serving: the lease expiry plus the fence deadline, or
 	// the end of a restart's hold.
-	serves time.Time
+	servesUntil time.Time
 }
 
 type modelLeader struct {
@@ -93,7 +93,7 @@ func (w *world) renewRoundTrip(t *rapid.T) {
 		return
 	}
 
-	r := renewal{term: len(w.terms) - 1, terms: len(w.terms), node: i, run: n.run, epoch: w.record.Epoch, sentAt: w.local(n.clock)}
+	r := renewal{term: len(w.terms) - 1, terms: len(w.terms), node: i, run: n.run, epoch: w.state.Epoch, sentAt: w.local(n.clock)}
 	if w.answerTo(r) {
 		w.accept(answer(r))
 	}
@@ -109,7 +109,7 @@ func newWorld(t *rapid.T) *world {
 
 	var err error
 
-	w.record, err = w.record.Apply(fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2", "n3"}})
+	w.state, err = w.state.Apply(fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2", "n3"}})
 	require.NoError(t, err)
 	w.elect(t)
 
@@ -126,7 +126,7 @@ func (w *world) local(offset time.Duration) time.Time { return w.now.Add(offset)
 
 func (w *world) holder() (int, *modelNode) {
 	for i, n := range w.nodes {
-		if n.name == w.record.Holder {
+		if n.name == w.state.Holder {
 			return i, n
 		}
 	}
@@ -146,7 +146,7 @@ func (w *world) renew(t *rapid.T) {
 	}
 
 	term := max(0, len(w.terms)-1-rapid.IntRange(0, 2).Draw(t, "terms ago"))
-	w.renewals = append(w.renewals, renewal{term: term, terms: len(w.terms), node: i, run: n.run, epoch: w.record.Epoch, sentAt: w.local(n.clock)})
+	w.renewals = append(w.renewals, renewal{term: term, terms: len(w.terms), node: i, run: n.run, epoch: w.state.Epoch, sentAt: w.local(n.clock)})
 }
 
 func (w *world) renewalArrives(t *rapid.T) {
@@ -162,12 +162,12 @@ func (w *world) answerTo(r renewal) bool {
 	leader := w.terms[r.term]
 	confirmed := r.term == r.terms-1
 
-	record := w.record
+	state := w.state
 	if leader.deposed {
-		record = leader.last
+		state = leader.last
 	}
 
-	holds := record.Epoch == r.epoch && record.Holder == w.nodes[r.node].name
+	holds := state.Epoch == r.epoch && state.Holder == w.nodes[r.node].name
 
 	return confirmed && holds && leader.lease.Renew(w.local(leader.clock), r.epoch, r.run)
 }
@@ -185,10 +185,10 @@ func (w *world) accept(a answer) {
 		return
 	}
 
-	n.lease.Answered(w.timing, a.epoch, a.sentAt)
+	n.lease.Extend(w.timing, a.epoch, a.sentAt)
 
 	if n.lease.Valid(w.local(n.clock), a.epoch) {
-		n.serves = n.lease.Until().Add(w.timing.FenceDeadline - n.clock)
+		n.servesUntil = n.lease.Until().Add(w.timing.FenceDeadline - n.clock)
 	}
 }
 
@@ -204,7 +204,7 @@ func (w *world) lose(t *rapid.T) {
 // others are lost.
 func (w *world) elect(t *rapid.T) {
 	if n := len(w.terms); n > 0 {
-		w.terms[n-1].deposed, w.terms[n-1].last = true, w.record
+		w.terms[n-1].deposed, w.terms[n-1].last = true, w.state
 	}
 
 	for range rapid.IntRange(0, len(w.proposals)).Draw(t, "proposals in the new leader's log") {
@@ -215,7 +215,7 @@ func (w *world) elect(t *rapid.T) {
 	_, n := w.node(t)
 	w.terms = append(w.terms, &modelLeader{
 		clock: n.clock,
-		lease: lease.NewLeaderLease(w.timing, w.local(n.clock), w.record.Epoch),
+		lease: lease.NewLeaderLease(w.timing, w.local(n.clock), w.state.Epoch),
 	})
 }
 
@@ -224,13 +224,13 @@ func (w *world) leader() *modelLeader { return w.terms[len(w.terms)-1] }
 // grant lets the current leader attempt a grant. A deposed leader's proposals have no effect.
 func (w *world) grant(t *rapid.T) {
 	l := w.leader()
-	if !l.lease.MayGrant(w.local(l.clock), w.record) {
+	if !l.lease.MayGrant(w.local(l.clock), w.state) {
 		return
 	}
 
 	_, n := w.node(t)
-	l.lease.Close(w.record.Epoch)
-	w.propose(fsm.Command{Kind: fsm.KindGrant, Epoch: w.record.Epoch + 1, Node: n.name}, 0)
+	l.lease.Close(w.state.Epoch)
+	w.propose(fsm.Command{Kind: fsm.KindGrant, Epoch: w.state.Epoch + 1, Node: n.name}, 0)
 }
 
 func (w *world) propose(c fsm.Command, node int) {
@@ -240,13 +240,13 @@ func (w *world) propose(c fsm.Command, node int) {
 // release makes the holder stop serving, abandon its lease, and send a release.
 func (w *world) release(t *rapid.T) {
 	i, n := w.holder()
-	if n == nil || !n.lease.Valid(w.local(n.clock), w.record.Epoch) {
+	if n == nil || !n.lease.Valid(w.local(n.clock), w.state.Epoch) {
 		return
 	}
 
-	n.lease.Abandon(w.record.Epoch)
-	n.serves = w.now
-	w.releases = append(w.releases, renewal{node: i, run: n.run, epoch: w.record.Epoch, seq: n.seq.Next()})
+	n.lease.Abandon(w.state.Epoch)
+	n.servesUntil = w.now
+	w.releases = append(w.releases, renewal{node: i, run: n.run, epoch: w.state.Epoch, seq: n.seq.Next()})
 }
 
 func (w *world) releaseArrives(t *rapid.T) {
@@ -263,12 +263,12 @@ func (w *world) releaseArrives(t *rapid.T) {
 // hold requests a hold, or clears an earlier one.
 func (w *world) hold(t *rapid.T) {
 	i, n := w.holder()
-	if n == nil || !n.lease.Valid(w.local(n.clock), w.record.Epoch) {
+	if n == nil || !n.lease.Valid(w.local(n.clock), w.state.Epoch) {
 		return
 	}
 
 	ms := rapid.SampledFrom([]int64{0, 15_000}).Draw(t, "hold")
-	w.propose(fsm.Command{Kind: fsm.KindHold, Epoch: w.record.Epoch, Node: n.name, HoldMS: ms, Seq: n.seq.Next()}, i)
+	w.propose(fsm.Command{Kind: fsm.KindHold, Epoch: w.state.Epoch, Node: n.name, HoldMS: ms, Seq: n.seq.Next()}, i)
 }
 
 func (w *world) commit(t *rapid.T) {
@@ -283,12 +283,12 @@ func (w *world) applyFirst() {
 	p := w.proposals[0]
 	w.proposals = w.proposals[1:]
 
-	next, err := w.record.Apply(p.command)
+	next, err := w.state.Apply(p.command)
 	if err != nil {
 		return
 	}
 
-	w.record = next
+	w.state = next
 	w.leader().lease.Begin(w.local(w.leader().clock), next.Epoch)
 
 	// Once a hold is recorded while the lease is valid, the holder may restart antlerd.
@@ -311,28 +311,28 @@ func (w *world) holdPending(node int) bool {
 // until that lease's end and no longer.
 func (w *world) restart(t *rapid.T) {
 	i, n := w.node(t)
-	w.replace(i, n.serves)
+	w.replace(i, n.servesUntil)
 }
 
-func (w *world) replace(i int, serves time.Time) {
+func (w *world) replace(i int, servesUntil time.Time) {
 	n := w.nodes[i]
 	n.run++
 	n.seq = lease.NewSequence(n.run)
 	n.lease = lease.HolderLease{}
-	n.serves = serves
+	n.servesUntil = servesUntil
 }
 
 // check fails if a node serves while another has a valid lease.
 func (w *world) check(t *rapid.T) {
 	for _, n := range w.nodes {
-		if !n.lease.Valid(w.local(n.clock), w.record.Epoch) {
+		if !n.lease.Valid(w.local(n.clock), w.state.Epoch) {
 			continue
 		}
 
 		for _, other := range w.nodes {
-			if other != n && other.serves.After(w.now) {
+			if other != n && other.servesUntil.After(w.now) {
 				t.Fatalf("%s has a lease of epoch %d at %s, while %s serves until %s",
-					n.name, w.record.Epoch, w.now.Format("05.000"), other.name, other.serves.Format("05.000"))
+					n.name, w.state.Epoch, w.now.Format("05.000"), other.name, other.servesUntil.Format("05.000"))
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"antler/services/authority/fsm"
 )
 
-func TestTheShorterWordBinds(t *testing.T) {
+func TestGuardTTLIsShorterOfOfferedAndRecorded(t *testing.T) {
 	const short, long = 20 * time.Second, 40 * time.Second
 
 	on := func(boot string, ttl time.Duration) fsm.Guard {
