@@ -289,7 +289,7 @@ func TestForceGrantIsRejectedDuringLease(t *testing.T) {
 	c := newCluster(t)
 	c.formed()
 	c.await("n3", "knows epoch 1", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 1 })
-	require.ErrorIs(t, c.nodes["n3"].ForceGrant(c.ctx(), "n2", "ann", "impatient"), fsm.ErrLeaseRunning)
+	require.ErrorIs(t, c.nodes["n3"].ForceGrant(c.ctx(), "n2", "ann", "too early"), fsm.ErrLeaseRunning)
 	c.serves("n1", 1)
 }
 
@@ -404,8 +404,8 @@ func TestNewClusterAwaitsARestore(t *testing.T) {
 	}
 
 	for _, n := range []string{"n1", "n2", "n3"} {
-		s := c.await(n, "says what it waits for", func(s resources.AuthorityStatusSpec) bool {
-			return strings.Contains(s.Reason, "reports the wait reason")
+		s := c.await(n, "reports the wait reason", func(s resources.AuthorityStatusSpec) bool {
+			return strings.Contains(s.Reason, "metadata.awaitRestore")
 		})
 		require.Zero(t, s.Epoch)
 	}

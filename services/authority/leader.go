@@ -346,3 +346,25 @@ func (l *leadership) wake() {
 	default:
 	}
 }
+
+// elected reports whether Raft considers this node the leader, which is true before the node is ready to act as one.
+func (a *Authority) elected() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	return a.raftNode != nil && a.raftNode.Raft.State() == raft.Leader
+}
+
+// leadership returns this node's term as the leader, or nil, and the name of the known leader.
+func (a *Authority) leadership() (*leadership, string) {
+	known := a.knownLeader()
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if a.leading == nil && known == a.config.Self {
+		known = "" // elected, but not ready yet
+	}
+
+	return a.leading, known
+}

@@ -66,7 +66,7 @@ type leaseMemory struct {
 	lasting *address.LifetimeRefresher
 }
 
-// Remember implements authority.LeaseMemory.
+// Remember implements authority.LeaseStore.
 func (m leaseMemory) Remember(left time.Duration) error {
 	m.lasting.SetLeaseExpiry(time.Now().Add(left))
 

@@ -43,22 +43,22 @@ type Config struct {
 
 // Start starts Raft; from then on this node votes. The caller must have verified that this node has not lost an
 // earlier store (bootstrap.go in package authority).
-func (p Config) Start(s Store) (n *Node, err error) {
-	defer catchFault(&err, "start Raft from the store in "+p.Dir)()
+func (c Config) Start(s Store) (n *Node, err error) {
+	defer catchFault(&err, "start Raft from the store in "+c.Dir)()
 
-	stream := newStream(p)
+	stream := newStream(c)
 	transport := NewCoalescingTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Logger:                NewLogger(p.Logger),
+		Logger:                NewLogger(c.Logger),
 		Stream:                stream,
 		MaxPool:               3,
-		Timeout:               p.Timing.RaftIO,
-		ServerAddressProvider: p,
-	}), p.Timing.HeartbeatInterval, stream.dialing.Done())
-	n = &Node{Self: p.Self, FSM: NewStateMachine(p.OnChange), store: s, stream: stream, Transport: transport}
+		Timeout:               c.Timing.RaftIO,
+		ServerAddressProvider: c,
+	}), c.Timing.HeartbeatInterval, stream.dialing.Done())
+	n = &Node{Self: c.Self, FSM: NewStateMachine(c.OnChange), store: s, stream: stream, Transport: transport}
 
-	n.Raft, err = raft.NewRaft(p.raftConfig(), n.FSM, p.cachedLog(s), s.log, s.snapshots, transport)
+	n.Raft, err = raft.NewRaft(c.raftConfig(), n.FSM, c.cachedLog(s), s.log, s.snapshots, transport)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start Raft from the store in %s: %w: %s", p.Dir, err, ReplaceAdvice), transport.Close())
+		return nil, errors.Join(fmt.Errorf("start Raft from the store in %s: %w: %s", c.Dir, err, ReplaceAdvice), transport.Close())
 	}
 
 	isLeader := n.IsLeaderInTerm
@@ -68,30 +68,30 @@ func (p Config) Start(s Store) (n *Node, err error) {
 }
 
 // Bootstrap writes the initial Raft configuration to an empty store. All voters write the same one.
-func (p Config) Bootstrap(s Store) error {
+func (c Config) Bootstrap(s Store) error {
 	var configuration raft.Configuration
-	for _, m := range p.Voters {
+	for _, m := range c.Voters {
 		configuration.Servers = append(configuration.Servers, raft.Server{
 			ID:      raft.ServerID(m.Name),
 			Address: raft.ServerAddress(m.Address),
 		})
 	}
 
-	if err := raft.BootstrapCluster(p.raftConfig(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
-		return fmt.Errorf("write the initial Raft configuration to %s: %w", p.Dir, err)
+	if err := raft.BootstrapCluster(c.raftConfig(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
+		return fmt.Errorf("write the initial Raft configuration to %s: %w", c.Dir, err)
 	}
 
 	return nil
 }
 
-func (p Config) raftConfig() *raft.Config {
+func (c Config) raftConfig() *raft.Config {
 	config := raft.DefaultConfig()
-	config.LocalID = raft.ServerID(p.Self.Name)
-	config.HeartbeatTimeout = p.Timing.RaftHeartbeat
-	config.ElectionTimeout = p.Timing.RaftElection
-	config.LeaderLeaseTimeout = p.Timing.RaftLeaderLease
-	config.CommitTimeout = p.Timing.RaftCommit
-	config.Logger = NewLogger(p.Logger)
+	config.LocalID = raft.ServerID(c.Self.Name)
+	config.HeartbeatTimeout = c.Timing.RaftHeartbeat
+	config.ElectionTimeout = c.Timing.RaftElection
+	config.LeaderLeaseTimeout = c.Timing.RaftLeaderLease
+	config.CommitTimeout = c.Timing.RaftCommit
+	config.Logger = NewLogger(c.Logger)
 	config.NoLegacyTelemetry = true
 	config.ShutdownOnRemove = false
 	// The state is small, and changes about once per VersionInterval.
@@ -102,7 +102,7 @@ func (p Config) raftConfig() *raft.Config {
 }
 
 // cachedLog keeps the most recent entries in memory, for replication to followers.
-func (p Config) cachedLog(s Store) raft.LogStore {
+func (c Config) cachedLog(s Store) raft.LogStore {
 	cache, err := raft.NewLogCache(64, s.log)
 	if err != nil {
 		return s.log // fails only for a capacity below 1
@@ -111,9 +111,9 @@ func (p Config) cachedLog(s Store) raft.LogStore {
 	return cache
 }
 
-func (p Config) names() map[raft.ServerAddress]string {
+func (c Config) names() map[raft.ServerAddress]string {
 	names := map[raft.ServerAddress]string{}
-	for _, m := range p.Members {
+	for _, m := range c.Members {
 		names[raft.ServerAddress(m.Address)] = m.Name
 	}
 
@@ -121,8 +121,8 @@ func (p Config) names() map[raft.ServerAddress]string {
 }
 
 // ServerAddr implements raft.ServerAddressProvider. Addresses come from the configuration file, not from the log.
-func (p Config) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	for _, m := range p.Members {
+func (c Config) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	for _, m := range c.Members {
 		if m.Name == string(id) {
 			return raft.ServerAddress(m.Address), nil
 		}

@@ -54,26 +54,26 @@ func (d DialFunc) WithTimeout(ctx context.Context, timeout time.Duration, addres
 }
 
 // newStream returns a stream that accepts connections on the listener until it is closed.
-func newStream(p Config) *stream {
+func newStream(c Config) *stream {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &stream{
-		Listener: p.Listener, dial: p.Dial, client: p.ClientTLS,
-		self: raft.ServerAddress(p.Self.Address), names: p.names(), timing: p.Timing,
+		Listener: c.Listener, dial: c.Dial, client: c.ClientTLS,
+		self: raft.ServerAddress(c.Self.Address), names: c.names(), timing: c.Timing,
 		ready: make(chan net.Conn), spare: map[raft.ServerAddress]*spare{}, stop: stop, done: ctx.Done(),
 	}
 
 	s.dialing, s.stopDialing = context.WithCancel(ctx)
 
-	for _, v := range p.Voters {
+	for _, v := range c.Voters {
 		// A sole voter never sends a request to itself.
-		if v.Name != p.Self.Name || len(p.Voters) > 1 {
+		if v.Name != c.Self.Name || len(c.Voters) > 1 {
 			s.spare[raft.ServerAddress(v.Address)] = newSpare()
 		}
 	}
 
 	// Both Raft and the stream's owner call Close.
 	s.close = sync.OnceValue(s.Listener.Close)
-	s.wg.Go(func() { s.accept(ctx, p.ServerTLS) })
+	s.wg.Go(func() { s.accept(ctx, c.ServerTLS) })
 
 	for address := range s.spare {
 		s.wg.Go(func() { s.maintainSpare(s.dialing, address) })

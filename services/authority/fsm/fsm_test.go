@@ -63,7 +63,7 @@ func checkStep(t *rapid.T, s step) {
 	switch s.command.Kind {
 	case fsm.KindGrant, fsm.KindForceGrant, fsm.KindRestore:
 		require.Equal(t, s.before.Epoch+1, s.after.Epoch)
-		require.True(t, byOperator || s.before.IsUpToDate(s.after.Holder), "granted to a replica that isn't up to date")
+		require.True(t, byOperator || s.before.IsUpToDate(s.after.Holder), "granted to a replica that is not up to date")
 	default:
 		require.Equal(t, s.before.Epoch, s.after.Epoch, "%s changed the epoch", s.command.Kind)
 		require.True(t, s.after.Holder == s.before.Holder || s.after.Holder == "", "%s changed the holder", s.command.Kind)
