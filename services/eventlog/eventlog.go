@@ -1,4 +1,6 @@
-// Package eventlog keeps a node's recent events in memory and streams them to watchers.
+// Package eventlog keeps a node's recent events in memory and streams them to watchers. Every service emits into the
+// one Log of its node. Print copies each event to the journal and the console as `antler-event: {...}`, and Merge
+// combines the logs of several nodes.
 package eventlog
 
 import (
@@ -12,26 +14,26 @@ import (
 	"antler/api/events"
 )
 
-// Capacity is how many events a node keeps: a failover makes about twenty.
+// Capacity is the number of events that a node retains. A failover emits about twenty.
 const Capacity = 2000
 
-// LinePrefix begins an event's line in the journal and on the console.
+// LinePrefix starts an event's line in the journal and on the console.
 const LinePrefix = "antler-event: "
 
 // Event is something that happened on a node.
 type Event struct {
-	// Time by the node's clock; no two events of a node have the same.
+	// Time is by the node's clock, and strictly increases from one event of a node to the next.
 	Time time.Time `json:"time"`
 	Node string    `json:"node"`
-	// Sequence counts from 1 at antlerd's start.
+	// Sequence starts at 1 each time antlerd starts.
 	Sequence uint64 `json:"sequence"`
-	// Kind is one of Kinds.
+	// Kind is one of events.Kinds.
 	Kind    events.Kind `json:"kind"`
 	Epoch   uint64      `json:"epoch,omitempty"`
 	Message string      `json:"message"`
 }
 
-// Log keeps a node's last events and tells them to whoever watches.
+// Log retains a node's latest events and notifies watchers. It is safe for concurrent use.
 type Log struct {
 	node string
 	now  func() time.Time
@@ -39,23 +41,22 @@ type Log struct {
 	mu   sync.Mutex
 	last Event
 	ring []Event
-	// changed is closed and replaced with each event.
+	// changed is closed and replaced on each event.
 	changed chan struct{}
 }
 
-// New returns the empty log of the node.
+// New returns an empty log for the node.
 func New(node string, now func() time.Time) *Log {
 	return &Log{node: node, now: now, changed: make(chan struct{})}
 }
 
-// Emit records an event. It never waits: a takeover must not hang on a slow
-// console.
+// Emit records an event. It never blocks, so that a slow console cannot delay a failover.
 func (l *Log) Emit(kind events.Kind, epoch uint64, message string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	// A clock that was set back must not hide events from those who ask for what
-	// happened since the last one they saw.
+	// Keep the time increasing. If the clock is set back, a watcher that resumes after its last event would otherwise
+	// miss events.
 	at := l.now().Round(0)
 	if !at.After(l.last.Time) {
 		at = l.last.Time.Add(time.Nanosecond)
@@ -73,7 +74,7 @@ func (l *Log) Emit(kind events.Kind, epoch uint64, message string) {
 	l.changed = make(chan struct{})
 }
 
-// Last returns the last event of the kind in the epoch, if it is still kept.
+// Last returns the latest retained event of the kind in the epoch.
 func (l *Log) Last(kind events.Kind, epoch uint64) (Event, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +88,7 @@ func (l *Log) Last(kind events.Kind, epoch uint64) (Event, bool) {
 	return Event{}, false
 }
 
-// Total is the number of events since the start.
+// Total returns the number of events since antlerd started.
 func (l *Log) Total() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,8 +96,7 @@ func (l *Log) Total() uint64 {
 	return l.last.Sequence
 }
 
-// after returns the kept events that follow sequence, and what is closed when
-// there are more.
+// after returns the retained events that follow sequence, and a channel that is closed on the next event.
 func (l *Log) after(sequence uint64) ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,19 +109,18 @@ func (l *Log) after(sequence uint64) ([]Event, <-chan struct{}) {
 	return append([]Event(nil), l.ring[first:]...), l.changed
 }
 
-// Query chooses events.
+// Query selects events.
 type Query struct {
-	// Since leaves out older ones; zero leaves out none.
+	// Since excludes older events. Zero excludes none.
 	Since time.Time
-	// Tail leaves out all but the last past ones; 0 leaves out none.
+	// Tail limits past events to the latest ones. 0 means no limit.
 	Tail int
-	// Follow goes on with new ones.
+	// Follow continues with new events.
 	Follow bool
 }
 
-// Watch gives the chosen events to each, in order, until there are no more, ctx
-// ends or each fails. A watcher slower than EventsKept events misses some: the
-// sequence shows it.
+// Watch calls each with the selected events in order, until there are no more, ctx is done or each fails. A watcher
+// that falls more than Capacity events behind misses some, which shows as a gap in Sequence.
 func (l *Log) Watch(ctx context.Context, q Query, each func(Event) error) error {
 	past, changed := l.after(0)
 
@@ -160,8 +159,7 @@ func (l *Log) Watch(ctx context.Context, q Query, each func(Event) error) error 
 	}
 }
 
-// Print writes each event as a line of its own to w until ctx ends, and then
-// what is left.
+// Print writes each event to w as one line. When ctx is done, it writes the pending events and returns.
 func (l *Log) Print(ctx context.Context, w io.Writer) error {
 	var seen uint64
 

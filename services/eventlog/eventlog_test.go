@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// clock is a wall clock that tests set.
+// clock is a wall clock that the test sets.
 type clock struct{ at time.Time }
 
 func (c *clock) now() time.Time { return c.at }
@@ -61,10 +61,10 @@ func TestWatchReplays(t *testing.T) {
 	}{
 		{"all", Query{}, []uint64{1, 2, 3, 4, 5}},
 		{"tail", Query{Tail: 2}, []uint64{4, 5}},
-		{"a tail longer than all", Query{Tail: 9}, []uint64{1, 2, 3, 4, 5}},
+		{"tail longer than the log", Query{Tail: 9}, []uint64{1, 2, 3, 4, 5}},
 		{"since is inclusive", Query{Since: testTime().Add(3 * time.Second)}, []uint64{4, 5}},
-		{"tail of what is since", Query{Since: testTime().Add(2 * time.Second), Tail: 1}, []uint64{5}},
-		{"since the future", Query{Since: testTime().Add(time.Hour)}, nil},
+		{"tail with since", Query{Since: testTime().Add(2 * time.Second), Tail: 1}, []uint64{5}},
+		{"since in the future", Query{Since: testTime().Add(time.Hour)}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			require.Equal(t, tc.want, sequences(watched(t, log, tc.q)))
@@ -118,8 +118,8 @@ func TestLogIsBounded(t *testing.T) {
 	require.Equal(t, uint64(Capacity+10), log.Total())
 }
 
-// A clock that was set back must not hide events.
-func TestTimesOnlyGrow(t *testing.T) {
+// A clock that is set back must not hide events.
+func TestEventTimesIncrease(t *testing.T) {
 	c := &clock{testTime()}
 	log := New("n1", c.now)
 	log.Emit("node.started", 0, "")
@@ -160,11 +160,11 @@ func TestPrintWritesEachLineOnce(t *testing.T) {
 		var event Event
 
 		require.NoError(t, json.Unmarshal([]byte(strings.TrimPrefix(lines[1], LinePrefix)), &event))
-		require.Equal(t, "authority.released", event.Kind)
+		require.Equal(t, "authority.released", string(event.Kind))
 	})
 }
 
-func TestPrintTellsWhenItCannot(t *testing.T) {
+func TestPrintReturnsWriteError(t *testing.T) {
 	log := New("n1", time.Now)
 	log.Emit("node.started", 0, "")
 

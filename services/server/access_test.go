@@ -35,12 +35,12 @@ func getStatus(ctx context.Context, conn grpc.ClientConnInterface) (*antlerv1.Cl
 	return reply.GetCluster(), err
 }
 
-// switchover returns the last message, or the error.
+// switchover returns the last progress message, or the error.
 func switchover(ctx context.Context, conn grpc.ClientConnInterface, target string) (*antlerv1.Progress, error) {
-	return followed(antlerv1.NewClusterServiceClient(conn).Switchover(ctx, &antlerv1.SwitchoverRequest{Target: target}))
+	return lastProgress(antlerv1.NewClusterServiceClient(conn).Switchover(ctx, &antlerv1.SwitchoverRequest{Target: target}))
 }
 
-func followed(stream antlerv1.ClusterService_SwitchoverClient, err error) (*antlerv1.Progress, error) {
+func lastProgress(stream antlerv1.ClusterService_SwitchoverClient, err error) (*antlerv1.Progress, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func followed(stream antlerv1.ClusterService_SwitchoverClient, err error) (*antl
 	}
 }
 
-func TestReaderLooksAndDoesNotAct(t *testing.T) {
+func TestReaderCannotModify(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
@@ -73,14 +73,14 @@ func TestReaderLooksAndDoesNotAct(t *testing.T) {
 
 	_, err = switchover(t.Context(), conn, "n2")
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
-	require.Empty(t, c.node("n1").authority.asked)
+	require.Empty(t, c.node("n1").authority.calls)
 
 	_, err = antlerv1.NewVolumeServiceClient(conn).Create(t.Context(), &antlerv1.VolumeServiceCreateRequest{Name: "v", SizeBytes: 1 << 30})
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 }
 
-// Only a node's certificate may speak for somebody else.
-func TestClaimedRoleIsNotBelieved(t *testing.T) {
+// Only a node's certificate may act for another caller.
+func TestForwardedRoleRequiresNodeCertificate(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
@@ -98,12 +98,12 @@ func TestClaimedRoleIsNotBelieved(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, last.Done)
 
-	// A node can't lend the role of a node.
+	// A node cannot act for another node.
 	_, err = switchover(metadata.AppendToOutgoingContext(t.Context(), metadataRole, "node"), node, "n1")
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 }
 
-func TestStrangersAreTurnedAway(t *testing.T) {
+func TestUntrustedClientsAreRejected(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
@@ -136,13 +136,13 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 		conf *tls.Config
 		want codes.Code
 	}{
-		{"without a certificate", &tls.Config{RootCAs: pool, ServerName: "n1"}, codes.Unavailable},
-		{"of another CA of the same name", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{foreignPair}}, codes.Unavailable},
-		{"with an expired certificate", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{expiredPair}}, codes.Unavailable},
-		{"with old TLS", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{adminPair}, MaxVersion: tls.VersionTLS12}, codes.Unavailable},
-		{"who want another node", &tls.Config{RootCAs: pool, ServerName: "n2", Certificates: []tls.Certificate{adminPair}}, codes.Unavailable},
-		{"without a role", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{strangerPair}}, codes.PermissionDenied},
-		{"admin, so that the others fail for their reason", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{adminPair}}, codes.OK},
+		{"no certificate", &tls.Config{RootCAs: pool, ServerName: "n1"}, codes.Unavailable},
+		{"another CA with the same name", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{foreignPair}}, codes.Unavailable},
+		{"expired certificate", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{expiredPair}}, codes.Unavailable},
+		{"TLS 1.2", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{adminPair}, MaxVersion: tls.VersionTLS12}, codes.Unavailable},
+		{"wrong server name", &tls.Config{RootCAs: pool, ServerName: "n2", Certificates: []tls.Certificate{adminPair}}, codes.Unavailable},
+		{"no role", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{strangerPair}}, codes.PermissionDenied},
+		{"valid administrator, as a control", &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{adminPair}}, codes.OK},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := getStatus(t.Context(), c.dialWith("n1", tc.conf))
@@ -151,7 +151,7 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 	}
 }
 
-func TestUnixSocketIsForRoot(t *testing.T) {
+func TestUnixSocketAcceptsRoot(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
@@ -164,15 +164,15 @@ func TestUnixSocketIsForRoot(t *testing.T) {
 	require.True(t, last.Done)
 }
 
-func TestUnixSocketTurnsOthersAway(t *testing.T) {
+func TestUnixSocketRejectsOtherUsers(t *testing.T) {
 	c := newClusterWith(t, func(o *Options) { o.RootUID = currentUID() + 1 })
 
 	_, err := getStatus(t.Context(), dialUnix(t, c.node("n1").socket))
 	require.Equal(t, codes.Unauthenticated, status.Code(err))
 }
 
-// A socket left behind by a killed antlerd is in nobody's way.
-func TestListenUnixReplacesAnOldSocket(t *testing.T) {
+// A stale socket from a killed antlerd does not prevent listening.
+func TestListenUnixReplacesStaleSocket(t *testing.T) {
 	path := t.TempDir() + "/run/antlerd.sock"
 
 	first, err := ListenUnix(t.Context(), path)
@@ -217,7 +217,7 @@ func TestStandardServices(t *testing.T) {
 	require.Subset(t, names, []string{"antler.v1.ClusterService", "antler.v1.VolumeService", "antler.v1.NodeService", "grpc.health.v1.Health"})
 }
 
-func TestPanicEndsTheCallOnly(t *testing.T) {
+func TestPanicFailsOnlyThatCall(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/operations/apierror"
 	"antler/services/volume"
 )
 
@@ -18,7 +19,7 @@ func (v *volumeService) Adopt(ctx context.Context, r *antlerv1.VolumeServiceAdop
 		return nil, err
 	}
 
-	// 0 is the directory's own.
+	// Size 0 keeps the directory's own quota.
 	if r.GetSizeBytes() != 0 {
 		if err := checkSize(r.GetSizeBytes()); err != nil {
 			return nil, err
@@ -30,7 +31,7 @@ func (v *volumeService) Adopt(ctx context.Context, r *antlerv1.VolumeServiceAdop
 		Copies: int(r.GetCopies()), StorageClass: r.GetStorageClass(), TrashTime: trash,
 	}, r.GetFrom())
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceAdoptResponse{Volume: volumeToAPI(adopted), Warnings: v.warnings(ctx, adopted)}, nil

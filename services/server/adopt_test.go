@@ -35,7 +35,7 @@ func TestAdopt(t *testing.T) {
 	own := request()
 	own.SizeBytes = 0
 	_, err = volumes.Adopt(t.Context(), own)
-	require.NoError(t, err, "the directory's own size")
+	require.NoError(t, err, "size 0 keeps the directory's quota")
 
 	small, negative := request(), request()
 	small.SizeBytes, negative.TrashTime = 17, durationpb.New(-time.Second)

@@ -12,12 +12,14 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"antler/api/config"
+	"antler/api/reasons"
+	"antler/services/operations/apierror"
 )
 
-// Role is what a caller may do.
+// Role determines which methods a caller may call.
 type Role string
 
-// The roles. Node is for the cluster's own nodes among themselves.
+// The roles. RoleNode is for calls between the cluster's nodes.
 const (
 	RoleNone   Role = ""
 	RoleReader Role = "reader"
@@ -25,25 +27,22 @@ const (
 	RoleNode   Role = "node"
 )
 
-// Caller is who makes a call.
+// Caller is the authenticated identity behind a call.
 type Caller struct {
-	// Name for the records: the certificate's, or "root".
+	// Name is the certificate's common name, or "root". It appears in events and the audit log.
 	Name string
 	Role Role
-	// Via is the node that passed the call on; empty when the caller came
-	// itself.
+	// Via is the node that forwarded the call, or empty for a direct call.
 	Via string
 }
 
-// Request metadata with which nodes pass calls on. It is believed only if it
-// comes with a node's certificate.
+// Request metadata that carries the original caller of a forwarded call. It is trusted only with a node's certificate.
 const (
 	metadataCaller = "antler-caller"
 	metadataRole   = "antler-role"
 )
 
-// PeerCredentials is the AuthInfo of the unix socket: the kernel's word on who
-// is at the other end.
+// PeerCredentials is the AuthInfo of a unix socket connection: the peer's UID, as the kernel reports it.
 type PeerCredentials struct {
 	credentials.CommonAuthInfo
 	UID uint32
@@ -52,40 +51,39 @@ type PeerCredentials struct {
 // AuthType implements credentials.AuthInfo.
 func (PeerCredentials) AuthType() string { return "SO_PEERCRED" }
 
-// callerOf says who makes the call. Root is the uid that is an administrator on
-// the unix socket.
-func callerOf(ctx context.Context, root uint32) (Caller, error) {
+// authenticate returns the caller. On the unix socket it accepts only the UID root, as an administrator.
+func authenticate(ctx context.Context, root uint32) (Caller, error) {
 	p, found := peer.FromContext(ctx)
 	if !found {
-		return Caller{}, deny()
+		return Caller{}, unauthenticated()
 	}
 
 	switch info := p.AuthInfo.(type) {
 	case PeerCredentials:
 		if info.UID != root {
-			return Caller{}, deny()
+			return Caller{}, unauthenticated()
 		}
 
 		return Caller{Name: "root", Role: RoleAdmin}, nil
 	case credentials.TLSInfo:
 		chains := info.State.VerifiedChains
 		if len(chains) == 0 || len(chains[0]) == 0 {
-			return Caller{}, deny()
+			return Caller{}, unauthenticated()
 		}
 
-		return passedOn(ctx, certified(chains[0][0])), nil
+		return originalCaller(ctx, callerFromCertificate(chains[0][0])), nil
 	default:
-		return Caller{}, deny()
+		return Caller{}, unauthenticated()
 	}
 }
 
-func deny() error {
-	return problem(codes.Unauthenticated, "NO_IDENTITY", "the caller did not say who it is",
+func unauthenticated() error {
+	return apierror.New(codes.Unauthenticated, reasons.NoIdentity, "the caller is not authenticated",
 		"use a client certificate of this cluster's CA, or the unix socket as root")
 }
 
-// certified is the caller that a verified certificate stands for.
-func certified(cert *x509.Certificate) Caller {
+// callerFromCertificate returns the caller that a verified certificate identifies.
+func callerFromCertificate(cert *x509.Certificate) Caller {
 	caller := Caller{Name: cert.Subject.CommonName}
 
 	for _, known := range []struct {
@@ -106,22 +104,22 @@ func certified(cert *x509.Certificate) Caller {
 	return caller
 }
 
-// passedOn is the original caller of a call that a node passed on. A node can
-// lend a person's rights only, never another node's.
-func passedOn(ctx context.Context, caller Caller) Caller {
+// originalCaller returns the caller on whose behalf a node forwarded the call, or the given caller if the call was not
+// forwarded. A node can act for an administrator or a reader, but never for another node.
+func originalCaller(ctx context.Context, caller Caller) Caller {
 	if caller.Role != RoleNode {
 		return caller
 	}
 
-	role := Role(first(ctx, metadataRole))
+	role := Role(incomingMetadata(ctx, metadataRole))
 	if role != RoleAdmin && role != RoleReader {
 		return caller
 	}
 
-	return Caller{Name: first(ctx, metadataCaller), Role: role, Via: caller.Name}
+	return Caller{Name: incomingMetadata(ctx, metadataCaller), Role: role, Via: caller.Name}
 }
 
-func first(ctx context.Context, key string) string {
+func incomingMetadata(ctx context.Context, key string) string {
 	values := metadata.ValueFromIncomingContext(ctx, key)
 	if len(values) == 0 {
 		return ""
@@ -132,7 +130,7 @@ func first(ctx context.Context, key string) string {
 
 type callerKey struct{}
 
-// CallerFrom returns who makes the call that ctx belongs to.
+// CallerFrom returns the caller of the call that ctx belongs to.
 func CallerFrom(ctx context.Context) Caller {
 	caller, _ := ctx.Value(callerKey{}).(Caller)
 

@@ -18,22 +18,23 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/resources"
+	"antler/services/health/healthtest"
 )
 
-func TestVolumeCallsGoToTheServingNode(t *testing.T) {
+func TestVolumeCallsAreForwardedToActiveNode(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
-	for _, asked := range []string{"n1", "n2", "n3"} {
-		reply, err := antlerv1.NewVolumeServiceClient(c.dial(asked, c.files.Admin)).
-			Create(t.Context(), &antlerv1.VolumeServiceCreateRequest{Name: "from-" + asked, SizeBytes: 1 << 30})
+	for _, entry := range []string{"n1", "n2", "n3"} {
+		reply, err := antlerv1.NewVolumeServiceClient(c.dial(entry, c.files.Admin)).
+			Create(t.Context(), &antlerv1.VolumeServiceCreateRequest{Name: "from-" + entry, SizeBytes: 1 << 30})
 		require.NoError(t, err)
-		require.Equal(t, "from-"+asked, reply.Volume.Name)
+		require.Equal(t, "from-"+entry, reply.Volume.Name)
 
-		// The fake puts the caller there: the person, whichever node passed it on.
+		// The fake returns the caller as the ID. Forwarding must preserve the caller.
 		via := ""
-		if asked != "n1" {
-			via = asked
+		if entry != "n1" {
+			via = entry
 		}
 
 		require.Equal(t, "admin@"+via, reply.Volume.Id)
@@ -43,16 +44,16 @@ func TestVolumeCallsGoToTheServingNode(t *testing.T) {
 	require.Empty(t, c.node("n2").volumes.created)
 }
 
-func TestPassedOnErrorsKeepTheirDetails(t *testing.T) {
+func TestForwardedErrorsKeepDetails(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
-	for _, asked := range []string{"n1", "n3"} {
-		volumes := antlerv1.NewVolumeServiceClient(c.dial(asked, c.files.Admin))
+	for _, entry := range []string{"n1", "n3"} {
+		volumes := antlerv1.NewVolumeServiceClient(c.dial(entry, c.files.Admin))
 
 		_, err := volumes.Get(t.Context(), &antlerv1.VolumeServiceGetRequest{Name: "photos"})
 		require.Equal(t, codes.NotFound, status.Code(err))
-		require.Equal(t, "look at volume photos: there is none", status.Convert(err).Message())
+		require.Equal(t, "get volume photos: not found", status.Convert(err).Message())
 		require.Equal(t, "VOLUME_NOT_FOUND", reasonOf(t, err))
 		require.Contains(t, hintOf(t, err), "antlerctl volume list")
 
@@ -66,7 +67,7 @@ func TestPassedOnErrorsKeepTheirDetails(t *testing.T) {
 	}
 }
 
-func TestVolumeCallsWhileNobodyServes(t *testing.T) {
+func TestVolumeCallsFailWithoutActiveMaster(t *testing.T) {
 	c := newCluster(t)
 	c.serve("", 5)
 
@@ -78,28 +79,28 @@ func TestVolumeCallsWhileNobodyServes(t *testing.T) {
 	require.NotEmpty(t, hintOf(t, err))
 }
 
-// Two nodes that disagree about who serves don't pass a call on for ever.
-func TestCallsAreNotPassedOnTwice(t *testing.T) {
+// Two nodes that disagree about the active node must not forward a call in a loop.
+func TestCallsAreNotForwardedTwice(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
 	status1 := resources.NewAuthorityStatus()
-	*status1.TypedSpec() = healthyAuthority("n1", "n2", 6)
+	*status1.TypedSpec() = healthtest.Authority("n1", "n2", 6)
 	c.put(c.node("n1"), status1)
 
 	report := resources.NewNodeReport("n2")
 	report.TypedSpec().Alive = true
-	report.TypedSpec().Report = healthyReport("n2", "n2", 6)
+	report.TypedSpec().Report = healthtest.Report("n2", "n2", 6)
 	c.put(c.node("n1"), report)
 
-	// n3 passes on to n1, which knows better and would pass on to n2.
+	// n3 forwards to n1, which has a newer epoch and would forward to n2.
 	_, err := antlerv1.NewVolumeServiceClient(c.dial("n3", c.files.Admin)).
 		Create(t.Context(), &antlerv1.VolumeServiceCreateRequest{Name: "v", SizeBytes: 1 << 30})
 	require.Equal(t, codes.Unavailable, status.Code(err))
 	require.Equal(t, "MOVED", reasonOf(t, err))
 }
 
-func TestAnyNodeAnswersForAnother(t *testing.T) {
+func TestCallIsForwardedToNamedNode(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 
@@ -150,7 +151,7 @@ func TestResourcesByAliasAndWithoutSecrets(t *testing.T) {
 	require.Greater(t, len(types.Resources), 10)
 
 	for _, r := range types.Resources {
-		require.NotEmpty(t, r.Meaning, "say in meanings() what %s is about", r.Id)
+		require.NotEmpty(t, r.Meaning, "%s has no description", r.Id)
 		require.NotContains(t, r.Name, ".")
 	}
 
@@ -199,7 +200,7 @@ func TestServicesAndLogs(t *testing.T) {
 
 	_, err = logs.Recv()
 	require.Equal(t, codes.NotFound, status.Code(err))
-	require.Equal(t, "name one of: chunkserver, metalogger, system", hintOf(t, err))
+	require.Equal(t, "use one of: chunkserver, metalogger, system", hintOf(t, err))
 }
 
 func TestEventsOfAllNodesAreMergedAndFollowed(t *testing.T) {
@@ -259,7 +260,7 @@ func TestMetrics(t *testing.T) {
 	c.node("n1").server.metrics().ServeHTTP(recorder, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 
 	for _, want := range []string{
-		"antler_serving 1\n", "antler_epoch 5\n", "antler_quorum 1\n", "antler_lease_valid 1\n", "antler_events_total 1\n",
+		"antler_up 1\n", "antler_serving 1\n", "antler_epoch 5\n", "antler_quorum 1\n", "antler_lease_valid 1\n", "antler_events_total 1\n",
 		"antler_provisioner_working 1\n", `antler_provisioner_operations_total{operation="provision"} 3`,
 		`antler_node_alive{node="n3"} 1`, `antler_replica_up_to_date{disk="UpToDate",node="n2"} 1`,
 	} {

@@ -25,6 +25,7 @@ import (
 	"antler/api/resources"
 	"antler/services/authority"
 	"antler/services/eventlog"
+	"antler/services/health/healthtest"
 	"antler/services/mfs/files"
 	"antler/services/volume"
 )
@@ -38,8 +39,7 @@ nodes:
 - {name: n3, address: 10.5.0.3, roles: [witness, chunkserver, client], chunks: [{device: /dev/vdc}]}
 `
 
-// testCluster is three servers with real certificates on loopback, and the
-// states that they show.
+// testCluster is three servers on loopback, with real certificates and in-memory resources.
 type testCluster struct {
 	t     *testing.T
 	files *gen.Files
@@ -73,7 +73,7 @@ func newClusterWith(t *testing.T, change func(*Options)) *testCluster {
 
 	c := &testCluster{t: t, files: files, nodes: map[string]*testNode{}}
 
-	// All addresses are known before the first server runs.
+	// Listen first: each server needs the addresses of all the others.
 	listeners := map[string]net.Listener{}
 
 	for _, cfg := range files.Nodes {
@@ -160,7 +160,7 @@ func (c *testCluster) start(cfg *config.Config, listener net.Listener, dial func
 
 func (c *testCluster) node(name string) *testNode { return c.nodes[name] }
 
-// dial connects to a node as the holder of the client configuration.
+// dial connects to a node with the client configuration's certificate.
 func (c *testCluster) dial(node string, client *config.Client) *grpc.ClientConn {
 	return c.dialTLS(node, config.PKI{CA: client.CA, Cert: client.Cert, Key: client.Key})
 }
@@ -180,18 +180,18 @@ func (c *testCluster) dialWith(node string, conf *tls.Config) *grpc.ClientConn {
 	return conn
 }
 
-// serve makes all nodes know that the node serves in the epoch.
+// serve records on every node that holder is active in the epoch.
 func (c *testCluster) serve(holder string, epoch uint64) {
 	for name, n := range c.nodes {
 		for _, other := range []string{"n1", "n2", "n3"} {
 			report := resources.NewNodeReport(other)
 			report.TypedSpec().Alive = true
-			report.TypedSpec().Report = healthyReport(other, holder, epoch)
+			report.TypedSpec().Report = healthtest.Report(other, holder, epoch)
 			c.put(n, report)
 		}
 
 		master := resources.NewMasterStatus()
-		m := healthyReport(name, holder, epoch).Master
+		m := healthtest.Report(name, holder, epoch).Master
 		*master.TypedSpec() = resources.MasterStatusSpec{
 			Phase: resources.MasterPhase(m.Phase), Epoch: m.Epoch, Answering: m.Answering, Chunkservers: m.Chunkservers,
 			TotalSpace: m.TotalSpace, FreeSpace: m.FreeSpace, Version: m.Version, Chunks: m.Chunks,
@@ -199,16 +199,16 @@ func (c *testCluster) serve(holder string, epoch uint64) {
 		c.put(n, master)
 
 		if name != "n3" {
-			c.put(n, replicaOf(healthyReport(name, holder, epoch).Replica))
+			c.put(n, replicaOf(healthtest.Report(name, holder, epoch).Replica))
 		}
 
 		status := resources.NewAuthorityStatus()
-		*status.TypedSpec() = healthyAuthority(name, holder, epoch)
+		*status.TypedSpec() = healthtest.Authority(name, holder, epoch)
 		c.put(n, status)
 	}
 }
 
-// replicaOf is what a node knows itself of what it reports.
+// replicaOf returns the local resource that corresponds to a report.
 func replicaOf(r resources.ReplicaReport) *resources.ReplicaStatus {
 	replica := resources.NewReplicaStatus()
 	*replica.TypedSpec() = resources.ReplicaStatusSpec{
@@ -235,77 +235,62 @@ func (c *testCluster) put(n *testNode, r resource.Resource) {
 	require.NoError(c.t, n.state.Update(ctx, r))
 }
 
-func healthyAuthority(self, holder string, epoch uint64) resources.AuthorityStatusSpec {
-	return resources.AuthorityStatusSpec{
-		Phase: resources.AuthorityPhaseFormed, Formatted: true, Epoch: epoch, Holder: holder, Self: self, IsHolder: self == holder,
-		LeaseValid: self == holder, Leader: "n3", HaveQuorum: true, Voting: true,
-		Replicas: []string{"n1", "n2"}, UpToDate: []string{"n1", "n2"},
-	}
-}
-
-func healthyReport(name, holder string, epoch uint64) resources.Report {
-	report := resources.Report{Version: "v1", Services: map[string]string{"chunkserver": "running"}}
-
-	if name != "n3" {
-		report.Replica = resources.ReplicaReport{Phase: "up", Role: "Secondary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100}
-		report.Master = resources.MasterReport{Phase: "stopped"}
-	}
-
-	if name == holder {
-		report.Replica.Role = "Primary"
-		report.Master = resources.MasterReport{
-			Phase: "serving", Epoch: epoch, Answering: true, Version: "4.57.5", Chunkservers: 3,
-			TotalSpace: 3 << 40, FreeSpace: 2 << 40, Chunks: 1234,
-		}
-	}
-
-	return report
-}
-
-// fakeAuthority does what it is asked at once.
+// fakeAuthority records each command and applies it immediately.
 type fakeAuthority struct {
 	cluster *testCluster
 
-	mu     sync.Mutex
-	refuse error
-	asked  []string
+	// outcome, if set, replaces the successful result of a switchover or forced failover.
+	outcome func()
+
+	mu    sync.Mutex
+	err   error
+	calls []string
 }
 
 func (a *fakeAuthority) record(what string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.asked = append(a.asked, what)
+	a.calls = append(a.calls, what)
 
-	return a.refuse
+	return a.err
 }
 
-// SetTarget implements Authority.
+// activate applies a committed switchover or forced failover.
+func (a *fakeAuthority) activate(target string) {
+	if a.outcome != nil {
+		a.outcome()
+	} else {
+		a.cluster.serve(target, 6)
+	}
+}
+
+// SetTarget implements operations.Authority.
 func (a *fakeAuthority) SetTarget(_ context.Context, target string) error {
 	err := a.record("switchover " + target)
 	if err != nil {
 		return err
 	}
 
-	a.cluster.node("n1").events.Emit("authority.released", 5, "n1 gave up")
-	a.cluster.serve(target, 6)
+	a.cluster.node("n1").events.Emit("authority.released", 5, "n1 stepped down")
+	a.activate(target)
 
 	return nil
 }
 
-// ForceGrant implements Authority.
+// ForceGrant implements operations.Authority.
 func (a *fakeAuthority) ForceGrant(_ context.Context, target, who, reason string) error {
 	err := a.record("force " + target + " by " + who + " because " + reason)
 	if err != nil {
 		return err
 	}
 
-	a.cluster.serve(target, 6)
+	a.activate(target)
 
 	return nil
 }
 
-// Restore implements Authority.
+// Restore implements operations.Authority.
 func (a *fakeAuthority) Restore(_ context.Context, target string, metaVersion, metadataID uint64, who, reason string) error {
 	err := a.record(fmt.Sprintf("restore %d of %d on %s by %s because %s", metaVersion, metadataID, target, who, reason))
 	if err != nil {
@@ -317,44 +302,44 @@ func (a *fakeAuthority) Restore(_ context.Context, target string, metaVersion, m
 	return nil
 }
 
-// Discard implements Authority.
+// Discard implements operations.Authority.
 func (a *fakeAuthority) Discard(_ context.Context, node, who, why string) error {
 	return a.record("discard " + node + " by " + who + " because " + why)
 }
 
-// MoveReplica implements Authority.
+// MoveReplica implements operations.Authority.
 func (a *fakeAuthority) MoveReplica(_ context.Context, from, to, who, why string) error {
 	return a.record("move the replica of " + from + " to " + to + " by " + who + " because " + why)
 }
 
-// Replacement implements Voters.
+// Replacement implements operations.Voters.
 func (a *fakeAuthority) Replacement(_ context.Context, node string) (authority.Replacement, error) {
-	return authority.Replacement{Node: node, Old: "OLD", New: "NEW"}, a.record("look at " + node)
+	return authority.Replacement{Node: node, Old: "OLD", New: "NEW"}, a.record("inspect " + node)
 }
 
-// ReplaceStore implements Voters.
+// ReplaceStore implements operations.Voters.
 func (a *fakeAuthority) ReplaceStore(_ context.Context, node, forget, who, why string) error {
 	return a.record("replace " + node + ", forget " + forget + " by " + who + " because " + why)
 }
 
 func (a *fakeAuthority) VoterChange(context.Context) (authority.VoterChange, error) {
-	return authority.VoterChange{Voters: []string{"n1", "n2"}, Join: []string{"n3"}}, a.record("look who votes")
+	return authority.VoterChange{Voters: []string{"n1", "n2"}, Join: []string{"n3"}}, a.record("plan voters")
 }
 
 func (a *fakeAuthority) ChangeVoters(_ context.Context, who, why string) (authority.VoterChange, error) {
-	return authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n3"}}, a.record(fmt.Sprintf("change who votes by %s because %s", who, why))
+	return authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n3"}}, a.record(fmt.Sprintf("change voters by %s because %s", who, why))
 }
 
-// fakeVolumes knows what was created, and that each of them is full.
+// fakeVolumes records created volumes, and reports each of them as full.
 type fakeVolumes struct {
 	Volumes
 
 	mu      sync.Mutex
 	created []volume.Spec
-	// uses of the volume that is called shared, and ended by how often one was.
+	// uses are the attachments of the volume "shared"; ended counts the calls to Detach.
 	uses  map[string]volume.Attachment
 	ended int
-	// sessions that nodes have, and of those how many the master thinks are connected.
+	// sessions counts each node's sessions; connected counts those that the master considers connected.
 	sessions, connected map[string]int
 }
 
@@ -401,7 +386,7 @@ func (v *fakeVolumes) Get(_ context.Context, name string) (volume.Volume, error)
 		return volume.Volume{Name: name, ID: "id-1", Attachments: maps.Clone(v.uses)}, nil
 	}
 
-	return volume.Volume{}, &wrapped{"look at volume " + name + ": there is none", volume.ErrNotFound}
+	return volume.Volume{}, &wrapped{"get volume " + name + ": not found", volume.ErrNotFound}
 }
 
 // Detach implements Volumes.
@@ -410,7 +395,7 @@ func (v *fakeVolumes) Detach(_ context.Context, name, id, node string) (volume.V
 	defer v.mu.Unlock()
 
 	if name != "shared" || id != "id-1" || node == "" {
-		return volume.Volume{}, &wrapped{"end the use of another volume", volume.ErrNotFound}
+		return volume.Volume{}, &wrapped{"detach: unknown volume", volume.ErrNotFound}
 	}
 
 	delete(v.uses, node)

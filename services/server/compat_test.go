@@ -13,7 +13,7 @@ import (
 	"antler/api/resources"
 )
 
-// The list has each metric's type and its label names. Of the label values it has only those of "operation".
+// The list has each metric's type and label names, and the values of the label "operation".
 func TestReleasedMetricsExist(t *testing.T) {
 	n1 := newCluster(t).node("n1")
 	require.NoError(t, n1.state.Create(t.Context(), resources.NewProvisionerStatus()))

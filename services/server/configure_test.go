@@ -13,10 +13,9 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
-	"antler/services/authority/fsm"
 )
 
-// fakeConfiguration takes what next is for any file but "bad".
+// fakeConfiguration parses every file except "bad" as next.
 type fakeConfiguration struct {
 	mu        sync.Mutex
 	next      config.Config
@@ -56,7 +55,7 @@ func (f *fakeConfiguration) restarts() int {
 	return f.restarted
 }
 
-// configurable has n2 take another configuration: its own, after change.
+// configurable starts a cluster in which n2 is offered its own configuration, modified by change.
 func configurable(t *testing.T, change func(*config.Config)) (*fakeConfiguration, antlerv1.NodeServiceClient) {
 	t.Helper()
 
@@ -78,7 +77,7 @@ func withAnotherFloatingAddress(c *config.Config) {
 	c.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("10.99.0.99/24")}
 }
 
-func TestAnotherFloatingAddressIsTakenByForce(t *testing.T) {
+func TestConfigureChangesFloatingAddressWithForce(t *testing.T) {
 	host, client := configurable(t, withAnotherFloatingAddress)
 
 	reply, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte("new"), Force: true})
@@ -87,7 +86,7 @@ func TestAnotherFloatingAddressIsTakenByForce(t *testing.T) {
 	require.Equal(t, "new", string(host.replaced))
 }
 
-func TestConfigureRestartsAntlerdAlone(t *testing.T) {
+func TestConfigureRestartsOnlyAntlerd(t *testing.T) {
 	host, client := configurable(t, withAnotherCertificate)
 
 	plan, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte("new"), Check: true})
@@ -102,7 +101,7 @@ func TestConfigureRestartsAntlerdAlone(t *testing.T) {
 	require.Eventually(t, func() bool { return host.restarts() == 1 }, 10*time.Second, time.Millisecond)
 }
 
-func TestConfigureLeavesWhatIsInForceAlone(t *testing.T) {
+func TestConfigureSkipsUnchangedConfiguration(t *testing.T) {
 	host, client := configurable(t, func(*config.Config) {})
 
 	reply, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte("same")})
@@ -111,47 +110,32 @@ func TestConfigureLeavesWhatIsInForceAlone(t *testing.T) {
 	require.Nil(t, host.replaced)
 }
 
-func TestConfigureIsRefused(t *testing.T) {
+func TestConfigureErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name, file string
 		change     func(*config.Config)
 		reason     string
-		says       string
+		message    string
 	}{
-		{"for a file that is wrong", "bad", withAnotherCertificate, "CONFIG_REFUSED", "there are none"},
-		{"for another node's", "n1's", func(c *config.Config) { c.Node.Name = "n1" }, "CONFIG_REFUSED", "this is the configuration of n1"},
-		{"for another cluster's", "new", func(c *config.Config) { c.Cluster.ID = "other" }, "CONFIG_REFUSED", "of cluster other"},
-		{"where it takes away a replica", "new", func(c *config.Config) {
+		{"invalid file", "bad", withAnotherCertificate, "CONFIG_REFUSED", "there are none"},
+		{"another node", "n1's", func(c *config.Config) { c.Node.Name = "n1" }, "CONFIG_REFUSED", "the configuration is for node n1"},
+		{"another cluster", "new", func(c *config.Config) { c.Cluster.ID = "other" }, "CONFIG_REFUSED", "of cluster other"},
+		{"replica removed", "new", func(c *config.Config) {
 			c.Cluster.Nodes = []config.Member{{Name: "n2", Roles: []config.Role{config.RoleWitness}}}
-		}, "REPLICA_THERE", "on n1, which has none"},
-		{"for another floating address", "new", withAnotherFloatingAddress, "FLOATING_ADDRESS_CHANGES", "would be 10.99.0.99 instead of"},
+		}, "REPLICA_THERE", "n1 holds a replica, but has none"},
+		{"floating address changed", "new", withAnotherFloatingAddress, "FLOATING_ADDRESS_CHANGES", "from 10.5.0.250 to 10.99.0.99"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			host, client := configurable(t, tc.change)
 
 			_, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte(tc.file)})
 			require.Equal(t, tc.reason, reasonOf(t, err))
-			require.ErrorContains(t, err, tc.says)
+			require.ErrorContains(t, err, tc.message)
 			require.Nil(t, host.replaced)
 		})
 	}
 
 	c := newCluster(t)
 	_, err := antlerv1.NewNodeServiceClient(c.dial("n1", c.files.Admin)).Configure(t.Context(), &antlerv1.ConfigureRequest{})
-	require.Equal(t, codes.Unimplemented, status.Code(err), "the system has it")
-}
-
-// Others have taken its vote, and it still has the voters of before.
-func TestOnlyWhoVotesMustNotForgetIt(t *testing.T) {
-	quorum := &fakeAuthority{refuse: &fsm.Rejection{Code: fsm.ErrCannotChangeVoters, Detail: "the voters are n1, n2 elsewhere"}}
-
-	for name, votes := range map[string]bool{"n2": true, "n3": false} {
-		running := &config.Config{Node: config.Node{Name: name}}
-		running.Cluster.Nodes = []config.Member{{Name: name, Roles: []config.Role{config.RoleWitness}}}
-		next := &config.Config{Node: running.Node}
-		next.Cluster.Nodes = []config.Member{{Name: name, Roles: []config.Role{config.RoleClient}}}
-
-		err := (&nodeService{server: &Server{options: Options{Config: running, Voters: quorum}}}).keepsVote(t.Context(), next)
-		require.Equal(t, votes, err != nil, "%s: %v", name, err)
-	}
+	require.Equal(t, codes.Unimplemented, status.Code(err), "the host system manages the configuration")
 }

@@ -1,14 +1,8 @@
-// Package server is the gRPC API of antlerd: on TCP with mTLS, on a unix socket
-// for root, and on vsock with mTLS. It only reads resources, and hands what a
-// person asks for to the service that looks after it.
+// Package server is antlerd's gRPC API and metrics endpoint. It listens on TCP and vsock with mTLS, and on a unix
+// socket for root. It authenticates, authorizes and forwards calls; its handlers pass the work to package operations,
+// package health or a service.
 //
-// Who may call what is one table (methods.go). The caller's role is in the
-// certificate's Organization; root on the unix socket is an administrator. A
-// method that belongs to the node that serves is passed on to it with this
-// node's certificate and the original caller's role, so a person may ask any
-// node.
-//
-// What happened is in the event log (events.go): every service emits into it,
-// each line also goes to the journal and the console as `antler-event: {...}`,
-// and WatchEvents replays it.
+// One table (methods.go) defines which role may call each method, and on which node the method runs. The role is in
+// the certificate's Organization; root on the unix socket is an administrator. A call that must run on the active node
+// is forwarded with this node's certificate and the original caller's role, so a client may connect to any node.
 package server

@@ -13,54 +13,56 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"antler/api/reasons"
+	"antler/services/operations/apierror"
 )
 
-// forwardUnary has another node carry the call out.
+// forwardUnary forwards a unary call to another node.
 func (s *Server) forwardUnary(ctx context.Context, to, fullMethod string, request any) (any, error) {
-	types, err := typesOf(fullMethod)
+	types, err := lookupMessageTypes(fullMethod)
 	if err != nil {
 		return nil, err
 	}
 
-	conn, err := s.peers.to(to)
+	conn, err := s.peers.conn(to)
 	if err != nil {
 		return nil, err
 	}
 
 	reply := types.output.New().Interface()
 
-	err = conn.Invoke(onBehalf(ctx), fullMethod, request, reply)
+	err = conn.Invoke(onBehalfOfCaller(ctx), fullMethod, request, reply)
 	if err != nil {
-		return nil, unreachable(to, err)
+		return nil, peerError(to, err)
 	}
 
 	return reply, nil
 }
 
-// forwardStream has another node carry the call out and passes on what both
-// sides stream.
+// forwardStream forwards a streaming call to another node, and relays the messages in both directions.
 func (s *Server) forwardStream(ctx context.Context, to, fullMethod string, stream grpc.ServerStream) error {
-	types, err := typesOf(fullMethod)
+	types, err := lookupMessageTypes(fullMethod)
 	if err != nil {
 		return err
 	}
 
-	conn, err := s.peers.to(to)
+	conn, err := s.peers.conn(to)
 	if err != nil {
 		return err
 	}
 
-	// The context ends with the handler, and with it the other node's part.
-	ctx, cancel := context.WithCancel(onBehalf(ctx))
+	// Returning from the handler cancels the call on the other node.
+	ctx, cancel := context.WithCancel(onBehalfOfCaller(ctx))
 	defer cancel()
 
 	upstream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, fullMethod)
 	if err != nil {
-		return unreachable(to, err)
+		return peerError(to, err)
 	}
 
-	// It ends with the stream, which ends when this returns.
-	go passRequests(stream, upstream, types.input, cancel)
+	// The goroutine exits when the stream closes, which happens when this function returns.
+	go relayRequests(stream, upstream, types.input, cancel)
 
 	for {
 		reply := types.output.New().Interface()
@@ -71,7 +73,7 @@ func (s *Server) forwardStream(ctx context.Context, to, fullMethod string, strea
 		}
 
 		if err != nil {
-			return unreachable(to, err)
+			return peerError(to, err)
 		}
 
 		err = stream.SendMsg(reply)
@@ -81,9 +83,9 @@ func (s *Server) forwardStream(ctx context.Context, to, fullMethod string, strea
 	}
 }
 
-// passRequests passes on what the caller streams until that ends. What goes wrong
-// upstream is found out by whoever waits for answers from there.
-func passRequests(from grpc.ServerStream, to grpc.ClientStream, kind protoreflect.MessageType, cancel func()) {
+// relayRequests relays the caller's messages until its stream ends. Upstream errors are left to the goroutine that
+// receives the replies.
+func relayRequests(from grpc.ServerStream, to grpc.ClientStream, kind protoreflect.MessageType, cancel func()) {
 	for {
 		request := kind.New().Interface()
 
@@ -107,49 +109,49 @@ func passRequests(from grpc.ServerStream, to grpc.ClientStream, kind protoreflec
 	}
 }
 
-// onBehalf is ctx for a call to another node in the name of the caller.
-func onBehalf(ctx context.Context) context.Context {
+// onBehalfOfCaller returns the context for a call to another node with the identity of the caller in ctx.
+func onBehalfOfCaller(ctx context.Context) context.Context {
 	caller := CallerFrom(ctx)
 
 	return metadata.NewOutgoingContext(ctx, metadata.Pairs(metadataCaller, caller.Name, metadataRole, string(caller.Role)))
 }
 
-// unreachable adds to a transport error which node it was about. What the node
-// itself answered stays as it is.
-func unreachable(node string, err error) error {
+// peerError converts a transport error to an API error that names the node. An error that the node itself returned is
+// passed through.
+func peerError(node string, err error) error {
 	answer, _ := status.FromError(err)
 	if answer.Code() != codes.Unavailable || len(answer.Details()) > 0 {
 		return err
 	}
 
-	return problem(codes.Unavailable, "NODE_UNREACHABLE", fmt.Sprintf("%s carries this out and cannot be reached: %s", node, answer.Message()),
-		"try again in a few seconds; `antlerctl status` shows which nodes are alive")
+	return apierror.New(codes.Unavailable, reasons.NodeUnreachable, fmt.Sprintf("%s must handle this call but is unreachable: %s", node, answer.Message()),
+		"retry in a few seconds; `antlerctl status` shows which nodes are reachable")
 }
 
 type messageTypes struct{ input, output protoreflect.MessageType }
 
-// typesOf finds the messages of a method in the registry of generated code.
-func typesOf(fullMethod string) (messageTypes, error) {
+// lookupMessageTypes finds a method's message types in the protobuf registry.
+func lookupMessageTypes(fullMethod string) (messageTypes, error) {
 	name := strings.ReplaceAll(strings.TrimPrefix(fullMethod, "/"), "/", ".")
 
 	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
 	if err != nil {
-		return messageTypes{}, fmt.Errorf("pass on %s: %w", fullMethod, err)
+		return messageTypes{}, fmt.Errorf("forward %s: %w", fullMethod, err)
 	}
 
 	descriptor, ok := found.(protoreflect.MethodDescriptor)
 	if !ok {
-		return messageTypes{}, fmt.Errorf("pass on %s: it is not a method", fullMethod)
+		return messageTypes{}, fmt.Errorf("forward %s: not a method", fullMethod)
 	}
 
 	input, err := protoregistry.GlobalTypes.FindMessageByName(descriptor.Input().FullName())
 	if err != nil {
-		return messageTypes{}, fmt.Errorf("pass on %s: %w", fullMethod, err)
+		return messageTypes{}, fmt.Errorf("forward %s: %w", fullMethod, err)
 	}
 
 	output, err := protoregistry.GlobalTypes.FindMessageByName(descriptor.Output().FullName())
 	if err != nil {
-		return messageTypes{}, fmt.Errorf("pass on %s: %w", fullMethod, err)
+		return messageTypes{}, fmt.Errorf("forward %s: %w", fullMethod, err)
 	}
 
 	return messageTypes{input, output}, nil

@@ -9,10 +9,12 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
+	"antler/services/health"
+	"antler/services/operations/apierror"
 )
 
-// interruptWait is what a node gets to end connections: clients wait for it.
-const interruptWait = 3 * time.Second
+// interruptTimeout is the time that a node has to reset its connections. Clients are blocked meanwhile.
+const interruptTimeout = 3 * time.Second
 
 // InterruptChunkAccess implements antlerv1.NodeServiceServer.
 func (n *nodeService) InterruptChunkAccess(
@@ -24,35 +26,35 @@ func (n *nodeService) InterruptChunkAccess(
 
 	count, err := n.server.options.Interrupt()
 	if err != nil {
-		return nil, explained(err, "end the connections to the chunkserver")
+		return nil, apierror.Wrap(err, "reset the connections to the chunkserver")
 	}
 
 	return &antlerv1.InterruptChunkAccessResponse{Connections: uint32(count)}, nil
 }
 
-// InterruptChunkAccess ends all connections to all chunkservers that clients may be writing
-// to. An error says on which node that was not done.
+// InterruptChunkAccess resets the connections to every chunkserver that clients may be writing to. It is a step in
+// quiescing clients for a snapshot. An error names each node on which it failed.
 func (s *Server) InterruptChunkAccess(ctx context.Context) error {
-	known, err := s.snapshot(ctx)
+	view, err := s.observer.View(ctx)
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, interruptWait)
+	ctx, cancel := context.WithTimeout(ctx, interruptTimeout)
 	defer cancel()
 
-	nodes := known.writable()
-	failed := make([]error, len(nodes))
+	nodes := writableChunkservers(view)
+	errs := make([]error, len(nodes))
 
-	var wait sync.WaitGroup
+	var group sync.WaitGroup
 
 	for i, node := range nodes {
-		wait.Go(func() { failed[i] = s.interrupt(ctx, node) })
+		group.Go(func() { errs[i] = s.interrupt(ctx, node) })
 	}
 
-	wait.Wait()
+	group.Wait()
 
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 func (s *Server) interrupt(ctx context.Context, node string) error {
@@ -62,30 +64,27 @@ func (s *Server) interrupt(ctx context.Context, node string) error {
 		return err
 	}
 
-	conn, err := s.peers.to(node)
+	conn, err := s.peers.conn(node)
 	if err == nil {
 		_, err = antlerv1.NewNodeServiceClient(conn).InterruptChunkAccess(ctx, &antlerv1.InterruptChunkAccessRequest{})
 	}
 
 	if err != nil {
-		return fmt.Errorf("end the connections to the chunkserver of %s: %w", node, err)
+		return fmt.Errorf("reset the connections to the chunkserver on %s: %w", node, err)
 	}
 
 	return nil
 }
 
-// writable are the nodes whose chunkserver clients may be writing to: the node is heard of,
-// or the master is connected with its chunkserver.
-func (s snapshot) writable() []string {
-	connected := map[string]bool{}
-	for _, server := range s.storage.Chunkservers {
-		connected[server.Node] = connected[server.Node] || server.Connected
-	}
+// writableChunkservers returns the nodes whose chunkserver clients may be writing to: those that are reachable, and those
+// whose chunkserver is connected to the master.
+func writableChunkservers(view health.View) []string {
+	connected := view.ChunkserverConnections()
 
 	var out []string
 
-	for _, member := range s.cluster.With(config.RoleChunkserver) {
-		if connected[member.Name] || s.reports[member.Name].Alive {
+	for _, member := range view.Cluster.With(config.RoleChunkserver) {
+		if connected[member.Name] || view.Reports[member.Name].Alive {
 			out = append(out, member.Name)
 		}
 	}

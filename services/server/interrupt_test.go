@@ -11,9 +11,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/health/healthtest"
 )
 
-func TestConnectionsToAllChunkserversEnd(t *testing.T) {
+func TestInterruptChunkAccessReachesAllChunkservers(t *testing.T) {
 	var (
 		mu      sync.Mutex
 		ended   []string
@@ -37,14 +38,14 @@ func TestConnectionsToAllChunkserversEnd(t *testing.T) {
 	})
 	c.serve("n1", 5)
 
-	asked := func() []string {
+	calls := func() []string {
 		slices.Sort(ended)
 
 		return slices.Compact(ended)
 	}
 
 	require.NoError(t, c.node("n1").server.InterruptChunkAccess(t.Context()))
-	require.Equal(t, []string{"n1", "n2", "n3"}, asked())
+	require.Equal(t, []string{"n1", "n2", "n3"}, calls())
 
 	failing = "n2"
 
@@ -52,12 +53,12 @@ func TestConnectionsToAllChunkserversEnd(t *testing.T) {
 	require.ErrorContains(t, err, "n2")
 	require.ErrorContains(t, err, "no sock_diag")
 
-	// Nobody can be writing to a node that is gone.
-	c.away(testTime())
+	// An unreachable node is skipped: no client can be writing to it.
+	c.markN2Unreachable(healthtest.Now())
 
 	require.NoError(t, c.node("n1").server.InterruptChunkAccess(t.Context()))
 
 	_, err = antlerv1.NewNodeServiceClient(c.dial("n1", c.files.Admin)).
 		InterruptChunkAccess(t.Context(), &antlerv1.InterruptChunkAccessRequest{})
-	require.Equal(t, codes.PermissionDenied, status.Code(err), "a person can't")
+	require.Equal(t, codes.PermissionDenied, status.Code(err), "only nodes may call it")
 }

@@ -7,15 +7,16 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/events"
+	"antler/api/reasons"
+	"antler/services/operations/apierror"
 )
 
-// Kubeconfigs is what is asked of the node about the files that say where Kubernetes is. Errors say
-// what to do next.
+// Kubeconfigs manages the node's kubeconfig files. Its errors name the next step.
 type Kubeconfigs interface {
-	// Server returns the one that a k3s server on this node has written, as others can use it.
+	// Server returns the kubeconfig of the local k3s server, in a form that other machines can use.
 	Server() ([]byte, error)
-	// Replace the one with which volumes are made for claims, and return its path. It is kept where a
-	// k3s server writes it.
+	// Replace replaces the provisioner's kubeconfig and returns its path. If a k3s server writes that file, it is left
+	// unchanged and kept is true.
 	Replace(raw []byte) (path string, kept bool, err error)
 }
 
@@ -27,7 +28,7 @@ func (n *nodeService) GetKubeconfig(ctx context.Context, request *antlerv1.GetKu
 
 	raw, err := n.server.options.Kubeconfigs.Server()
 	if err != nil {
-		return nil, problem(codes.FailedPrecondition, "NO_KUBECONFIG", err.Error(), "")
+		return nil, apierror.Precondition(reasons.NoKubeconfig, err.Error(), "")
 	}
 
 	return &antlerv1.GetKubeconfigResponse{Node: n.server.options.Config.Node.Name, Kubeconfig: raw}, nil
@@ -41,11 +42,11 @@ func (n *nodeService) SetKubeconfig(ctx context.Context, request *antlerv1.SetKu
 
 	path, kept, err := n.server.options.Kubeconfigs.Replace(request.GetKubeconfig())
 	if err != nil {
-		return nil, problem(codes.InvalidArgument, "KUBECONFIG_REFUSED", err.Error(), "")
+		return nil, apierror.New(codes.InvalidArgument, reasons.KubeconfigRefused, err.Error(), "")
 	}
 
 	if !kept {
-		n.server.options.Events.Emit(events.NodeKubeconfig, 0, CallerFrom(ctx).Name+" gave this node another kubeconfig")
+		n.server.options.Events.Emit(events.NodeKubeconfig, 0, CallerFrom(ctx).Name+" replaced this node's kubeconfig")
 	}
 
 	return &antlerv1.SetKubeconfigResponse{Node: n.server.options.Config.Node.Name, Path: path, Kept: kept}, nil

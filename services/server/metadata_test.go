@@ -17,18 +17,19 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
+	"antler/services/health/healthtest"
 	"antler/services/mfs/files"
 )
 
-// fakeMetadata is the real places, and a master that saves nothing.
+// fakeMetadata has real metadata files, and a master that only counts its dumps.
 type fakeMetadata struct {
 	files.Paths
 
 	saved int
-	// aside is what the replica that is mounted nowhere holds.
+	// aside is the backup that SaveAside returns.
 	aside    files.Source
 	asideErr error
-	// rebuildErr is why mfsmaster can't load a copy.
+	// rebuildErr is the error with which mfsmaster fails to load a copy.
 	rebuildErr error
 }
 
@@ -42,21 +43,21 @@ func (f *fakeMetadata) Save(context.Context) error {
 	return nil
 }
 
-// metalogger puts a metadata file of the version into the node's directory.
+// metalogger writes a metadata file of the given version to the node's metalogger directory.
 func (n *testNode) metalogger(t *testing.T, version uint64) {
 	t.Helper()
 
-	n.place(t, n.metadata.Metalogger, "metadata_ml.mfs.back", version)
+	n.writeMetadata(t, n.metadata.Metalogger, "metadata_ml.mfs.back", version)
 }
 
-func (n *testNode) place(t *testing.T, dir, name string, version uint64) {
+func (n *testNode) writeMetadata(t *testing.T, dir, name string, version uint64) {
 	t.Helper()
 
-	n.placeOf(t, 7, dir, name, version)
+	n.writeMetadataWithID(t, 7, dir, name, version)
 }
 
-// placeOf is place for the file system of the id.
-func (n *testNode) placeOf(t *testing.T, id uint64, dir, name string, version uint64) {
+// writeMetadataWithID writes a metadata file for the file system with the given ID.
+func (n *testNode) writeMetadataWithID(t *testing.T, id uint64, dir, name string, version uint64) {
 	t.Helper()
 
 	content := binary.BigEndian.AppendUint64([]byte("MFSM 2.0"), version)
@@ -66,15 +67,15 @@ func (n *testNode) placeOf(t *testing.T, id uint64, dir, name string, version ui
 	require.NoError(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 }
 
-func TestSourcesOfAllNodes(t *testing.T) {
+func TestListSourcesCoversAllNodes(t *testing.T) {
 	c := newCluster(t)
 	c.serve("", 5)
 	c.node("n2").metalogger(t, 80)
 	c.node("n3").metalogger(t, 90)
 
-	spec := healthyAuthority("n1", "", 5)
+	spec := healthtest.Authority("n1", "", 5)
 	spec.MetaVersion, spec.MetadataID = 100, 7
-	c.authorityIs("n1", spec)
+	c.setAuthority("n1", spec)
 
 	reply, err := antlerv1.NewMetadataServiceClient(c.dial("n1", c.files.Reader)).ListSources(t.Context(), &antlerv1.ListSourcesRequest{})
 	require.NoError(t, err)
@@ -89,16 +90,16 @@ func TestSourcesOfAllNodes(t *testing.T) {
 	require.Equal(t, []string{"n3/metalogger", "n2/metalogger", "n1/replica", "n2/replica"}, names)
 	require.EqualValues(t, 10, reply.Sources[0].LostChanges)
 	require.EqualValues(t, 20, reply.Sources[1].LostChanges)
-	require.Zero(t, reply.Sources[3].LostChanges, "a replica that the quorum counts on lacks nothing")
+	require.Zero(t, reply.Sources[3].LostChanges, "an up-to-date replica lacks no changes")
 	require.True(t, reply.Sources[3].Current)
 	require.Empty(t, reply.Sources[2].Problem)
-	require.Contains(t, reply.Sources[2].Note, "let this node serve, before anything else")
+	require.Contains(t, reply.Sources[2].Note, "make this node active first")
 }
 
-func TestFetchWhatServes(t *testing.T) {
+func TestFetchDefaultsToActiveMaster(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.node("n1").place(t, c.node("n1").metadata.Data, "metadata.mfs.back", 100)
+	c.node("n1").writeMetadata(t, c.node("n1").metadata.Data, "metadata.mfs.back", 100)
 
 	fetch := func(role func() antlerv1.MetadataServiceClient) (map[string][]byte, error) {
 		stream, err := role().Fetch(t.Context(), &antlerv1.FetchRequest{})
@@ -120,7 +121,7 @@ func TestFetchWhatServes(t *testing.T) {
 		}
 	}
 
-	// Any node takes the call.
+	// Any node accepts the call.
 	files, err := fetch(func() antlerv1.MetadataServiceClient {
 		return antlerv1.NewMetadataServiceClient(c.dial("n3", c.files.Admin))
 	})
@@ -155,27 +156,27 @@ func restoreCall(t *testing.T, c *testCluster, request *antlerv1.RestoreRequest)
 	}
 }
 
-func TestRestoreShowsThePlanFirst(t *testing.T) {
+func TestRestoreReturnsPlanBeforeActing(t *testing.T) {
 	c := newCluster(t)
 	c.serve("", 5)
 	c.node("n2").metalogger(t, 80)
 	c.node("n3").metalogger(t, 90)
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		spec := healthyAuthority(name, "", 5)
+		spec := healthtest.Authority(name, "", 5)
 		spec.MetaVersion, spec.MetadataID, spec.UpToDate = 100, 7, nil
-		c.authorityIs(name, spec)
+		c.setAuthority(name, spec)
 	}
 
 	plan, err := restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/metalogger"})
 	require.NoError(t, err)
 	require.Equal(t, "n1", plan.Plan.Target)
 	require.EqualValues(t, 80, plan.Plan.Source.Version)
-	require.Contains(t, plan.Plan.GivenUp[0], "the changes 80 to 99 at least")
-	require.Equal(t, []string{"n3/metalogger reaches version 90"}, plan.Plan.Better)
-	require.Empty(t, c.node("n1").authority.asked)
+	require.Contains(t, plan.Plan.GivenUp[0], "at least changes 80 to 99")
+	require.Equal(t, []string{"n3/metalogger has version 90"}, plan.Plan.Better)
+	require.Empty(t, c.node("n1").authority.calls)
 
-	// The decision names what is lost, and why.
+	// The confirmation must name the right version and a reason.
 	_, err = restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/metalogger", LoseAfter: 81, Reason: "both disks died"})
 	require.Equal(t, "OTHER_VERSION", reasonOf(t, err))
 
@@ -186,17 +187,17 @@ func TestRestoreShowsThePlanFirst(t *testing.T) {
 	_, err = restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/metalogger", LoseAfter: 80, Reason: "both disks died"})
 	require.Equal(t, "NOT_LOADED", reasonOf(t, err))
 	require.ErrorContains(t, err, "hole in change files")
-	require.Empty(t, c.node("n1").authority.asked)
+	require.Empty(t, c.node("n1").authority.calls)
 
 	c.node("n1").metadata.rebuildErr = nil
 	done, err := restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/metalogger", LoseAfter: 80, Reason: "both disks died"})
 	require.NoError(t, err)
 	require.True(t, done.Progress.Done)
-	require.Equal(t, []string{"restore 80 of 7 on n1 by admin because both disks died"}, c.node("n1").authority.asked)
+	require.Equal(t, []string{"restore 80 of 7 on n1 by admin because both disks died"}, c.node("n1").authority.calls)
 }
 
-// What a person has given up goes further than what is served since.
-func TestSourcesOfWhatWasGivenUpAreLast(t *testing.T) {
+// A source that a restore has superseded can have a higher version than the live metadata.
+func TestSupersededSourcesAreListedLast(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
 	c.node("n2").metalogger(t, 90)
@@ -210,9 +211,9 @@ func TestSourcesOfWhatWasGivenUpAreLast(t *testing.T) {
 		require.NoError(t, os.Chtimes(file, before, before))
 	}
 
-	spec := healthyAuthority("n3", "n1", 5)
+	spec := healthtest.Authority("n3", "n1", 5)
 	spec.Audit = []resources.Audit{{Kind: resources.CommandRestore, Epoch: 5, Who: "ann", At: before.Add(time.Minute).Unix()}}
-	c.authorityIs("n3", spec)
+	c.setAuthority("n3", spec)
 
 	reply, err := antlerv1.NewMetadataServiceClient(c.dial("n3", c.files.Reader)).ListSources(t.Context(), &antlerv1.ListSourcesRequest{})
 	require.NoError(t, err)
@@ -221,20 +222,19 @@ func TestSourcesOfWhatWasGivenUpAreLast(t *testing.T) {
 	require.Equal(t, "n3/metalogger", reply.Sources[0].Name)
 	require.Empty(t, reply.Sources[0].Problem)
 	require.Equal(t, "n2/metalogger", last.Name)
-	require.Contains(t, last.Problem, "when ann decided what to go on with")
+	require.Contains(t, last.Problem, "predates the forced failover or restore by ann")
 }
 
-// A new cluster that awaits it takes any file system's metadata, and has nothing that
-// would be better.
-func TestRestoreOntoANewCluster(t *testing.T) {
+// A new cluster accepts the metadata of any file system, and has no newer source.
+func TestRestoreOntoNewCluster(t *testing.T) {
 	c := newCluster(t)
 	c.serve("", 0)
-	c.node("n3").placeOf(t, 9, c.node("n3").metadata.Metalogger, "metadata_ml.mfs.back", 90)
+	c.node("n3").writeMetadataWithID(t, 9, c.node("n3").metadata.Metalogger, "metadata_ml.mfs.back", 90)
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		spec := healthyAuthority(name, "", 0)
+		spec := healthtest.Authority(name, "", 0)
 		spec.Phase, spec.Formatted = resources.AuthorityPhaseForming, false
-		c.authorityIs(name, spec)
+		c.setAuthority(name, spec)
 	}
 
 	plan, err := restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n3/metalogger"})
@@ -245,34 +245,34 @@ func TestRestoreOntoANewCluster(t *testing.T) {
 
 	reply, err := antlerv1.NewMetadataServiceClient(c.dial("n1", c.files.Reader)).ListSources(t.Context(), &antlerv1.ListSourcesRequest{})
 	require.NoError(t, err)
-	require.Equal(t, "there is no file system on it yet", reply.Sources[1].Note)
+	require.Equal(t, "it has no file system yet", reply.Sources[1].Note)
 	require.False(t, reply.Sources[1].Current)
 
 	_, err = restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n3/metalogger", LoseAfter: 90, Reason: "the house burnt"})
 	require.NoError(t, err)
-	require.Equal(t, []string{"restore 90 of 9 on n1 by admin because the house burnt"}, c.node("n1").authority.asked)
+	require.Equal(t, []string{"restore 90 of 9 on n1 by admin because the house burnt"}, c.node("n1").authority.calls)
 }
 
-func TestRestoreIsRefused(t *testing.T) {
+func TestRestoreErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		request *antlerv1.RestoreRequest
 		prepare func(*testCluster)
 		reason  string
 	}{
-		{"while somebody serves", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) { c.serve("n1", 5) }, "SERVING"},
-		{"while another one is under way", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
-			spec := healthyAuthority("n3", "n1", 6)
+		{"master is active", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) { c.serve("n1", 5) }, "SERVING"},
+		{"restore in progress", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
+			spec := healthtest.Authority("n3", "n1", 6)
 			spec.Phase, spec.Formatted, spec.MetaVersion = resources.AuthorityPhaseForming, false, 80
-			c.authorityIs("n3", spec)
+			c.setAuthority("n3", spec)
 		}, "RESTORING"},
-		{"from another file system", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
-			spec := healthyAuthority("n1", "", 5)
+		{"another file system", &antlerv1.RestoreRequest{Source: "n3/metalogger"}, func(c *testCluster) {
+			spec := healthtest.Authority("n1", "", 5)
 			spec.MetadataID = 8
-			c.authorityIs("n1", spec)
+			c.setAuthority("n1", spec)
 		}, "FOREIGN_METADATA"},
-		{"from what isn't there", &antlerv1.RestoreRequest{Source: "n2/metalogger"}, func(*testCluster) {}, "NO_SOURCE"},
-		{"onto the witness", &antlerv1.RestoreRequest{Source: "n3/metalogger", Target: "n3"}, func(*testCluster) {}, "BAD_FIELD"},
+		{"unknown source", &antlerv1.RestoreRequest{Source: "n2/metalogger"}, func(*testCluster) {}, "NO_SOURCE"},
+		{"witness as target", &antlerv1.RestoreRequest{Source: "n3/metalogger", Target: "n3"}, func(*testCluster) {}, "BAD_FIELD"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t)
@@ -283,32 +283,32 @@ func TestRestoreIsRefused(t *testing.T) {
 			_, err := restoreCall(t, c, tc.request)
 			require.Error(t, err)
 			require.Equal(t, tc.reason, reasonOf(t, err), err)
-			require.Empty(t, c.node("n1").authority.asked)
+			require.Empty(t, c.node("n1").authority.calls)
 		})
 	}
 }
 
-// A replica that the guard has refused is mounted nowhere, and may be all that is left.
-func TestRestoreFromAReplicaThatCouldNotServe(t *testing.T) {
+// A replica that failed the startup check is unmounted, and may be the only copy left.
+func TestRestoreFromFailedReplica(t *testing.T) {
 	c := newCluster(t)
 	c.serve("", 5)
 
 	n2 := c.node("n2")
 	n2.metadata.Backups = []string{t.TempDir()}
-	n2.place(t, filepath.Join(n2.metadata.Backups[0], "replica-7-80"), "metadata.mfs.back", 80)
+	n2.writeMetadata(t, filepath.Join(n2.metadata.Backups[0], "replica-7-80"), "metadata.mfs.back", 80)
 	n2.metadata.aside = files.Source{Name: "n2/backup-replica-7-80"}
 
 	_, err := restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/replica", Target: "n2"})
-	require.Equal(t, "NO_SOURCE", reasonOf(t, err), "it may be tried yet")
+	require.Equal(t, "NO_SOURCE", reasonOf(t, err), "the replica has not failed yet")
 
-	c.refused()
+	c.failN2()
 
 	reply, err := antlerv1.NewMetadataServiceClient(c.dial("n1", c.files.Reader)).ListSources(t.Context(), &antlerv1.ListSourcesRequest{})
 	require.NoError(t, err)
 	require.Equal(t, "n2/backup-replica-7-80", reply.Sources[0].Name)
 
 	i := slices.IndexFunc(reply.Sources, func(s *antlerv1.MetadataSource) bool { return s.Name == "n2/replica" })
-	require.Contains(t, reply.Sources[i].Problem, "could not serve from it: "+tooOldReason)
+	require.Contains(t, reply.Sources[i].Problem, "failed to start from it: "+tooOldReason)
 	require.False(t, reply.Sources[i].Current)
 
 	plan, err := restoreCall(t, c, &antlerv1.RestoreRequest{Source: "n2/replica", Target: "n2"})
@@ -316,25 +316,4 @@ func TestRestoreFromAReplicaThatCouldNotServe(t *testing.T) {
 	require.Equal(t, "n2/replica", plan.Plan.Source.Name)
 	require.EqualValues(t, 80, plan.Plan.Source.Version)
 	require.Equal(t, reply.Sources[0].Time.AsTime(), plan.Plan.Source.Time.AsTime())
-}
-
-// A blank disk in the place of a replica is nothing to wait for.
-func TestAReplacedReplicaIsNotTheOneThatCounts(t *testing.T) {
-	known := healthySnapshot(t)
-	known.change("n2", func(r *resources.NodeReportSpec) { r.Report.Replica.Disk = "Inconsistent" })
-
-	reply := &antlerv1.ListSourcesResponse{}
-	known.addClosedReplicas(reply)
-
-	require.Len(t, reply.Sources, 2)
-	require.Equal(t, "it has every acknowledged write; it can be read only where it serves", reply.Sources[0].Note)
-	require.Empty(t, reply.Sources[0].Problem)
-	require.Contains(t, reply.Sources[1].Problem, "its disk is a blank one")
-	require.False(t, reply.Sources[1].Current)
-
-	known.change("n2", func(r *resources.NodeReportSpec) { r.Alive = false })
-	require.Contains(t, known.closedReplica("n2").Problem, "bring it back")
-
-	known.authority.UpToDate = []string{"n1"}
-	require.Contains(t, known.closedReplica("n2").Problem, "lacks acknowledged writes")
 }

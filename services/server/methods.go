@@ -9,130 +9,129 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/reasons"
+	"antler/services/operations/apierror"
 )
 
-// place is where a method is carried out.
-type place int
+// route selects the node on which a method runs.
+type route int
 
 const (
-	// here: by whichever node is asked.
-	here place = iota
-	// serving: by the node that serves.
-	serving
+	// anyNode is the node that receives the call, or the one that the call's metadata names.
+	anyNode route = iota
+	// activeNode is the node with the active master.
+	activeNode
 )
 
-// method is a row of the table: who may call it, and where it is carried out.
-type method struct {
-	role Role
-	at   place
+// policy defines the role that may call a method, and where the method runs.
+type policy struct {
+	role  Role
+	route route
 }
 
-// methods is the table of all methods that people call. What is not in it is
-// denied, so that a new method without a row can't be called.
-func methods() map[string]method {
-	return map[string]method{
-		antlerv1.ClusterService_GetStatus_FullMethodName:         {RoleReader, here},
-		antlerv1.ClusterService_WatchEvents_FullMethodName:       {RoleReader, here},
-		antlerv1.ClusterService_Switchover_FullMethodName:        {RoleAdmin, here},
-		antlerv1.ClusterService_Failover_FullMethodName:          {RoleAdmin, here},
-		antlerv1.ClusterService_ReplaceNode_FullMethodName:       {RoleAdmin, here},
-		antlerv1.ClusterService_ChangeVoters_FullMethodName:      {RoleAdmin, here},
-		antlerv1.ClusterService_MoveReplica_FullMethodName:       {RoleAdmin, serving},
-		antlerv1.ClusterService_ResolveSplitBrain_FullMethodName: {RoleAdmin, here},
+// methodPolicies is the access table of the API. A method without a policy here or in servicePolicies is denied, so a
+// new method cannot be called until it has one.
+func methodPolicies() map[string]policy {
+	return map[string]policy{
+		antlerv1.ClusterService_GetStatus_FullMethodName:         {RoleReader, anyNode},
+		antlerv1.ClusterService_WatchEvents_FullMethodName:       {RoleReader, anyNode},
+		antlerv1.ClusterService_Switchover_FullMethodName:        {RoleAdmin, anyNode},
+		antlerv1.ClusterService_Failover_FullMethodName:          {RoleAdmin, anyNode},
+		antlerv1.ClusterService_ReplaceNode_FullMethodName:       {RoleAdmin, anyNode},
+		antlerv1.ClusterService_ChangeVoters_FullMethodName:      {RoleAdmin, anyNode},
+		antlerv1.ClusterService_MoveReplica_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.ClusterService_ResolveSplitBrain_FullMethodName: {RoleAdmin, anyNode},
 
-		antlerv1.VolumeService_Get_FullMethodName:          {RoleReader, serving},
-		antlerv1.VolumeService_List_FullMethodName:         {RoleReader, serving},
-		antlerv1.VolumeService_ListArchived_FullMethodName: {RoleReader, serving},
-		antlerv1.VolumeService_Create_FullMethodName:       {RoleAdmin, serving},
-		antlerv1.VolumeService_Adopt_FullMethodName:        {RoleAdmin, serving},
-		antlerv1.VolumeService_Expand_FullMethodName:       {RoleAdmin, serving},
-		antlerv1.VolumeService_Delete_FullMethodName:       {RoleAdmin, serving},
-		antlerv1.VolumeService_Undelete_FullMethodName:     {RoleAdmin, serving},
-		antlerv1.VolumeService_Release_FullMethodName:      {RoleAdmin, serving},
+		antlerv1.VolumeService_Get_FullMethodName:          {RoleReader, activeNode},
+		antlerv1.VolumeService_List_FullMethodName:         {RoleReader, activeNode},
+		antlerv1.VolumeService_ListArchived_FullMethodName: {RoleReader, activeNode},
+		antlerv1.VolumeService_Create_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Adopt_FullMethodName:        {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Expand_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Delete_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Undelete_FullMethodName:     {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Release_FullMethodName:      {RoleAdmin, activeNode},
 
-		// What the driver can do is the same on every node.
-		csi.Controller_ControllerGetCapabilities_FullMethodName:           {RoleAdmin, here},
-		csi.GroupController_GroupControllerGetCapabilities_FullMethodName: {RoleAdmin, here},
+		// The driver's capabilities are the same on every node.
+		csi.Controller_ControllerGetCapabilities_FullMethodName:           {RoleAdmin, anyNode},
+		csi.GroupController_GroupControllerGetCapabilities_FullMethodName: {RoleAdmin, anyNode},
 
-		antlerv1.MetadataService_ListSources_FullMethodName: {RoleReader, here},
-		antlerv1.MetadataService_Fetch_FullMethodName:       {RoleAdmin, here},
-		antlerv1.MetadataService_Restore_FullMethodName:     {RoleAdmin, here},
+		antlerv1.MetadataService_ListSources_FullMethodName: {RoleReader, anyNode},
+		antlerv1.MetadataService_Fetch_FullMethodName:       {RoleAdmin, anyNode},
+		antlerv1.MetadataService_Restore_FullMethodName:     {RoleAdmin, anyNode},
 
-		antlerv1.NodeService_ListServices_FullMethodName:  {RoleReader, here},
-		antlerv1.NodeService_StreamLogs_FullMethodName:    {RoleReader, here},
-		antlerv1.NodeService_GetResources_FullMethodName:  {RoleReader, here},
-		antlerv1.NodeService_GetSystem_FullMethodName:     {RoleReader, here},
-		antlerv1.NodeService_Upgrade_FullMethodName:       {RoleAdmin, here},
-		antlerv1.NodeService_Configure_FullMethodName:     {RoleAdmin, here},
-		antlerv1.NodeService_GetKubeconfig_FullMethodName: {RoleAdmin, here},
-		antlerv1.NodeService_SetKubeconfig_FullMethodName: {RoleAdmin, here},
+		antlerv1.NodeService_ListServices_FullMethodName:  {RoleReader, anyNode},
+		antlerv1.NodeService_StreamLogs_FullMethodName:    {RoleReader, anyNode},
+		antlerv1.NodeService_GetResources_FullMethodName:  {RoleReader, anyNode},
+		antlerv1.NodeService_GetSystem_FullMethodName:     {RoleReader, anyNode},
+		antlerv1.NodeService_Upgrade_FullMethodName:       {RoleAdmin, anyNode},
+		antlerv1.NodeService_Configure_FullMethodName:     {RoleAdmin, anyNode},
+		antlerv1.NodeService_GetKubeconfig_FullMethodName: {RoleAdmin, anyNode},
+		antlerv1.NodeService_SetKubeconfig_FullMethodName: {RoleAdmin, anyNode},
 
-		antlerv1.NodeService_InterruptChunkAccess_FullMethodName: {RoleNode, here},
+		antlerv1.NodeService_InterruptChunkAccess_FullMethodName: {RoleNode, anyNode},
 	}
 }
 
-// services are those whose methods all have the same row, but for those that
-// are in the table of methods.
-func services() map[string]method {
-	return map[string]method{
-		"antler.v1.PeerService":                    {RoleNode, here},
-		"csi.v1.Identity":                          {RoleAdmin, here},
-		"csi.v1.Node":                              {RoleAdmin, here},
-		"csi.v1.Controller":                        {RoleAdmin, serving},
-		"csi.v1.GroupController":                   {RoleAdmin, serving},
-		"grpc.health.v1.Health":                    {RoleReader, here},
-		"grpc.reflection.v1.ServerReflection":      {RoleReader, here},
-		"grpc.reflection.v1alpha.ServerReflection": {RoleReader, here},
+// servicePolicies apply to all methods of a service that have no entry in methodPolicies.
+func servicePolicies() map[string]policy {
+	return map[string]policy{
+		"antler.v1.PeerService":                    {RoleNode, anyNode},
+		"csi.v1.Identity":                          {RoleAdmin, anyNode},
+		"csi.v1.Node":                              {RoleAdmin, anyNode},
+		"csi.v1.Controller":                        {RoleAdmin, activeNode},
+		"csi.v1.GroupController":                   {RoleAdmin, activeNode},
+		"grpc.health.v1.Health":                    {RoleReader, anyNode},
+		"grpc.reflection.v1.ServerReflection":      {RoleReader, anyNode},
+		"grpc.reflection.v1alpha.ServerReflection": {RoleReader, anyNode},
 	}
 }
 
-// authorize says where the method is carried out, or why the caller may not
-// call it.
-func authorize(caller Caller, fullMethod string) (place, error) {
-	row, known := methods()[fullMethod]
+// authorize returns the method's route, or an error if the caller may not call it.
+func authorize(caller Caller, fullMethod string) (route, error) {
+	row, known := methodPolicies()[fullMethod]
 	if !known {
 		service, _, _ := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
-		row = services()[service]
+		row = servicePolicies()[service]
 	}
 
-	if row.role != RoleNone && mayAct(caller.Role, row.role) {
-		return row.at, nil
+	if row.role != RoleNone && roleAllows(caller.Role, row.role) {
+		return row.route, nil
 	}
 
 	name := fullMethod[strings.LastIndex(fullMethod, "/")+1:]
 
-	return here, problem(codes.PermissionDenied, "ROLE",
-		fmt.Sprintf("%s is a %s and may not call %s", caller.Name, roleWord(caller.Role), name),
-		hintFor(row.role))
+	return anyNode, apierror.New(codes.PermissionDenied, reasons.Role,
+		fmt.Sprintf("%s (%s) may not call %s", caller.Name, describeRole(caller.Role), name),
+		roleHint(row.role))
 }
 
-// mayAct: an administrator may all that a reader may. A node may read, which it
-// does to put the cluster's status together; what it asks for a person comes
-// with that person's role.
-func mayAct(has, needs Role) bool {
+// roleAllows reports whether a role includes the one that is needed. An administrator may also read. So may a node, to
+// collect the cluster's status; a call that it forwards carries the original caller's role instead.
+func roleAllows(has, needs Role) bool {
 	return has == needs || needs == RoleReader && (has == RoleAdmin || has == RoleNode)
 }
 
-func roleWord(role Role) string {
+func describeRole(role Role) string {
 	if role == RoleNone {
-		return "stranger (no role in the certificate)"
+		return "no role in the certificate"
 	}
 
-	return string(role)
+	return "role " + string(role)
 }
 
-func hintFor(needs Role) string {
+func roleHint(needs Role) string {
 	switch needs {
 	case RoleAdmin:
-		return "use admin.yaml, which `antlerctl gen config` made"
+		return "use the admin.yaml from `antlerctl gen config`"
 	case RoleReader:
-		return "use a certificate that `antlerctl gen config` or `antlerctl gen cert` made"
+		return "use a certificate from `antlerctl gen config` or `antlerctl gen cert`"
 	default:
-		return "only nodes of the cluster may"
+		return "only nodes of the cluster may call this method"
 	}
 }
 
-// withCaller is ctx with the caller in it.
+// withCaller returns a context that carries the caller.
 func withCaller(ctx context.Context, caller Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller)
 }

@@ -11,16 +11,17 @@ import (
 	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/reasons"
 )
 
-// Every method has a row: what has none can't be called.
-func TestEveryMethodIsInTheTable(t *testing.T) {
+// A method without a policy cannot be called.
+func TestEveryMethodHasPolicy(t *testing.T) {
 	c := newCluster(t)
 
 	for service, info := range c.node("n1").server.grpc.GetServiceInfo() {
 		for _, m := range info.Methods {
-			_, row := methods()["/"+service+"/"+m.Name]
-			_, whole := services()[service]
+			_, row := methodPolicies()["/"+service+"/"+m.Name]
+			_, whole := servicePolicies()[service]
 			require.True(t, row || whole, "%s/%s", service, m.Name)
 		}
 	}
@@ -59,33 +60,33 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// What changes volumes is carried out by the node that serves and nowhere else.
-func TestWhereCSIIsCarriedOut(t *testing.T) {
+// Calls that change volumes run only on the active node.
+func TestCSIRouting(t *testing.T) {
 	admin := Caller{Name: "root", Role: RoleAdmin}
 
 	for _, service := range []grpc.ServiceDesc{csi.Controller_ServiceDesc, csi.Node_ServiceDesc, csi.Identity_ServiceDesc} {
 		for _, m := range service.Methods {
-			want := here
+			want := anyNode
 			if service.ServiceName == csi.Controller_ServiceDesc.ServiceName && m.MethodName != "ControllerGetCapabilities" {
-				want = serving
+				want = activeNode
 			}
 
-			at, err := authorize(admin, "/"+service.ServiceName+"/"+m.MethodName)
+			where, err := authorize(admin, "/"+service.ServiceName+"/"+m.MethodName)
 			require.NoError(t, err)
-			require.Equal(t, want, at, m.MethodName)
+			require.Equal(t, want, where, m.MethodName)
 		}
 	}
 }
 
-func TestDenialSaysWhatToDo(t *testing.T) {
+func TestDenialIncludesHint(t *testing.T) {
 	_, err := authorize(Caller{Name: "bob", Role: RoleReader}, antlerv1.ClusterService_Switchover_FullMethodName)
 
-	answer := status.Convert(err)
-	require.Equal(t, "bob is a reader and may not call Switchover", answer.Message())
-	require.Equal(t, "use admin.yaml, which `antlerctl gen config` made", hintOf(t, err))
+	reply := status.Convert(err)
+	require.Equal(t, "bob (role reader) may not call Switchover", reply.Message())
+	require.Equal(t, "use the admin.yaml from `antlerctl gen config`", hintOf(t, err))
 }
 
-// hintOf returns what an error says about what to do.
+// hintOf returns the hint of an API error.
 func hintOf(t *testing.T, err error) string {
 	t.Helper()
 
@@ -98,13 +99,13 @@ func hintOf(t *testing.T, err error) string {
 	return ""
 }
 
-// reasonOf returns the reason that an error gives to programs.
+// reasonOf returns the reason code of an API error.
 func reasonOf(t *testing.T, err error) string {
 	t.Helper()
 
 	for _, detail := range status.Convert(err).Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok {
-			require.Equal(t, Domain, info.GetDomain())
+			require.Equal(t, reasons.Domain, info.GetDomain())
 
 			return info.GetReason()
 		}

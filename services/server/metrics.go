@@ -2,158 +2,184 @@ package server
 
 import (
 	"context"
-	"net"
-	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"antler/api/resources"
+	"antler/services/health"
 )
 
-// ServeMetrics serves /metrics until ctx ends: on a loopback address to everybody, on any
-// other to who has a certificate that may read.
-func (s *Server) ServeMetrics(ctx context.Context, listener net.Listener) error {
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", s.metrics())
+// MetricInfo describes a metric that antlerd exports.
+type MetricInfo struct {
+	Name string
+	// Type is "gauge" or "counter".
+	Type   string
+	Labels []string
+	Help   string
+}
 
-	web := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
-
-	stop := context.AfterFunc(ctx, func() { _ = web.Close() })
-	defer stop()
-
-	err := s.serveWeb(web, listener)
-	if ctx.Err() != nil {
-		return nil
+// Metrics describes Antler's own metrics. The endpoint also exports the standard go_* and process_* metrics.
+func Metrics() []MetricInfo {
+	var infos []MetricInfo
+	for _, m := range metricTable() {
+		infos = append(infos, m.MetricInfo)
 	}
 
-	return err
+	return infos
 }
 
-func (s *Server) serveWeb(web *http.Server, listener net.Listener) error {
-	if own, ok := listener.Addr().(*net.TCPAddr); ok && own.IP.IsLoopback() {
-		return web.Serve(listener)
+// metricInput is the state that one scrape reads.
+type metricInput struct {
+	health.View
+	events uint64
+}
+
+// emitFunc exports one sample with its label values.
+type emitFunc func(value float64, labels ...string)
+
+// metric defines a metric and how to compute its samples.
+type metric struct {
+	MetricInfo
+	collect func(in metricInput, emit emitFunc)
+}
+
+const (
+	typeGauge   = "gauge"
+	typeCounter = "counter"
+)
+
+func (m metric) desc() *prometheus.Desc { return prometheus.NewDesc(m.Name, m.Help, m.Labels, nil) }
+
+func (m metric) valueType() prometheus.ValueType {
+	if m.Type == typeCounter {
+		return prometheus.CounterValue
 	}
 
-	conf, err := mutualTLS(s.options.Config.PKI)
-	if err != nil {
-		return err
-	}
-
-	web.TLSConfig, web.Handler = conf, forReaders(web.Handler)
-
-	return web.ServeTLS(listener, "", "")
+	return prometheus.GaugeValue
 }
 
-// forReaders asks for one of the roles: the CA may have signed more than that.
-func forReaders(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if certified(r.TLS.VerifiedChains[0][0]).Role == RoleNone {
-			http.Error(w, "this certificate has no role: make one with `antlerctl gen cert`", http.StatusForbidden)
-
-			return
-		}
-
-		next.ServeHTTP(w, r)
-	})
+// gauge defines a gauge without labels.
+func gauge[T int | int64 | uint32 | uint64 | float64](name, help string, value func(metricInput) T) metric {
+	return metric{MetricInfo{name, typeGauge, nil, help}, func(in metricInput, emit emitFunc) { emit(float64(value(in))) }}
 }
 
-// metrics returns the handler of /metrics: this node's view of the cluster in the form of
-// Prometheus.
-func (s *Server) metrics() http.Handler {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(&metrics{server: s},
-		collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+// flag defines a gauge without labels that is 0 or 1.
+func flag(name, help string, value func(metricInput) bool) metric {
+	return gauge(name, help, func(in metricInput) float64 { return boolToFloat(value(in)) })
 }
 
-// metrics reads the state when it is asked.
-type metrics struct{ server *Server }
-
-type gauge struct {
-	name, help string
-	value      func(snapshot) float64
+func upMetric() metric {
+	return flag("antler_up", "1 if the node's state can be read; otherwise the scrape fails.", func(metricInput) bool { return true })
 }
 
-func gauges() []gauge {
-	return []gauge{
-		{"antler_serving", "1 if this node's master serves.", func(s snapshot) float64 { return truth(s.serving() == s.self) }},
-		{"antler_served", "1 if some node's master serves.", func(s snapshot) float64 { return truth(s.serving() != "") }},
-		{"antler_epoch", "Epoch of the last grant.", func(s snapshot) float64 { return float64(s.authority.Epoch) }},
-		{"antler_quorum", "1 if this node hears from a leader.", func(s snapshot) float64 { return truth(s.authority.HaveQuorum) }},
-		{"antler_lease_valid", "1 if this node holds a valid lease.", func(s snapshot) float64 { return truth(s.authority.LeaseValid) }},
-		{"antler_problems", "Number of problems in the status.", func(s snapshot) float64 { return float64(len(s.problems())) }},
-		{"antler_space_total_bytes", "Space of all chunkservers.", func(s snapshot) float64 { return float64(s.space().TotalBytes) }},
-		{"antler_space_free_bytes", "Free space of all chunkservers.", func(s snapshot) float64 { return float64(s.space().FreeBytes) }},
-		{"antler_chunks_missing", "Chunks without a copy, as this node's master says.", func(s snapshot) float64 { return float64(s.storage.Missing) }},
-		{"antler_chunks_endangered", "Chunks with one copy left of several, as this node's master says.", func(s snapshot) float64 { return float64(s.storage.Endangered) }},
-		{"antler_chunkservers", "Connected chunkservers.", func(s snapshot) float64 { return float64(s.space().Chunkservers) }},
-		{"antler_certificate_end_seconds", "When this node's certificate ends, as Unix time.", func(s snapshot) float64 { return float64(s.certificateEnds.Unix()) }},
+func metricTable() []metric {
+	return []metric{
+		upMetric(),
+		flag("antler_serving", "1 if this node runs the active master.", func(in metricInput) bool { return in.IsActive(in.Self) }),
+		flag("antler_served", "1 if any node runs the active master.", func(in metricInput) bool { return in.ActiveNode() != "" }),
+		gauge("antler_epoch", "The most recently granted epoch.", func(in metricInput) uint64 { return in.Authority.Epoch }),
+		flag("antler_quorum", "1 if this node can reach a Raft leader.", func(in metricInput) bool { return in.Authority.HaveQuorum }),
+		flag("antler_lease_valid", "1 if this node holds a valid lease.", func(in metricInput) bool { return in.Authority.LeaseValid }),
+		gauge("antler_problems", "Number of problems in this node's status.", func(in metricInput) int { return len(in.Problems()) }),
+		{MetricInfo{"antler_node_alive", typeGauge, []string{"node"}, "1 if the node is reachable."}, collectNodes},
+		{
+			MetricInfo{"antler_replica_up_to_date", typeGauge, []string{"node", "disk"}, "1 if the node's replica has every acknowledged write."},
+			collectReplicas,
+		},
+		gauge("antler_space_total_bytes", "Total space of all chunkservers.", func(in metricInput) uint64 { return in.Space().TotalBytes }),
+		gauge("antler_space_free_bytes", "Free space of all chunkservers.", func(in metricInput) uint64 { return in.Space().FreeBytes }),
+		gauge("antler_chunkservers", "Number of connected chunkservers.", func(in metricInput) uint32 { return in.Space().Chunkservers }),
+		gauge("antler_chunks_missing", "Number of chunks without a copy; 0 unless this node is active.",
+			func(in metricInput) uint64 { return in.Storage.Missing }),
+		gauge("antler_chunks_endangered", "Number of chunks with only one of several copies; 0 unless this node is active.",
+			func(in metricInput) uint64 { return in.Storage.Endangered }),
+		gauge("antler_certificate_end_seconds", "Expiry of this node's certificate, as Unix time.",
+			func(in metricInput) int64 { return in.CertificateExpiry.Unix() }),
+		{
+			MetricInfo{"antler_events_total", typeCounter, nil, "Number of events since antlerd started."},
+			func(in metricInput, emit emitFunc) { emit(float64(in.events)) },
+		},
+		{
+			MetricInfo{"antler_provisioner_working", typeGauge, nil,
+				"1 if this node provisions claims and the Kubernetes API responds; absent without a provisioner."},
+			collectProvisionerWorking,
+		},
+		{
+			MetricInfo{"antler_provisioner_operations_total", typeCounter, []string{"operation"},
+				"Provisioner operations since antlerd started: provision, delete, expand, modify, or failed (and retried)."},
+			collectProvisionerOperations,
+		},
 	}
 }
 
-// Describe implements prometheus.Collector. The collector is unchecked, since
-// which nodes there are is known only when it collects.
-func (m *metrics) Describe(chan<- *prometheus.Desc) {}
+func collectNodes(in metricInput, emit emitFunc) {
+	for _, member := range in.Cluster.Nodes {
+		emit(boolToFloat(in.Reports[member.Name].Alive), member.Name)
+	}
+}
+
+func collectReplicas(in metricInput, emit emitFunc) {
+	for _, member := range in.ReplicaNodes() {
+		replica := in.NodeStatus(member).Replica
+		emit(boolToFloat(replica.UpToDate), member.Name, replica.Disk)
+	}
+}
+
+func collectProvisionerWorking(in metricInput, emit emitFunc) {
+	if p := in.Provisioner; p != nil {
+		emit(boolToFloat(p.Phase == resources.ProvisionerWorking && p.Error == ""))
+	}
+}
+
+func collectProvisionerOperations(in metricInput, emit emitFunc) {
+	if in.Provisioner == nil {
+		return
+	}
+
+	done := in.Provisioner.Done
+
+	for operation, count := range map[string]uint64{
+		"provision": done.Provisioned, "delete": done.Deleted, "expand": done.Expanded, "modify": done.Modified, "failed": done.Failed,
+	} {
+		emit(float64(count), operation)
+	}
+}
+
+// collector reads the node's state on each scrape.
+type collector struct{ observer *observer }
+
+// Describe implements prometheus.Collector.
+func (collector) Describe(out chan<- *prometheus.Desc) {
+	for _, m := range metricTable() {
+		out <- m.desc()
+	}
+}
 
 // Collect implements prometheus.Collector.
-func (m *metrics) Collect(out chan<- prometheus.Metric) {
+func (c collector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 
-	known, err := m.server.snapshot(ctx)
+	view, err := c.observer.View(ctx)
 	if err != nil {
-		out <- prometheus.NewInvalidMetric(prometheus.NewDesc("antler_up", "1 if the node's state can be read.", nil, nil), err)
+		out <- prometheus.NewInvalidMetric(upMetric().desc(), err)
 
 		return
 	}
 
-	for _, g := range gauges() {
-		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(g.name, g.help, nil, nil), prometheus.GaugeValue, g.value(known))
-	}
+	in := metricInput{View: view, events: c.observer.options.Events.Total()}
 
-	out <- prometheus.MustNewConstMetric(prometheus.NewDesc("antler_events_total", "Events since antlerd's start.", nil, nil),
-		prometheus.CounterValue, float64(m.server.options.Events.Total()))
+	for _, m := range metricTable() {
+		desc := m.desc()
 
-	collectProvisioner(out, known)
-
-	alive := prometheus.NewDesc("antler_node_alive", "1 if the node was heard of lately.", []string{"node"}, nil)
-	upToDate := prometheus.NewDesc("antler_replica_up_to_date", "1 if the quorum counts on the node's replica.", []string{"node", "disk"}, nil)
-
-	for _, member := range known.cluster.Nodes {
-		out <- prometheus.MustNewConstMetric(alive, prometheus.GaugeValue, truth(known.reports[member.Name].Alive), member.Name)
-
-		if known.holdsReplica(member) {
-			replica := known.nodeStatus(member).Replica
-			out <- prometheus.MustNewConstMetric(upToDate, prometheus.GaugeValue, truth(replica.UpToDate), member.Name, replica.Disk)
-		}
+		m.collect(in, func(value float64, labels ...string) {
+			out <- prometheus.MustNewConstMetric(desc, m.valueType(), value, labels...)
+		})
 	}
 }
 
-// collectProvisioner says nothing where none is configured.
-func collectProvisioner(out chan<- prometheus.Metric, known snapshot) {
-	if known.provisioner == nil {
-		return
-	}
-
-	working := prometheus.NewDesc("antler_provisioner_working", "1 if this node provisions Kubernetes's claims and the API server answers.", nil, nil)
-	done := prometheus.NewDesc("antler_provisioner_operations_total", "What was done for claims since antlerd's start; each that failed is tried again.", []string{"operation"}, nil)
-
-	p := known.provisioner
-	out <- prometheus.MustNewConstMetric(working, prometheus.GaugeValue, truth(p.Phase == resources.ProvisionerWorking && p.Error == ""))
-
-	for operation, count := range map[string]uint64{
-		"provision": p.Done.Provisioned, "delete": p.Done.Deleted, "expand": p.Done.Expanded, "modify": p.Done.Modified, "failed": p.Done.Failed,
-	} {
-		out <- prometheus.MustNewConstMetric(done, prometheus.CounterValue, float64(count), operation)
-	}
-}
-
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 	"antler/api/resources"
 )
 
-// serveMetrics has n1 serve its metrics at an address, and returns the port.
+// serveMetrics starts n1's metrics endpoint on an address and returns the port.
 func (c *testCluster) serveMetrics(at string) string {
 	listener, err := net.Listen("tcp", at)
 	require.NoError(c.t, err)
@@ -39,7 +40,7 @@ func (c *testCluster) serveMetrics(at string) string {
 	return port
 }
 
-// scrape asks as Prometheus does: by address.
+// scrape requests the metrics by IP address, as Prometheus does.
 func scrape(t *testing.T, url string, who *config.Client) (int, string, error) {
 	t.Helper()
 
@@ -65,11 +66,11 @@ func scrape(t *testing.T, url string, who *config.Client) (int, string, error) {
 	return reply.StatusCode, string(body), err
 }
 
-func TestMetricsAreForReaders(t *testing.T) {
+func TestMetricsRequireRoleExceptOnLoopback(t *testing.T) {
 	c := newCluster(t)
 
 	status, body, err := scrape(t, "http://127.0.0.1:"+c.serveMetrics("127.0.0.1:0"), nil)
-	require.NoError(t, err, "who is on the node needs no certificate")
+	require.NoError(t, err, "loopback needs no certificate")
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, body, "antler_served 0")
 
@@ -94,15 +95,14 @@ func TestMetricsAreForReaders(t *testing.T) {
 	require.NotContains(t, body, "antler_served")
 }
 
-// antlerd may be there before its network is.
-func TestMetricsWaitForNoAddress(t *testing.T) {
+// antlerd may start before the network is configured.
+func TestListenMetricsOnUnassignedAddress(t *testing.T) {
 	listener, err := ListenMetrics(t.Context(), netip.MustParseAddr("192.0.2.77"))
 	require.NoError(t, err)
 	require.NoError(t, listener.Close())
 }
 
-// What alerts are made of must be there.
-func TestAlertsAreOfMetricsThatThereAre(t *testing.T) {
+func TestAlertsUseExportedMetrics(t *testing.T) {
 	c := newCluster(t)
 	require.NoError(t, c.node("n1").state.Create(t.Context(), resources.NewProvisionerStatus()))
 
@@ -117,5 +117,22 @@ func TestAlertsAreOfMetricsThatThereAre(t *testing.T) {
 
 	for _, name := range used {
 		require.Regexp(t, `(?m)^`+name+`[ {]`, body)
+	}
+}
+
+func TestMetricsDescribesExportedMetrics(t *testing.T) {
+	c := newCluster(t)
+	require.NoError(t, c.node("n1").state.Create(t.Context(), resources.NewProvisionerStatus()))
+
+	_, body, err := scrape(t, "http://127.0.0.1:"+c.serveMetrics("127.0.0.1:0"), nil)
+	require.NoError(t, err)
+	require.Len(t, Metrics(), strings.Count(body, "# TYPE antler_"))
+
+	for _, m := range Metrics() {
+		require.Contains(t, body, "# HELP "+m.Name+" "+m.Help+"\n# TYPE "+m.Name+" "+m.Type+"\n")
+
+		for _, label := range m.Labels {
+			require.Regexp(t, `(?m)^`+m.Name+`\{.*\b`+label+`="`, body)
+		}
 	}
 }

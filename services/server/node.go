@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/reasons"
 	"antler/api/resources"
+	"antler/services/operations/apierror"
 )
 
 type nodeService struct {
@@ -23,14 +25,14 @@ type nodeService struct {
 func (n *nodeService) ListServices(ctx context.Context, _ *antlerv1.ListServicesRequest) (*antlerv1.ListServicesResponse, error) {
 	found, err := n.services(ctx)
 	if err != nil {
-		return nil, explained(err, "list services")
+		return nil, apierror.Wrap(err, "list services")
 	}
 
 	return &antlerv1.ListServicesResponse{Node: n.server.options.Config.Node.Name, Services: found}, nil
 }
 
 func (n *nodeService) services(ctx context.Context) ([]*antlerv1.Service, error) {
-	// What is wanted and was never started has no status yet.
+	// A service that has never been started has a spec but no status.
 	specs, err := safe.StateListAll[*resources.ContainerSpec](ctx, n.server.options.State)
 	if err != nil {
 		return nil, err
@@ -66,7 +68,7 @@ func (n *nodeService) services(ctx context.Context) ([]*antlerv1.Service, error)
 	return out, nil
 }
 
-// systemLog is the name of the system's journal, beside the services'.
+// systemLog is the service name under which StreamLogs returns the system journal.
 const systemLog = "system"
 
 // StreamLogs implements antlerv1.NodeServiceServer.
@@ -80,12 +82,12 @@ func (n *nodeService) StreamLogs(request *antlerv1.StreamLogsRequest, stream ant
 	}
 
 	if journal := n.server.options.Journal; journal != nil && request.GetService() == systemLog {
-		return explained(journal(stream.Context(), int(request.GetTail()), request.GetFollow(), send), "read the system's journal")
+		return apierror.Wrap(journal(stream.Context(), int(request.GetTail()), request.GetFollow(), send), "read the system journal")
 	}
 
 	found, err := n.services(stream.Context())
 	if err != nil {
-		return explained(err, "read the log")
+		return apierror.Wrap(err, "read the log")
 	}
 
 	var names []string
@@ -98,13 +100,13 @@ func (n *nodeService) StreamLogs(request *antlerv1.StreamLogsRequest, stream ant
 		names = append(names, systemLog)
 	}
 
-	// Only names from the list reach the file system.
+	// The name becomes part of a path, so only known names are accepted.
 	if !slices.Contains(names, request.GetService()) {
-		return problem(codes.NotFound, "NO_SERVICE", fmt.Sprintf("no service is called %q on %s", request.GetService(), n.server.options.Config.Node.Name),
-			fmt.Sprintf("name one of: %s", strings.Join(names, ", ")))
+		return apierror.New(codes.NotFound, reasons.NoService, fmt.Sprintf("no service %q on %s", request.GetService(), n.server.options.Config.Node.Name),
+			fmt.Sprintf("use one of: %s", strings.Join(names, ", ")))
 	}
 
 	err = n.server.options.Logs(stream.Context(), request.GetService(), int(request.GetTail()), request.GetFollow(), send)
 
-	return explained(err, fmt.Sprintf("read the log of %s", request.GetService()))
+	return apierror.Wrap(err, fmt.Sprintf("read the log of %s", request.GetService()))
 }

@@ -18,8 +18,8 @@ import (
 	"antler/api/constants"
 )
 
-// peers are the connections to the other nodes, made when first needed and
-// kept.
+// peers holds the connections to the other nodes, which are created on first use and kept. It implements
+// operations.Peers.
 type peers struct {
 	cluster config.Cluster
 	options []grpc.DialOption
@@ -43,7 +43,7 @@ func newPeers(cfg *config.Config, options []grpc.DialOption) (*peers, error) {
 				MinVersion:   tls.VersionTLS13,
 				Certificates: []tls.Certificate{pair},
 				RootCAs:      pool,
-				// The node's name, not its address, is who it is.
+				// A node is identified by its name, not by its address.
 				ServerName: node,
 			})
 		},
@@ -51,7 +51,7 @@ func newPeers(cfg *config.Config, options []grpc.DialOption) (*peers, error) {
 	}, nil
 }
 
-func (p *peers) to(node string) (*grpc.ClientConn, error) {
+func (p *peers) conn(node string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -61,23 +61,23 @@ func (p *peers) to(node string) (*grpc.ClientConn, error) {
 
 	member, known := p.cluster.Member(node)
 	if !known {
-		return nil, fmt.Errorf("connect to %q: it is not among the cluster's nodes", node)
+		return nil, fmt.Errorf("connect to %q: not a node of this cluster", node)
 	}
 
 	options := append([]grpc.DialOption{
 		grpc.WithTransportCredentials(p.creds(node)),
-		// A window of a fixed size: to find one, gRPC pings the other side with nearly
-		// each message, and there are several a second all day.
-		grpc.WithStaticStreamWindowSize(window),
-		grpc.WithStaticConnWindowSize(window),
-		// A node that lost its power answers no packet: notice within seconds.
+		// Use a static window. To size a dynamic one, gRPC sends a ping with nearly every message, and lease renewals
+		// send several messages a second.
+		grpc.WithStaticStreamWindowSize(windowSize),
+		grpc.WithStaticConnWindowSize(windowSize),
+		// A node that has lost power sends nothing: detect that within seconds.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
-			// Two small machines that are busy booting take seconds for a TLS handshake.
+			// A TLS handshake between two small machines that are booting can take seconds.
 			MinConnectTimeout: 10 * time.Second,
 		}),
-		// A machine that is off doesn't answer at all, and may be back at any time.
+		// Time out quickly: a machine that is off does not respond, and may return at any time.
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", address)
 		}),

@@ -15,24 +15,23 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// overheard are credentials whose connections keep what is sent, as it is before it is
-// encrypted.
-type overheard struct {
+// recordingCredentials record the plaintext that their connections send.
+type recordingCredentials struct {
 	credentials.TransportCredentials
 	mu   sync.Mutex
 	sent bytes.Buffer
 }
 
-func (o *overheard) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (o *recordingCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := o.TransportCredentials.ClientHandshake(ctx, authority, raw)
 
-	return overheardConn{conn, o}, info, err
+	return recordingConn{conn, o}, info, err
 }
 
-func (o *overheard) Clone() credentials.TransportCredentials { return o }
+func (o *recordingCredentials) Clone() credentials.TransportCredentials { return o }
 
-// frames counts what was sent, by type.
-func (o *overheard) frames(t *testing.T) map[http2.FrameType]int {
+// frames counts the sent frames by type.
+func (o *recordingCredentials) frames(t *testing.T) map[http2.FrameType]int {
 	t.Helper()
 
 	o.mu.Lock()
@@ -55,12 +54,12 @@ func (o *overheard) frames(t *testing.T) map[http2.FrameType]int {
 	}
 }
 
-type overheardConn struct {
+type recordingConn struct {
 	net.Conn
-	by *overheard
+	by *recordingCredentials
 }
 
-func (c overheardConn) Write(b []byte) (int, error) {
+func (c recordingConn) Write(b []byte) (int, error) {
 	c.by.mu.Lock()
 	c.by.sent.Write(b)
 	c.by.mu.Unlock()
@@ -68,15 +67,15 @@ func (c overheardConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Renewals are sent all day: with a call goes nothing about the connection.
-func TestACallBetweenNodesIsNoPing(t *testing.T) {
+// Lease renewals are sent constantly, so a call must not cause an HTTP/2 ping.
+func TestPeerCallsSendNoPings(t *testing.T) {
 	const calls = 20
 
 	peers := newCluster(t).node("n1").server.peers
-	heard := &overheard{TransportCredentials: peers.creds("n2")}
-	peers.creds = func(string) credentials.TransportCredentials { return heard }
+	recorder := &recordingCredentials{TransportCredentials: peers.creds("n2")}
+	peers.creds = func(string) credentials.TransportCredentials { return recorder }
 
-	conn, err := peers.to("n2")
+	conn, err := peers.conn("n2")
 	require.NoError(t, err)
 
 	for range calls {
@@ -84,7 +83,7 @@ func TestACallBetweenNodesIsNoPing(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	sent := heard.frames(t)
+	sent := recorder.frames(t)
 	require.Equal(t, calls, sent[http2.FrameData])
 	require.Zero(t, sent[http2.FramePing])
 }

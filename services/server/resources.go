@@ -15,7 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/reasons"
 	"antler/api/resources"
+	"antler/services/operations/apierror"
 )
 
 // GetResources implements antlerv1.NodeServiceServer.
@@ -23,9 +25,9 @@ func (n *nodeService) GetResources(ctx context.Context, request *antlerv1.GetRes
 	st := n.server.options.State
 	out := &antlerv1.GetResourcesResponse{Node: n.server.options.Config.Node.Name}
 
-	definitions, err := definitions(ctx, st)
+	definitions, err := listDefinitions(ctx, st)
 	if err != nil {
-		return nil, explained(err, "get resources")
+		return nil, apierror.Wrap(err, "get resources")
 	}
 
 	if request.GetType() == "" {
@@ -36,20 +38,20 @@ func (n *nodeService) GetResources(ctx context.Context, request *antlerv1.GetRes
 			r.Name, r.Meaning = shortName(spec), resources.Describe(spec.Type)
 		}
 
-		return out, explained(err, "list resource types")
+		return out, apierror.Wrap(err, "list resource types")
 	}
 
-	definition, found := pick(definitions, request.GetType())
+	definition, found := findDefinition(definitions, request.GetType())
 	if !found {
-		return nil, problem(codes.NotFound, "NO_TYPE", fmt.Sprintf("no resource type is called %q", request.GetType()),
-			"name one of: "+strings.Join(shortNames(definitions), ", "))
+		return nil, apierror.New(codes.NotFound, reasons.NoType, fmt.Sprintf("unknown resource type %q", request.GetType()),
+			"use one of: "+strings.Join(shortNames(definitions), ", "))
 	}
 
 	spec := definition.TypedSpec()
 
 	list, err := st.List(ctx, resource.NewMetadata(spec.DefaultNamespace, spec.Type, "", resource.VersionUndefined))
 	if err != nil {
-		return nil, explained(err, "get resources")
+		return nil, apierror.Wrap(err, "get resources")
 	}
 
 	var chosen []resource.Resource
@@ -61,15 +63,16 @@ func (n *nodeService) GetResources(ctx context.Context, request *antlerv1.GetRes
 	}
 
 	if request.GetId() != "" && len(chosen) == 0 {
-		return nil, problem(codes.NotFound, "NO_RESOURCE", fmt.Sprintf("no %s is called %q on %s", spec.DisplayType, request.GetId(), out.Node), "leave the id out to see all")
+		return nil, apierror.New(codes.NotFound, reasons.NoResource, fmt.Sprintf("no %s %q on %s", spec.DisplayType, request.GetId(), out.Node),
+			"omit the ID to list all")
 	}
 
 	out.Resources, err = encodeAll(chosen)
 
-	return out, explained(err, "get resources")
+	return out, apierror.Wrap(err, "get resources")
 }
 
-func definitions(ctx context.Context, st state.State) ([]*meta.ResourceDefinition, error) {
+func listDefinitions(ctx context.Context, st state.State) ([]*meta.ResourceDefinition, error) {
 	list, err := safe.StateListAll[*meta.ResourceDefinition](ctx, st)
 	if err != nil {
 		return nil, err
@@ -86,8 +89,8 @@ func definitions(ctx context.Context, st state.State) ([]*meta.ResourceDefinitio
 	return out, nil
 }
 
-// pick finds a type by its name or by one of its aliases, whatever the case.
-func pick(all []*meta.ResourceDefinition, name string) (*meta.ResourceDefinition, bool) {
+// findDefinition finds a resource type by its name or an alias, ignoring case.
+func findDefinition(all []*meta.ResourceDefinition, name string) (*meta.ResourceDefinition, bool) {
 	name = strings.ToLower(name)
 
 	for _, definition := range all {
@@ -97,7 +100,7 @@ func pick(all []*meta.ResourceDefinition, name string) (*meta.ResourceDefinition
 		}
 	}
 
-	// Made-up aliases (initials, plurals) come after what people chose.
+	// Generated aliases (initials, plurals) have lower priority than declared ones.
 	for _, definition := range all {
 		if slices.Contains(definition.TypedSpec().AllAliases, name) {
 			return definition, true
@@ -117,7 +120,7 @@ func shortNames(all []*meta.ResourceDefinition) []string {
 	return out
 }
 
-// shortName is what people type.
+// shortName returns the name of the type on the command line.
 func shortName(spec *meta.ResourceDefinitionSpec) resource.Type {
 	if len(spec.Aliases) == 0 {
 		return spec.Type

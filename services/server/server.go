@@ -18,110 +18,74 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
-	"antler/services/authority"
 	"antler/services/eventlog"
+	"antler/services/operations"
 )
 
-// Authority is what people may ask of the quorum. All return when the quorum
-// has recorded the wish, or with why it won't; what follows is seen in
-// resources.
-type Authority interface {
-	// SetTarget asks for a switchover to the node.
-	SetTarget(ctx context.Context, node string) error
-	// ForceGrant grants an epoch to the node by a person's word.
-	ForceGrant(ctx context.Context, node, who, why string) error
-	// Restore grants an epoch to the node to form the cluster anew from metadata
-	// that it has at hand.
-	Restore(ctx context.Context, node string, metaVersion, metadataID uint64, who, why string) error
-	// Discard gives up what only the node's replica has.
-	Discard(ctx context.Context, node, who, why string) error
-	// MoveReplica has another node hold the replica of from.
-	MoveReplica(ctx context.Context, from, to, who, why string) error
-}
-
-// Voters is what people may ask of the quorum about its members.
-type Voters interface {
-	// Replacement looks whether the node has lost its store.
-	Replacement(ctx context.Context, node string) (authority.Replacement, error)
-	// ReplaceStore gives the node its vote back; forget names the lost store.
-	ReplaceStore(ctx context.Context, node, forget, who, why string) error
-	// VoterChange says who would join the quorum, and leave it, by the configuration.
-	VoterChange(ctx context.Context) (authority.VoterChange, error)
-	// ChangeVoters has the quorum take that over.
-	ChangeVoters(ctx context.Context, who, why string) (authority.VoterChange, error)
-}
-
-// Logs gives the last lines of a service's log to each (0: all), and new ones
-// until ctx ends if follow is set.
+// Logs calls each with the last lines of a service's log (0 means all). If follow is set, it continues with new lines
+// until ctx is done.
 type Logs func(ctx context.Context, service string, lines int, follow bool, each func(line string) error) error
 
-// Journal is Logs for the one log of the system.
+// Journal is like Logs, for the system journal.
 type Journal func(ctx context.Context, lines int, follow bool, each func(line string) error) error
 
-// Options are what a Server needs. All are required unless said otherwise.
+// Options are the dependencies of a Server.
 type Options struct {
 	Config *config.Config
 	State  state.State
 	Events *eventlog.Log
 	Logger *zap.Logger
-	// Authority, Voters, Metadata, Volumes (with EndSessions), Logs, Systems, Kubeconfigs and
-	// Interrupt: calls that need one that is nil are UNIMPLEMENTED.
-	Authority Authority
-	Voters    Voters
-	Metadata  Metadata
-	// StagePath is where a restore gathers what it starts from.
-	StagePath string
-	Volumes   Volumes
-	// EndSessions has the master forget a node's clients, and with them their file locks.
-	// Those that it thinks are connected stay, and are counted.
-	EndSessions func(ctx context.Context, node string) (ended, connected int, err error)
-	Logs        Logs
-	// Journal is the whole system's log; optional.
-	Journal Journal
-	// Systems is what is asked of the node's own system.
-	Systems Systems
-	// Configuration is the node's own; nil where the system has it.
-	Configuration Configuration
-	// Kubeconfigs are the files of this node that say where Kubernetes is.
-	Kubeconfigs Kubeconfigs
-	// Interrupt ends all connections to this node's chunkserver, and returns how many.
-	Interrupt func() (int, error)
-	// Register adds other services; optional.
-	Register []func(grpc.ServiceRegistrar)
-	// RootUID is the user that is an administrator on the unix socket: 0 but in
-	// tests.
-	RootUID uint32
-	// DialOptions are for the connections to other nodes; for tests.
-	DialOptions []grpc.DialOption
 	// Now is the wall clock.
 	Now func() time.Time
-	// RetryInterval between attempts to reach a node whose events are followed;
-	// 1 s if 0.
+
+	// The services below are optional. A call that needs one that is nil returns UNIMPLEMENTED.
+
+	Authority operations.Authority
+	Voters    operations.Voters
+	Metadata  operations.Metadata
+	// StagePath is the directory to which a restore copies its source. It is required with Metadata.
+	StagePath string
+	Volumes   Volumes
+	// EndSessions is required with Volumes.
+	EndSessions operations.EndSessions
+	Logs        Logs
+	Journal     Journal
+	Systems     Systems
+	// Configuration is nil if the host system manages the configuration.
+	Configuration Configuration
+	Kubeconfigs   Kubeconfigs
+	// Interrupt resets all connections to the local chunkserver and returns their number.
+	Interrupt func() (int, error)
+
+	// Register adds further gRPC services.
+	Register []func(grpc.ServiceRegistrar)
+	// RootUID is the user who is an administrator on the unix socket. Only tests set it.
+	RootUID uint32
+	// DialOptions apply to connections to other nodes. Only tests set them.
+	DialOptions []grpc.DialOption
+	// RetryInterval is the pause between attempts to follow another node's events. The default is 1 s.
 	RetryInterval time.Duration
 }
 
-// window is what may be on its way to a receiver, in bytes: a file is sent in pieces of
-// 256 KiB.
-const window = 1 << 20
+// windowSize is the HTTP/2 flow-control window in bytes. Files are streamed in chunks of 256 KiB.
+const windowSize = 1 << 20
 
-// maxMessage bounds what one message may take of antlerd's memory, in bytes.
-const maxMessage = 4 << 20
+// maxMessageSize limits the memory, in bytes, that one received message can take.
+const maxMessageSize = 4 << 20
 
 // Server is the API of one node.
 type Server struct {
-	options Options
-	peers   *peers
-	grpc    *grpc.Server
-	health  *health.Server
-	// certificateEnds is when this node's certificate does.
-	certificateEnds time.Time
-	// configuring: of two configurations that come at once, one is written after the other.
+	options    Options
+	peers      *peers
+	grpc       *grpc.Server
+	health     *health.Server
+	observer   *observer
+	operations *operations.Runner
+	// configuring serializes concurrent writes of the configuration.
 	configuring sync.Mutex
-	// restoring: what is to be restored, or only looked at, is gathered in one place.
-	restoring sync.Mutex
 }
 
-// New returns a server that listens on nothing yet.
+// New returns a server. It accepts no connections until Run is called.
 func New(options Options) (*Server, error) {
 	creds, err := newTransport(options.Config.PKI)
 	if err != nil {
@@ -142,18 +106,24 @@ func New(options Options) (*Server, error) {
 		options.RetryInterval = time.Second
 	}
 
-	s := &Server{options: options, peers: peers, health: health.NewServer(), certificateEnds: pair.Leaf.NotAfter}
+	s := &Server{options: options, peers: peers, health: health.NewServer()}
+	s.observer = &observer{options: options, peers: peers, certificateExpiry: pair.Leaf.NotAfter}
+	s.operations = operations.New(operations.Options{
+		Config: options.Config, State: options.State, Events: options.Events, Now: options.Now, Cluster: s.observer, Peers: peers,
+		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
+		Volumes: options.Volumes, EndSessions: options.EndSessions,
+	})
 
 	s.grpc = grpc.NewServer(
 		grpc.Creds(creds),
-		grpc.UnaryInterceptor(s.unary),
-		grpc.StreamInterceptor(s.stream),
-		grpc.MaxRecvMsgSize(maxMessage),
-		grpc.StaticStreamWindowSize(window),
-		grpc.StaticConnWindowSize(window),
+		grpc.UnaryInterceptor(s.interceptUnary),
+		grpc.StreamInterceptor(s.interceptStream),
+		grpc.MaxRecvMsgSize(maxMessageSize),
+		grpc.StaticStreamWindowSize(windowSize),
+		grpc.StaticConnWindowSize(windowSize),
 		grpc.MaxConcurrentStreams(256),
 		grpc.ConnectionTimeout(10*time.Second),
-		// A watcher whose machine lost its power is let go.
+		// Close the streams of a client that has lost power.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
@@ -172,12 +142,12 @@ func New(options Options) (*Server, error) {
 	return s, nil
 }
 
-// Serve serves on one more listener, that comes and goes while Run runs. It
-// returns when the listener is closed or Run ends.
+// Serve accepts connections on an additional listener while Run is running. It returns when the listener is closed or
+// Run returns.
 func (s *Server) Serve(listener net.Listener) error { return s.grpc.Serve(listener) }
 
-// Run serves on the listeners until ctx ends, and closes them. Calls under way
-// get a moment to end.
+// Run accepts connections on the listeners until ctx is done, and then closes them. Calls in progress get a short
+// grace period.
 func (s *Server) Run(ctx context.Context, listeners ...net.Listener) error {
 	group, ctx := errgroup.WithContext(ctx)
 
@@ -204,12 +174,12 @@ func (s *Server) Run(ctx context.Context, listeners ...net.Listener) error {
 	return group.Wait()
 }
 
-// stopWait is what calls under way get to end. It is short: streams that follow
-// never end by themselves.
-const stopWait = 500 * time.Millisecond
+// stopGracePeriod is the time that calls in progress have to finish. It is short because streams that follow logs or
+// events never finish by themselves.
+const stopGracePeriod = 500 * time.Millisecond
 
 func (s *Server) stop() {
-	forced := time.AfterFunc(stopWait, s.grpc.Stop)
+	forced := time.AfterFunc(stopGracePeriod, s.grpc.Stop)
 	defer forced.Stop()
 
 	s.grpc.GracefulStop()

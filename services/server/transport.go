@@ -20,14 +20,13 @@ import (
 	"antler/api/constants"
 )
 
-// transport is the handshake of all listeners: the kernel's word on a unix
-// socket, mTLS on everything else.
+// transport authenticates the connections of all listeners: by SO_PEERCRED on a unix socket, and by mTLS otherwise.
 type transport struct {
 	credentials.TransportCredentials
 }
 
-// newTransport returns the handshake with this node's certificate. Clients must
-// have one of the same CA.
+// newTransport returns credentials that present this node's certificate and require a client certificate from the same
+// CA.
 func newTransport(pki config.PKI) (credentials.TransportCredentials, error) {
 	conf, err := mutualTLS(pki)
 	if err != nil {
@@ -71,19 +70,19 @@ func (t transport) Clone() credentials.TransportCredentials {
 func peerCredentials(conn *net.UnixConn) (credentials.AuthInfo, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return nil, fmt.Errorf("ask who is at the unix socket: %w", err)
+		return nil, fmt.Errorf("get the unix socket's peer credentials: %w", err)
 	}
 
 	var (
-		ucred  *unix.Ucred
-		inside error
+		ucred      *unix.Ucred
+		sockoptErr error
 	)
 
 	err = raw.Control(func(fd uintptr) {
-		ucred, inside = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		ucred, sockoptErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	})
-	if err = errors.Join(err, inside); err != nil {
-		return nil, fmt.Errorf("ask who is at the unix socket: %w", err)
+	if err = errors.Join(err, sockoptErr); err != nil {
+		return nil, fmt.Errorf("get the unix socket's peer credentials: %w", err)
 	}
 
 	return PeerCredentials{
@@ -92,8 +91,7 @@ func peerCredentials(conn *net.UnixConn) (credentials.AuthInfo, error) {
 	}, nil
 }
 
-// ListenTCP listens on all addresses: the API must answer before and after any
-// address comes and goes.
+// ListenTCP listens on all addresses, so that the API stays reachable when addresses are added or removed.
 func ListenTCP(ctx context.Context, port int) (net.Listener, error) {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", fmt.Sprintf(":%d", port))
 	if err != nil {
@@ -103,11 +101,10 @@ func ListenTCP(ctx context.Context, port int) (net.Listener, error) {
 	return listener, nil
 }
 
-// ListenMetrics listens for Prometheus on one of the node's addresses, also before the
-// node has it.
+// ListenMetrics listens for Prometheus on one address, even if the node does not have that address yet.
 func ListenMetrics(ctx context.Context, address netip.Addr) (net.Listener, error) {
 	listen := net.ListenConfig{Control: func(_, _ string, conn syscall.RawConn) error {
-		// Where that can't be set the address has to be there.
+		// Without IP_FREEBIND, the bind still succeeds if the address exists.
 		return conn.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) })
 	}}
 
@@ -119,8 +116,7 @@ func ListenMetrics(ctx context.Context, address netip.Addr) (net.Listener, error
 	return listener, nil
 }
 
-// ListenUnix listens on a socket that only its owner can open. One left behind
-// by an antlerd that was killed is removed.
+// ListenUnix listens on a socket that only its owner can open. It removes a stale socket left by a killed antlerd.
 func ListenUnix(ctx context.Context, path string) (net.Listener, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err != nil {
@@ -137,7 +133,7 @@ func ListenUnix(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 
-	// Who connects before this is turned away by its uid.
+	// A client that connects before the chmod is rejected by its UID.
 	err = os.Chmod(path, 0o600)
 	if err != nil {
 		listener.Close()
@@ -148,9 +144,8 @@ func ListenUnix(ctx context.Context, path string) (net.Listener, error) {
 	return listener, nil
 }
 
-// ListenVsock listens for the host of a virtual machine, and for the machine
-// itself. Where there is no vsock the error is errors.ErrUnsupported: go on
-// without.
+// ListenVsock listens for calls from a virtual machine's host and from the machine itself. If vsock is unavailable,
+// the error wraps errors.ErrUnsupported, and the caller should continue without it.
 func ListenVsock(port uint32) (net.Listener, error) {
 	listener, err := vsock.ListenContextID(unix.VMADDR_CID_ANY, port, nil)
 	if err == nil {

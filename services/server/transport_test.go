@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Where there is no vsock antlerd goes on without; any other failure is one.
-func TestVsockIsThereOrUnsupported(t *testing.T) {
+// antlerd runs without vsock if the kernel lacks it. Any other failure is an error.
+func TestListenVsockSucceedsOrIsUnsupported(t *testing.T) {
 	listener, err := ListenVsock(0xffffffff)
 	if errors.Is(err, errors.ErrUnsupported) {
 		require.ErrorContains(t, err, "listen on vsock")

@@ -6,25 +6,24 @@ import (
 	"fmt"
 	"io"
 
-	"google.golang.org/grpc/codes"
-
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/constants"
 	"antler/api/events"
+	"antler/api/reasons"
 	"antler/api/resources"
 	"antler/image/slots"
-	"antler/services/health"
+	"antler/services/operations/apierror"
 	"antler/services/platform/appliance/upgrade"
 )
 
-// Systems is what is asked of the node's own system.
+// Systems manages the node's A/B system slots.
 type Systems interface {
-	// Look returns what runs, and what the next start takes.
+	// Look describes the running system and the one that boots next.
 	Look() (upgrade.Info, error)
-	// Upgrade writes the other slot, to be tried at the next start unless mayTry then has
-	// an error, which it returns.
+	// Upgrade writes the inactive slot and schedules a trial boot of it. If mayTry fails after the write, it schedules
+	// nothing and returns that error.
 	Upgrade(ctx context.Context, system upgrade.System, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (slot string, err error)
-	// Restart the machine in order.
+	// Restart reboots the machine gracefully.
 	Restart() error
 }
 
@@ -36,7 +35,7 @@ func (n *nodeService) GetSystem(ctx context.Context, request *antlerv1.GetSystem
 
 	info, err := n.server.options.Systems.Look()
 	if err != nil {
-		return nil, explained(err, "look at the node's system")
+		return nil, apierror.Wrap(err, "inspect the system")
 	}
 
 	return &antlerv1.GetSystemResponse{
@@ -59,105 +58,61 @@ func (n *nodeService) Upgrade(stream antlerv1.NodeService_UpgradeServer) error {
 
 	begin := first.GetBegin()
 	if begin == nil {
-		return badField("begin", "the first request says what comes")
+		return apierror.BadField("begin", "is required in the first request")
 	}
 
-	err = n.mayRestart(stream.Context(), "")
+	err = n.server.operations.CheckRestart(stream.Context(), "")
 	if err != nil {
 		return err
 	}
 
-	err = n.keepsK3s(stream.Context(), begin.GetArguments())
+	err = n.checkKeepsK3s(stream.Context(), begin.GetArguments())
 	if err != nil {
 		return err
 	}
 
-	// Writing takes minutes, in which the cluster may have come to need this node.
+	// Writing takes minutes, and the cluster may need this node by then.
 	mayTry := func(ctx context.Context) error {
-		return n.mayRestart(ctx, "the new system is written, and is not tried: ")
+		return n.server.operations.CheckRestart(ctx, "the new system was written, but no trial boot is scheduled: ")
 	}
 
-	slot, err := n.server.options.Systems.Upgrade(stream.Context(), systemOf(begin), &received{stream: stream}, n.progress(stream), mayTry)
+	slot, err := n.server.options.Systems.Upgrade(stream.Context(), systemFromAPI(begin), &upgradeReader{stream: stream}, n.progress(stream), mayTry)
 	if errors.Is(err, upgrade.ErrRefused) {
-		return problem(codes.FailedPrecondition, "UPGRADE_REFUSED", err.Error(), "")
+		return apierror.Precondition(reasons.UpgradeRefused, err.Error(), "")
 	}
 
 	if err != nil {
-		return explained(err, "upgrade "+n.server.options.Config.Node.Name)
+		return apierror.Wrap(err, "upgrade "+n.server.options.Config.Node.Name)
 	}
 
-	n.server.options.Events.Emit(events.NodeUpgrade, 0, fmt.Sprintf("slot %s holds a new system; this machine restarts to try it", slot))
+	n.server.options.Events.Emit(events.NodeUpgrade, 0, fmt.Sprintf("wrote a new system to slot %s; rebooting for a trial boot", slot))
 
 	err = stream.Send(&antlerv1.UpgradeResponse{Done: true, Slot: slot})
 	if err != nil {
-		// Nobody waits for it any more: they can have it restarted later.
+		// The caller has disconnected. The operator can reboot the node later.
 		return err
 	}
 
-	return explained(n.server.options.Systems.Restart(), "upgrade "+n.server.options.Config.Node.Name)
+	return apierror.Wrap(n.server.options.Systems.Restart(), "upgrade "+n.server.options.Config.Node.Name)
 }
 
-// mayRestart refuses while the cluster needs this node, or could not find it
-// healthy afterwards. The message begins with what was done so far.
-func (n *nodeService) mayRestart(ctx context.Context, done string) error {
-	status, err := (&clusterService{server: n.server}).GetStatus(ctx, &antlerv1.GetStatusRequest{})
-	if err != nil {
-		return err
-	}
-
-	why := health.RestartBlocker(status.GetCluster(), n.server.options.Config.Node.Name)
-
-	if why == "" {
-		why, err = n.leaving(ctx)
-	}
-
-	switch {
-	case err != nil:
-		return explained(err, "see whether this node may restart")
-	case why == "":
-		return nil
-	case why == health.ReplicasDiffer:
-		return problem(codes.FailedPrecondition, "REPLICAS_DIFFER", done+"this node may not restart now: "+why, "docs/recovery.md says how to find out")
-	}
-
-	return problem(codes.FailedPrecondition, "NOT_HEALTHY", done+"this node may not restart now: "+why,
-		"wait, or mend it, and give the command again; `antlerctl status` shows more")
-}
-
-// leaving names another node that is about to go down, "" if none is: it is still heard
-// of, and two that are upgraded at once must not restart together.
-func (n *nodeService) leaving(ctx context.Context) (string, error) {
-	known, err := n.server.snapshot(ctx)
-	if err != nil {
-		return "", err
-	}
-
-	for _, member := range known.cluster.Nodes {
-		if member.Name != known.self && known.reports[member.Name].Report.Leaving {
-			return member.Name + " goes down or restarts", nil
-		}
-	}
-
-	return "", nil
-}
-
-// keepsK3s refuses a system without k3s in the place of one that runs it: every pod of
-// the node would be gone, and the new system be found healthy.
-func (n *nodeService) keepsK3s(ctx context.Context, arguments string) error {
+// checkKeepsK3s rejects a system without k3s on a node that runs k3s. The node would lose all its pods, and the trial boot
+// would still pass.
+func (n *nodeService) checkKeepsK3s(ctx context.Context, arguments string) error {
 	k3s, err := resources.Spec[*resources.K3sStatus](ctx, n.server.options.State, resources.K3sStatusID)
 	if err != nil {
-		return explained(err, "look at the node's k3s")
+		return apierror.Wrap(err, "read the k3s status")
 	}
 
 	if k3s == nil || k3s.Error != "" || slots.HasK3s(arguments) {
 		return nil
 	}
 
-	return problem(codes.FailedPrecondition, "UPGRADE_REFUSED", "the new system does not say that it holds k3s, and this node runs it: nothing was changed",
-		"build the image with K3S=, or take node.k3s out of this node's antler.yaml and start it again first")
+	return apierror.Precondition(reasons.UpgradeRefused, "this node runs k3s, but the new system does not declare that it includes k3s; nothing was changed",
+		"build the image with K3S=, or remove node.k3s from this node's antler.yaml and restart the node first")
 }
 
-func systemOf(begin *antlerv1.UpgradeRequest_Begin) upgrade.System {
+func systemFromAPI(begin *antlerv1.UpgradeRequest_Begin) upgrade.System {
 	return upgrade.System{
 		Arguments: begin.GetArguments(),
 		RootSize:  int64(begin.GetRootSize()), KernelSize: int64(begin.GetKernelSize()), InitrdSize: int64(begin.GetInitrdSize()),
@@ -165,35 +120,35 @@ func systemOf(begin *antlerv1.UpgradeRequest_Begin) upgrade.System {
 	}
 }
 
-// reportEvery is how many bytes lie between two answers.
-const reportEvery = 4 << 20
+// progressInterval is the number of bytes between two progress replies.
+const progressInterval = 4 << 20
 
 func (n *nodeService) progress(stream antlerv1.NodeService_UpgradeServer) upgrade.Progress {
 	var (
-		step string
-		last int64
+		lastStep string
+		lastDone int64
 	)
 
-	return func(now string, done, total int64) {
-		if now == step && done-last < reportEvery && done != total {
+	return func(step string, done, total int64) {
+		if step == lastStep && done-lastDone < progressInterval && done != total {
 			return
 		}
 
-		step, last = now, done
+		lastStep, lastDone = step, done
 
-		// If it can't be told, the next read fails.
-		_ = stream.Send(&antlerv1.UpgradeResponse{Step: now, DoneBytes: uint64(done), TotalBytes: uint64(total)})
+		// If the stream is broken, the next read reports it.
+		_ = stream.Send(&antlerv1.UpgradeResponse{Step: step, DoneBytes: uint64(done), TotalBytes: uint64(total)})
 	}
 }
 
-// received is the data of the requests in one piece.
-type received struct {
+// upgradeReader reads the data of consecutive requests as one stream.
+type upgradeReader struct {
 	stream antlerv1.NodeService_UpgradeServer
 	rest   []byte
 }
 
 // Read implements io.Reader.
-func (r *received) Read(p []byte) (int, error) {
+func (r *upgradeReader) Read(p []byte) (int, error) {
 	for len(r.rest) == 0 {
 		request, err := r.stream.Recv()
 		if err != nil {

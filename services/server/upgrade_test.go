@@ -18,17 +18,18 @@ import (
 	"antler/api/config"
 	"antler/api/resources"
 	"antler/image/slots"
+	"antler/services/health/healthtest"
 	"antler/services/platform/appliance"
 	"antler/services/platform/appliance/upgrade"
 )
 
-// fakeSystems keeps what it was given.
+// fakeSystems records what it receives.
 type fakeSystems struct {
-	refuse    error
-	got       map[string]string // node to the sum of its data
+	err       error
+	got       map[string]string // node name to the SHA-256 of its data
 	node      string
 	restarted *[]string
-	written   func() // what happens while it is written
+	written   func() // called after the data is written
 }
 
 // Look implements Systems.
@@ -41,8 +42,8 @@ func (f fakeSystems) Look() (upgrade.Info, error) {
 
 // Upgrade implements Systems.
 func (f fakeSystems) Upgrade(ctx context.Context, system upgrade.System, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (string, error) {
-	if f.refuse != nil {
-		return "", f.refuse
+	if f.err != nil {
+		return "", f.err
 	}
 
 	all, err := io.ReadAll(io.LimitReader(data, system.RootSize))
@@ -63,24 +64,24 @@ func (f fakeSystems) Restart() error {
 	return nil
 }
 
-func newUpgradable(t *testing.T, refuse error) (c *testCluster, got map[string]string, restarted *[]string) {
+func newUpgradable(t *testing.T, err error) (c *testCluster, got map[string]string, restarted *[]string) {
 	t.Helper()
 
 	got, restarted = map[string]string{}, &[]string{}
 	c = newClusterWith(t, func(o *Options) {
-		o.Systems = fakeSystems{node: o.Config.Node.Name, refuse: refuse, got: got, restarted: restarted}
+		o.Systems = fakeSystems{node: o.Config.Node.Name, err: err, got: got, restarted: restarted}
 	})
 
 	return c, got, restarted
 }
 
-// send upgrades with three MiB, and returns the answers.
-func send(ctx context.Context, conn *grpc.ClientConn) (answers []*antlerv1.UpgradeResponse, sum string, err error) {
-	return sendWith(ctx, conn, "")
+// sendUpgrade upgrades a node with 3 MiB of data and returns the replies.
+func sendUpgrade(ctx context.Context, conn *grpc.ClientConn) (replies []*antlerv1.UpgradeResponse, sum string, err error) {
+	return sendUpgradeWith(ctx, conn, "")
 }
 
-// sendWith sends a system whose kernel has these arguments.
-func sendWith(ctx context.Context, conn *grpc.ClientConn, arguments string) (answers []*antlerv1.UpgradeResponse, sum string, err error) {
+// sendUpgradeWith sends a system with the given kernel arguments.
+func sendUpgradeWith(ctx context.Context, conn *grpc.ClientConn, arguments string) (replies []*antlerv1.UpgradeResponse, sum string, err error) {
 	stream, err := antlerv1.NewNodeServiceClient(conn).Upgrade(ctx)
 	if err != nil {
 		return nil, "", err
@@ -101,71 +102,70 @@ func sendWith(ctx context.Context, conn *grpc.ClientConn, arguments string) (ans
 	_ = stream.CloseSend()
 
 	for {
-		answer, err := stream.Recv()
+		reply, err := stream.Recv()
 		if err != nil {
 			if errors.Is(err, io.EOF) {
 				err = nil
 			}
 
-			return answers, fmt.Sprintf("%x", hash.Sum(nil)), err
+			return replies, fmt.Sprintf("%x", hash.Sum(nil)), err
 		}
 
-		answers = append(answers, answer)
+		replies = append(replies, reply)
 	}
 }
 
-func TestUpgradeReachesTheNode(t *testing.T) {
+func TestUpgradeStreamsImageToNode(t *testing.T) {
 	c, got, restarted := newUpgradable(t, nil)
 	c.serve("n1", 5)
 
-	answers, sum, err := send(t.Context(), c.dial("n3", c.files.Admin))
+	replies, sum, err := sendUpgrade(t.Context(), c.dial("n3", c.files.Admin))
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"n3": sum}, got)
-	require.True(t, answers[len(answers)-1].GetDone())
-	require.Equal(t, "b", answers[len(answers)-1].GetSlot())
-	require.Equal(t, upgrade.Writing, answers[0].GetStep())
+	require.True(t, replies[len(replies)-1].GetDone())
+	require.Equal(t, "b", replies[len(replies)-1].GetSlot())
+	require.Equal(t, upgrade.Writing, replies[0].GetStep())
 
-	// Passed on to another node, both ways.
+	// A forwarded call streams in both directions.
 	ctx := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadata, "n2")
-	answers, sum, err = send(ctx, c.dial("n1", c.files.Admin))
+	replies, sum, err = sendUpgrade(ctx, c.dial("n1", c.files.Admin))
 	require.NoError(t, err)
 	require.Equal(t, sum, got["n2"])
-	require.True(t, answers[len(answers)-1].GetDone())
+	require.True(t, replies[len(replies)-1].GetDone())
 	require.Equal(t, []string{"n3", "n2"}, *restarted)
 }
 
-func TestUpgradeIsRefused(t *testing.T) {
+func TestUpgradeErrors(t *testing.T) {
 	c, got, restarted := newUpgradable(t, nil)
 
-	_, _, err := send(t.Context(), c.dial("n2", c.files.Admin))
-	require.Equal(t, codes.FailedPrecondition, status.Code(err), "nobody serves")
+	_, _, err := sendUpgrade(t.Context(), c.dial("n2", c.files.Admin))
+	require.Equal(t, codes.FailedPrecondition, status.Code(err), "no active master")
 	require.Equal(t, "NOT_HEALTHY", reasonOf(t, err))
 
-	_, _, err = send(t.Context(), c.dial("n2", c.files.Reader))
+	_, _, err = sendUpgrade(t.Context(), c.dial("n2", c.files.Reader))
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 
-	// Waiting doesn't help, so antlerctl doesn't.
+	// Waiting does not fix a mismatch, so it has a reason on which antlerctl does not retry.
 	c.serve("n1", 5)
-	c.comparisonIs(resources.ComparisonDifferent)
+	c.setVerifyState(resources.ComparisonDifferent)
 
-	_, _, err = send(t.Context(), c.dial("n2", c.files.Admin))
+	_, _, err = sendUpgrade(t.Context(), c.dial("n2", c.files.Admin))
 	require.Equal(t, "REPLICAS_DIFFER", reasonOf(t, err))
 
 	c, _, _ = newUpgradable(t, fmt.Errorf("no slots: %w", upgrade.ErrRefused))
 	c.serve("n1", 5)
 
-	_, _, err = send(t.Context(), c.dial("n2", c.files.Admin))
+	_, _, err = sendUpgrade(t.Context(), c.dial("n2", c.files.Admin))
 	require.Equal(t, "UPGRADE_REFUSED", reasonOf(t, err))
 	require.Empty(t, got)
 	require.Empty(t, *restarted)
 }
 
-// Two nodes may be upgraded at once, or one may fail: what was true before minutes of
-// writing is looked at again.
-func TestUpgradeLooksAgainBeforeTheRestart(t *testing.T) {
+// Another node may fail or be upgraded during the minutes of writing, so the preconditions are checked again.
+func TestUpgradeRechecksBeforeRestart(t *testing.T) {
 	for why, change := range map[string]func(*resources.NodeReportSpec){
-		"n2 is not heard of":       func(r *resources.NodeReportSpec) { r.Alive = false },
-		"n2 goes down or restarts": func(r *resources.NodeReportSpec) { r.Report.Leaving = true },
+		"n2 is not heard of":                func(r *resources.NodeReportSpec) { r.Alive = false },
+		"n2 is shutting down or restarting": func(r *resources.NodeReportSpec) { r.Report.Leaving = true },
 	} {
 		t.Run(why, func(t *testing.T) {
 			var c *testCluster
@@ -176,23 +176,23 @@ func TestUpgradeLooksAgainBeforeTheRestart(t *testing.T) {
 				o.Systems = fakeSystems{node: o.Config.Node.Name, got: got, restarted: &restarted, written: func() {
 					report := resources.NewNodeReport("n2")
 					report.TypedSpec().Alive = true
-					report.TypedSpec().Report = healthyReport("n2", "n1", 5)
+					report.TypedSpec().Report = healthtest.Report("n2", "n1", 5)
 					change(report.TypedSpec())
 					c.put(c.node("n1"), report)
 				}}
 			})
 			c.serve("n1", 5)
 
-			_, _, err := send(t.Context(), c.dial("n1", c.files.Admin))
+			_, _, err := sendUpgrade(t.Context(), c.dial("n1", c.files.Admin))
 			require.Equal(t, "NOT_HEALTHY", reasonOf(t, err))
-			require.ErrorContains(t, err, "the new system is written, and is not tried: this node may not restart now: "+why)
+			require.ErrorContains(t, err, "the new system was written, but no trial boot is scheduled: this node cannot restart now: "+why)
 			require.Contains(t, got, "n1")
 			require.Empty(t, restarted)
 		})
 	}
 }
 
-// A node that runs k3s keeps it, whoever forgot to put it into the image.
+// A node that runs k3s rejects an image without it.
 func TestUpgradeKeepsK3s(t *testing.T) {
 	c, got, restarted := newUpgradable(t, nil)
 	c.serve("n1", 5)
@@ -201,22 +201,22 @@ func TestUpgradeKeepsK3s(t *testing.T) {
 	k3s.TypedSpec().Role, k3s.TypedSpec().Version = config.K3sServer, "v1.33.1+k3s1"
 	c.put(c.node("n2"), k3s)
 
-	_, _, err := send(t.Context(), c.dial("n2", c.files.Admin))
+	_, _, err := sendUpgrade(t.Context(), c.dial("n2", c.files.Admin))
 	require.Equal(t, "UPGRADE_REFUSED", reasonOf(t, err))
-	require.ErrorContains(t, err, "does not say that it holds k3s")
+	require.ErrorContains(t, err, "does not declare that it includes k3s")
 	require.Empty(t, got)
 	require.Empty(t, *restarted)
 
-	_, sum, err := sendWith(t.Context(), c.dial("n2", c.files.Admin), "antler.root=1:ab antler.k3s=v1.34.0+k3s1")
+	_, sum, err := sendUpgradeWith(t.Context(), c.dial("n2", c.files.Admin), "antler.root=1:ab antler.k3s=v1.34.0+k3s1")
 	require.NoError(t, err)
 	require.Equal(t, sum, got["n2"])
 
-	// One that asked for k3s and never had it loses nothing.
+	// A node that is configured for k3s but never ran it loses nothing.
 	without := appliance.InspectK3s(&config.Config{}, t.TempDir())
 	without.TypedSpec().Role, without.TypedSpec().Error = config.K3sServer, "this image was built without k3s"
 	c.put(c.node("n3"), without)
 
-	_, sum, err = send(t.Context(), c.dial("n3", c.files.Admin))
+	_, sum, err = sendUpgrade(t.Context(), c.dial("n3", c.files.Admin))
 	require.NoError(t, err)
 	require.Equal(t, sum, got["n3"])
 }

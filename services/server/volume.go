@@ -8,24 +8,26 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/health"
+	"antler/services/operations"
+	"antler/services/operations/apierror"
 	"antler/services/volume"
 )
 
-// Volumes carries volume calls out on the node that serves. Its errors are of
-// the kinds of package volume, and say what was being done.
+// Volumes is the volume store on the active node. Its errors wrap those of package volume, and name the operation.
 type Volumes interface {
 	Create(ctx context.Context, spec volume.Spec) (volume.Volume, error)
-	// Adopt makes the directory at a path below the root of MooseFS a volume.
+	// Adopt turns an existing directory, given relative to the MooseFS root, into a volume.
 	Adopt(ctx context.Context, spec volume.Spec, from string) (volume.Volume, error)
 	Get(ctx context.Context, name string) (volume.Volume, error)
 	List(ctx context.Context) ([]volume.Volume, error)
 	Expand(ctx context.Context, name string, size uint64) (volume.Volume, error)
-	// Delete keeps the volume for a while; 0: 7 days.
+	// Delete archives the volume for the given time; 0 means 7 days.
 	Delete(ctx context.Context, name string, keep time.Duration) (volume.Archived, error)
-	// Undelete of an empty archive id takes the last one of that name.
+	// Undelete recovers an archived volume. An empty archive ID selects the latest one of that name.
 	Undelete(ctx context.Context, name, archived string) (volume.Volume, error)
 	ListArchived(ctx context.Context) ([]volume.Archived, error)
-	// Detach records that the node doesn't use the volume of this name and id.
+	// Detach removes the node's attachment from the volume with this name and ID.
 	Detach(ctx context.Context, name, id, node string) (volume.Volume, error)
 }
 
@@ -49,47 +51,47 @@ func (v *volumeService) Create(ctx context.Context, r *antlerv1.VolumeServiceCre
 
 	created, err := v.store().Create(ctx, spec)
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceCreateResponse{Volume: volumeToAPI(created), Warnings: v.warnings(ctx, created)}, nil
 }
 
-// warnings for a volume that was made or changed; none where nothing is known.
-func (v *volumeService) warnings(ctx context.Context, of volume.Volume) []string {
-	known, err := v.server.snapshot(ctx)
+// warnings returns the warnings for a volume that was created or changed, or none if the view cannot be read.
+func (v *volumeService) warnings(ctx context.Context, vol volume.Volume) []string {
+	view, err := v.server.observer.View(ctx)
 	if err != nil {
 		return nil
 	}
 
-	return volumeWarnings(of, known.space())
+	return volumeWarnings(vol, view.Space())
 }
 
-// volumeWarnings are what the cluster can't give the volume now. Both may be what
-// somebody wants who is about to add a chunkserver.
-func volumeWarnings(of volume.Volume, space *antlerv1.Space) []string {
+// volumeWarnings lists the copies and the space that the cluster cannot provide now. Neither is an error: the operator
+// may be about to add a chunkserver.
+func volumeWarnings(vol volume.Volume, space *antlerv1.Space) []string {
 	var out []string
 
-	copies, servers := uint64(max(of.Copies, 1)), uint64(max(space.GetChunkservers(), space.GetChunkserversExpected()))
+	copies, servers := uint64(max(vol.Copies, 1)), uint64(max(space.GetChunkservers(), space.GetChunkserversExpected()))
 
 	if servers > 0 && copies > servers {
-		out = append(out, fmt.Sprintf("%d copies are wanted, each on another chunkserver, and the cluster has %d: MooseFS keeps %d until there are more", copies, servers, servers))
+		out = append(out, fmt.Sprintf("%d copies need as many chunkservers, but the cluster has %d: MooseFS keeps %d copies until more are added",
+			copies, servers, servers))
 		copies = servers
 	}
 
-	// What it holds is no longer among the free space.
-	growth := of.Size - min(of.Used, of.Size)
+	// The space that the volume already uses is not part of the free space.
+	growth := vol.Size - min(vol.Used, vol.Size)
 
 	if space.GetTotalBytes() > 0 && growth > space.GetFreeBytes()/copies {
-		out = append(out, fmt.Sprintf("the volume may grow by %.1f GiB, %d times on the disks, and %.1f GiB of them are free: add a chunkserver before it is full",
+		out = append(out, fmt.Sprintf("the volume can grow by %.1f GiB (copies: %d), but only %.1f GiB are free: add a chunkserver before it fills up",
 			float64(growth)/(1<<30), copies, float64(space.GetFreeBytes())/(1<<30)))
 	}
 
 	return out
 }
 
-// specFromAPI checks what only the API can get wrong; the rest is checked where
-// the volume is made.
+// specFromAPI checks only what is specific to the API. The volume store validates the rest.
 func specFromAPI(r *antlerv1.VolumeServiceCreateRequest) (volume.Spec, error) {
 	spec := volume.Spec{Name: r.GetName(), Size: r.GetSizeBytes(), InodeLimit: r.GetInodeLimit(), Copies: int(r.GetCopies()), StorageClass: r.GetStorageClass()}
 
@@ -103,14 +105,14 @@ func specFromAPI(r *antlerv1.VolumeServiceCreateRequest) (volume.Spec, error) {
 	return spec, checkSize(r.GetSizeBytes())
 }
 
-// trashFromAPI returns nil where nothing is said.
+// trashFromAPI converts the trash time, and returns nil if it is unset.
 func trashFromAPI(d *durationpb.Duration) (*time.Duration, error) {
 	if d == nil {
 		return nil, nil
 	}
 
 	if !wholeSeconds(d) {
-		return nil, badField("trash_time", "is not a number of whole seconds, 0 or more")
+		return nil, apierror.BadField("trash_time", "must be a whole number of seconds, 0 or more")
 	}
 
 	trash := d.AsDuration()
@@ -120,7 +122,7 @@ func trashFromAPI(d *durationpb.Duration) (*time.Duration, error) {
 
 func checkSize(size uint64) error {
 	if size < volume.MinSize || size > volume.MaxSize {
-		return badField("size_bytes", fmt.Sprintf("%d is not between 1 MiB and 1 EiB", size))
+		return apierror.BadField("size_bytes", fmt.Sprintf("%d is not between 1 MiB and 1 EiB", size))
 	}
 
 	return nil
@@ -133,14 +135,14 @@ func wholeSeconds(d *durationpb.Duration) bool {
 func volumeToAPI(v volume.Volume) *antlerv1.Volume {
 	return &antlerv1.Volume{
 		Name: v.Name, Id: v.ID, SizeBytes: v.Size, UsedBytes: v.Used, Copies: uint32(v.Copies), StorageClass: v.StorageClass,
-		TrashTime: durationpb.New(v.TrashTime), Created: stamp(v.Created), Path: v.Path,
-		InodeLimit: v.InodeLimit, UsedInodes: v.UsedInodes, Uses: usesToAPI(v),
+		TrashTime: durationpb.New(v.TrashTime), Created: health.Timestamp(v.Created), Path: v.Path,
+		InodeLimit: v.InodeLimit, UsedInodes: v.UsedInodes, Uses: operations.AttachmentsToAPI(v),
 	}
 }
 
 func archivedToAPI(a volume.Archived) *antlerv1.ArchivedVolume {
 	return &antlerv1.ArchivedVolume{
-		ArchiveId: a.ID, Volume: volumeToAPI(a.Volume), Deleted: stamp(a.Deleted), Expires: stamp(a.Expires),
+		ArchiveId: a.ID, Volume: volumeToAPI(a.Volume), Deleted: health.Timestamp(a.Deleted), Expires: health.Timestamp(a.Expires),
 	}
 }
 
@@ -152,7 +154,7 @@ func (v *volumeService) Get(ctx context.Context, r *antlerv1.VolumeServiceGetReq
 
 	found, err := v.store().Get(ctx, r.GetName())
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceGetResponse{Volume: volumeToAPI(found)}, nil
@@ -166,7 +168,7 @@ func (v *volumeService) List(ctx context.Context, r *antlerv1.VolumeServiceListR
 
 	volumes, err := v.store().List(ctx)
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	out := &antlerv1.VolumeServiceListResponse{}
@@ -190,7 +192,7 @@ func (v *volumeService) Expand(ctx context.Context, r *antlerv1.VolumeServiceExp
 
 	found, err := v.store().Expand(ctx, r.GetName(), r.GetSizeBytes())
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceExpandResponse{Volume: volumeToAPI(found), Warnings: v.warnings(ctx, found)}, nil
@@ -206,7 +208,7 @@ func (v *volumeService) Delete(ctx context.Context, r *antlerv1.VolumeServiceDel
 
 	if r.KeepFor != nil {
 		if !wholeSeconds(r.KeepFor) || r.KeepFor.Seconds == 0 {
-			return nil, badField("keep_for", "is not a number of whole seconds, 1 or more")
+			return nil, apierror.BadField("keep_for", "must be a whole number of seconds, 1 or more")
 		}
 
 		keep = r.KeepFor.AsDuration()
@@ -214,7 +216,7 @@ func (v *volumeService) Delete(ctx context.Context, r *antlerv1.VolumeServiceDel
 
 	archived, err := v.store().Delete(ctx, r.GetName(), keep)
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceDeleteResponse{Archived: archivedToAPI(archived)}, nil
@@ -228,7 +230,7 @@ func (v *volumeService) Undelete(ctx context.Context, r *antlerv1.VolumeServiceU
 
 	found, err := v.store().Undelete(ctx, r.GetName(), r.GetArchiveId())
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	return &antlerv1.VolumeServiceUndeleteResponse{Volume: volumeToAPI(found)}, nil
@@ -242,7 +244,7 @@ func (v *volumeService) ListArchived(ctx context.Context, r *antlerv1.VolumeServ
 
 	archived, err := v.store().ListArchived(ctx)
 	if err != nil {
-		return nil, explained(err, "")
+		return nil, apierror.Wrap(err, "")
 	}
 
 	out := &antlerv1.VolumeServiceListArchivedResponse{}
@@ -251,4 +253,13 @@ func (v *volumeService) ListArchived(ctx context.Context, r *antlerv1.VolumeServ
 	}
 
 	return out, nil
+}
+
+// Release implements antlerv1.VolumeServiceServer.
+func (v *volumeService) Release(ctx context.Context, r *antlerv1.VolumeServiceReleaseRequest) (*antlerv1.VolumeServiceReleaseResponse, error) {
+	if v.store() == nil {
+		return v.UnimplementedVolumeServiceServer.Release(ctx, r)
+	}
+
+	return v.server.operations.ReleaseVolume(ctx, CallerFrom(ctx).Name, r)
 }

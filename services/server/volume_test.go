@@ -17,13 +17,13 @@ func TestVolumeWarnings(t *testing.T) {
 		space  *antlerv1.Space
 		want   []string
 	}{
-		"it fits":               {volume.Volume{Size: 10 << 30, Copies: 2}, three, nil},
-		"nothing is known":      {volume.Volume{Size: 10 << 40, Copies: 9}, &antlerv1.Space{}, nil},
-		"too large":             {volume.Volume{Size: 11 << 30, Copies: 2}, three, []string{"the volume may grow by 11.0 GiB, 2 times on the disks, and 20.0 GiB of them are free: add a chunkserver before it is full"}},
-		"it holds much":         {volume.Volume{Size: 11 << 30, Used: 1 << 30, Copies: 2}, three, nil},
-		"it holds too much":     {volume.Volume{Size: 11 << 30, Used: 12 << 30, Copies: 2}, three, nil},
-		"a class, not a number": {volume.Volume{Size: 20 << 30}, three, nil},
-		"too many copies":       {volume.Volume{Size: 1 << 30, Copies: 5}, three, []string{"5 copies are wanted, each on another chunkserver, and the cluster has 3: MooseFS keeps 3 until there are more"}},
+		"fits":            {volume.Volume{Size: 10 << 30, Copies: 2}, three, nil},
+		"space unknown":   {volume.Volume{Size: 10 << 40, Copies: 9}, &antlerv1.Space{}, nil},
+		"too large":       {volume.Volume{Size: 11 << 30, Copies: 2}, three, []string{"the volume can grow by 11.0 GiB (copies: 2), but only 20.0 GiB are free: add a chunkserver before it fills up"}},
+		"partly used":     {volume.Volume{Size: 11 << 30, Used: 1 << 30, Copies: 2}, three, nil},
+		"over quota":      {volume.Volume{Size: 11 << 30, Used: 12 << 30, Copies: 2}, three, nil},
+		"storage class":   {volume.Volume{Size: 20 << 30}, three, nil},
+		"too many copies": {volume.Volume{Size: 1 << 30, Copies: 5}, three, []string{"5 copies need as many chunkservers, but the cluster has 3: MooseFS keeps 3 copies until more are added"}},
 	} {
 		require.Equal(t, tc.want, volumeWarnings(tc.volume, tc.space), name)
 	}
@@ -50,5 +50,5 @@ func TestCreateAndExpandWarn(t *testing.T) {
 
 	expanded, err = volumes.Expand(t.Context(), &antlerv1.VolumeServiceExpandRequest{Name: "full", SizeBytes: 4 << 40})
 	require.NoError(t, err)
-	require.Equal(t, []string{"the volume may grow by 3072.0 GiB, 1 times on the disks, and 2048.0 GiB of them are free: add a chunkserver before it is full"}, expanded.Warnings)
+	require.Equal(t, []string{"the volume can grow by 3072.0 GiB (copies: 1), but only 2048.0 GiB are free: add a chunkserver before it fills up"}, expanded.Warnings)
 }

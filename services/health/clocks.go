@@ -1,4 +1,4 @@
-package server
+package health
 
 import (
 	"fmt"
@@ -13,12 +13,12 @@ const (
 	clockAhead  = 5 * time.Minute
 )
 
-func (s snapshot) clockProblem(list *problemList, node string, ahead time.Duration) {
+func (v View) clockProblem(list *problemList, node string, ahead time.Duration) {
 	if ahead >= -clockBehind && ahead <= clockAhead {
 		return
 	}
 
-	list.warn(node, fmt.Sprintf("the clocks of %s and %s, which serves, differ by %s", node, s.authority.Holder, ahead.Abs()),
+	list.warn(node, fmt.Sprintf("the clocks of %s and %s, which serves, differ by %s", node, v.Authority.Holder, ahead.Abs()),
 		"give both the time by NTP: a node that nothing tells the time follows the one that serves, but is never put back; "+
 			"after a failover to a node whose clock is behind, what was written since can't be written to for as long").Reason = "CLOCKS_DIFFER"
 }

@@ -1,4 +1,4 @@
-package server
+package health
 
 import (
 	"slices"
@@ -11,21 +11,21 @@ import (
 	"antler/api/resources"
 )
 
-// status puts what a node knows into one screen.
-func (s snapshot) status() *antlerv1.ClusterStatus {
+// Status returns the cluster status as this node knows it.
+func (v View) Status() *antlerv1.ClusterStatus {
 	out := &antlerv1.ClusterStatus{
-		Name:       s.cluster.Name,
-		Id:         s.cluster.ID,
-		AnsweredBy: s.self,
-		Time:       timestamppb.New(s.now),
-		Serving:    s.servingStatus(),
-		Authority:  s.authorityStatus(),
-		Space:      s.space(),
-		Problems:   s.problems(),
+		Name:       v.Cluster.Name,
+		Id:         v.Cluster.ID,
+		AnsweredBy: v.Self,
+		Time:       timestamppb.New(v.Now),
+		Serving:    v.servingStatus(),
+		Authority:  v.authorityStatus(),
+		Space:      v.Space(),
+		Problems:   v.Problems(),
 	}
 
-	for _, member := range s.cluster.Nodes {
-		out.Nodes = append(out.Nodes, s.nodeStatus(member))
+	for _, member := range v.Cluster.Nodes {
+		out.Nodes = append(out.Nodes, v.NodeStatus(member))
 	}
 
 	out.Health = healthOf(out)
@@ -44,14 +44,14 @@ func healthOf(c *antlerv1.ClusterStatus) antlerv1.Health {
 	}
 }
 
-func (s snapshot) servingStatus() *antlerv1.Serving {
-	node := s.serving()
-	report := s.reports[s.authority.Holder].Report
+func (v View) servingStatus() *antlerv1.Serving {
+	node := v.ActiveNode()
+	report := v.Reports[v.Authority.Holder].Report
 	master := report.Master
 
 	out := &antlerv1.Serving{
 		Node:          node,
-		Epoch:         s.authority.Epoch,
+		Epoch:         v.Authority.Epoch,
 		Phase:         master.Phase,
 		MetaVersion:   master.MetaVersion,
 		MasterVersion: master.Version,
@@ -63,27 +63,27 @@ func (s snapshot) servingStatus() *antlerv1.Serving {
 	}
 
 	out.Addresses = report.Addresses
-	if node == s.self && !s.since.IsZero() {
-		out.Since = timestamppb.New(s.since)
+	if node == v.Self && !v.ActiveSince.IsZero() {
+		out.Since = timestamppb.New(v.ActiveSince)
 	}
 
 	return out
 }
 
-func (s snapshot) authorityStatus() *antlerv1.Authority {
+func (v View) authorityStatus() *antlerv1.Authority {
 	out := &antlerv1.Authority{
-		Formed:   s.authority.Formatted,
-		Quorum:   s.authority.HaveQuorum,
-		Leader:   s.authority.Leader,
-		Epoch:    s.authority.Epoch,
-		Holder:   s.authority.Holder,
-		UpToDate: s.authority.UpToDate,
+		Formed:   v.Authority.Formatted,
+		Quorum:   v.Authority.HaveQuorum,
+		Leader:   v.Authority.Leader,
+		Epoch:    v.Authority.Epoch,
+		Holder:   v.Authority.Holder,
+		UpToDate: v.Authority.UpToDate,
 	}
 
-	for _, voter := range s.cluster.Voters() {
+	for _, voter := range v.Cluster.Voters() {
 		out.Voters++
 
-		if s.reports[voter.Name].Alive {
+		if v.Reports[voter.Name].Alive {
 			out.VotersAlive++
 		}
 	}
@@ -91,57 +91,59 @@ func (s snapshot) authorityStatus() *antlerv1.Authority {
 	return out
 }
 
-func (s snapshot) nodeStatus(member config.Member) *antlerv1.NodeStatus {
-	report := s.reports[member.Name]
+// NodeStatus returns the status of one node.
+func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
+	report := v.Reports[member.Name]
 
 	out := &antlerv1.NodeStatus{
 		Name:         member.Name,
 		Address:      member.Address.String(),
 		Alive:        report.Alive,
-		Leader:       s.authority.HaveQuorum && s.authority.Leader == member.Name,
-		Serving:      s.serving() == member.Name,
+		Leader:       v.Authority.HaveQuorum && v.Authority.Leader == member.Name,
+		Serving:      v.ActiveNode() == member.Name,
 		ServicesDown: servicesDown(report.Report),
 		Version:      report.Report.Version,
 	}
 
 	if !report.Alive {
-		out.LastHeard = stamp(report.LastSeen)
+		out.LastHeard = Timestamp(report.LastSeen)
 	}
 
 	for _, role := range member.Roles {
 		out.Roles = append(out.Roles, string(role))
 	}
 
-	if member.Name == s.self {
-		out.Error = s.authority.Error
+	if member.Name == v.Self {
+		out.Error = v.Authority.Error
 	}
 
 	if member.Has(config.RoleMetalogger) {
 		logger := report.Report.Metalogger
-		out.Metalogger = &antlerv1.Metalogger{MetaVersion: logger.MetaVersion, LastChange: stamp(logger.LastChange)}
+		out.Metalogger = &antlerv1.Metalogger{MetaVersion: logger.MetaVersion, LastChange: Timestamp(logger.LastChange)}
 	}
 
-	if s.holdsReplica(member) {
+	if v.HoldsReplica(member) {
 		r := report.Report.Replica
 		out.Replica = &antlerv1.Replica{
 			Phase: r.Phase, Role: r.Role, Disk: r.Disk, Connection: r.Connection,
 			SyncPercent: r.SyncPercent, Suspended: r.Suspended, Error: r.Error, Comparison: r.Comparison,
-			UpToDate: slices.Contains(s.authority.UpToDate, member.Name),
+			UpToDate: slices.Contains(v.Authority.UpToDate, member.Name),
 		}
 	}
 
 	return out
 }
 
-func (s snapshot) space() *antlerv1.Space {
-	master := s.reports[s.serving()].Report.Master
+// Space returns the storage figures that the active master reports. They are zero if there is none.
+func (v View) Space() *antlerv1.Space {
+	master := v.Reports[v.ActiveNode()].Report.Master
 
 	return &antlerv1.Space{
 		TotalBytes:           master.TotalSpace,
 		FreeBytes:            master.FreeSpace,
 		Chunks:               master.Chunks,
 		Chunkservers:         uint32(master.Chunkservers),
-		ChunkserversExpected: uint32(len(s.cluster.With(config.RoleChunkserver))),
+		ChunkserversExpected: uint32(len(v.Cluster.With(config.RoleChunkserver))),
 	}
 }
 
@@ -159,7 +161,8 @@ func servicesDown(report resources.Report) []string {
 	return down
 }
 
-func stamp(t time.Time) *timestamppb.Timestamp {
+// Timestamp converts a time for the API, where the zero time is an unset field.
+func Timestamp(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
 	}

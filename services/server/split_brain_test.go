@@ -11,10 +11,12 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
+	"antler/services/health/healthtest"
 	"antler/services/mfs/files"
 )
 
-// splitBrain has n1 serve after a person's word, and n2 back with what only it has.
+// splitBrain starts a cluster in which n1 is active after a forced failover, and n2 has returned with diverged
+// changes.
 func splitBrain(t *testing.T) *testCluster {
 	t.Helper()
 
@@ -22,28 +24,28 @@ func splitBrain(t *testing.T) *testCluster {
 	c.serve("n1", 5)
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		spec := healthyAuthority(name, "n1", 5)
+		spec := healthtest.Authority(name, "n1", 5)
 		spec.UpToDate = []string{"n1"}
-		spec.Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Node: "n1", Epoch: 5, Who: "ann", Why: "n2 burnt", At: testTime().Unix()}}
+		spec.Audit = []resources.Audit{{Kind: resources.CommandForceGrant, Node: "n1", Epoch: 5, Who: "ann", Why: "n2 burnt", At: healthtest.Now().Unix()}}
 		spec.GiveUps = map[string]resources.GiveUp{"n2": {Epoch: 3, Reason: "its lease ended"}}
-		c.authorityIs(name, spec)
+		c.setAuthority(name, spec)
 	}
 
-	c.apart("n1", true)
+	c.setSplitBrain("n1", true)
 
-	c.node("n2").metadata.aside = files.Source{Name: "n2/backup-replica-7-95", Version: 95, ID: 7, Time: testTime().Add(-time.Hour)}
+	c.node("n2").metadata.aside = files.Source{Name: "n2/backup-replica-7-95", Version: 95, ID: 7, Time: healthtest.Now().Add(-time.Hour)}
 
 	return c
 }
 
-// apart has all nodes know whether the replicas are.
-func (c *testCluster) apart(holder string, apart bool) {
+// setSplitBrain records on every node whether the replicas are in a split brain.
+func (c *testCluster) setSplitBrain(holder string, split bool) {
 	for name, n := range c.nodes {
 		for _, other := range []string{"n1", "n2"} {
 			report := resources.NewNodeReport(other)
 			report.TypedSpec().Alive = true
-			report.TypedSpec().Report = healthyReport(other, holder, 5)
-			report.TypedSpec().Report.Replica.SplitBrain = apart
+			report.TypedSpec().Report = healthtest.Report(other, holder, 5)
+			report.TypedSpec().Report.Replica.SplitBrain = split
 			c.put(n, report)
 		}
 
@@ -52,15 +54,15 @@ func (c *testCluster) apart(holder string, apart bool) {
 		}
 
 		replica := resources.NewReplicaStatus()
-		replica.TypedSpec().SplitBrain = apart
+		replica.TypedSpec().SplitBrain = split
 		c.put(n, replica)
 	}
 }
 
-func TestResolveShowsBothSidesAndThenRecordsTheWord(t *testing.T) {
+func TestResolveReturnsPlanThenDiscards(t *testing.T) {
 	c := splitBrain(t)
 
-	// Any node takes the call; the one with the replica to give up carries it out.
+	// Any node accepts the call and forwards it to the node whose changes would be discarded.
 	client := antlerv1.NewClusterServiceClient(c.dial("n3", c.files.Admin))
 
 	plan, err := client.ResolveSplitBrain(t.Context(), &antlerv1.ResolveSplitBrainRequest{Keep: "n1"})
@@ -70,21 +72,21 @@ func TestResolveShowsBothSidesAndThenRecordsTheWord(t *testing.T) {
 	require.Equal(t, "n2", plan.Discard.Node)
 	require.EqualValues(t, 95, plan.Discard.Version)
 	require.Equal(t, []string{
-		"its metadata reaches version 95; its last change is of 2026-03-01 11:00:00 UTC",
-		"it gave up epoch 3: its lease ended",
-		"the quorum does not count on it: writes were acknowledged without it, or a person gave it up",
+		"metadata version 95, last changed at 2026-03-01 11:00:00 UTC",
+		"stepped down in epoch 3: its lease ended",
+		"recorded as outdated: writes were acknowledged without it, or an operator overrode it",
 	}, plan.Discard.Story)
-	require.Contains(t, plan.Keep.Story[0], "it serves in epoch 5")
-	require.Equal(t, "epoch 5 was given to it by the word of ann at 2026-03-01T12:00:00Z: n2 burnt", plan.Keep.Story[1])
-	require.Empty(t, c.node("n2").authority.asked)
+	require.Contains(t, plan.Keep.Story[0], "active in epoch 5")
+	require.Equal(t, "epoch 5 was forced by ann at 2026-03-01T12:00:00Z: n2 burnt", plan.Keep.Story[1])
+	require.Empty(t, c.node("n2").authority.calls)
 
 	done, err := client.ResolveSplitBrain(t.Context(), &antlerv1.ResolveSplitBrainRequest{Keep: "n1", Discard: "n2", Reason: "n1 was served"})
 	require.NoError(t, err)
 	require.True(t, done.Recorded)
-	require.Equal(t, []string{"discard n2 by admin because n1 was served"}, c.node("n2").authority.asked)
+	require.Equal(t, []string{"discard n2 by admin because n1 was served"}, c.node("n2").authority.calls)
 }
 
-func TestResolveIsRefused(t *testing.T) {
+func TestResolveErrors(t *testing.T) {
 	resolve := func(discard, reason string) *antlerv1.ResolveSplitBrainRequest {
 		return &antlerv1.ResolveSplitBrainRequest{Keep: "n1", Discard: discard, Reason: reason}
 	}
@@ -95,13 +97,13 @@ func TestResolveIsRefused(t *testing.T) {
 		prepare func(*testCluster)
 		reason  string
 	}{
-		{"for a witness", &antlerv1.ResolveSplitBrainRequest{Keep: "n3"}, nil, "BAD_FIELD"},
-		{"to the loss of itself", resolve("n1", "why"), nil, "BAD_FIELD"},
+		{"keep a witness", &antlerv1.ResolveSplitBrainRequest{Keep: "n3"}, nil, "BAD_FIELD"},
+		{"discard the kept node", resolve("n1", "why"), nil, "BAD_FIELD"},
 		{"without a reason", resolve("n2", " "), nil, "BAD_FIELD"},
-		{"to keep what is not served", &antlerv1.ResolveSplitBrainRequest{Keep: "n2"}, nil, "NOT_SERVED"},
-		{"while nobody serves", resolve("", ""), func(c *testCluster) { c.serve("", 6); c.apart("", true) }, "NOT_SERVED"},
-		{"where there is none", resolve("", ""), func(c *testCluster) { c.apart("n1", false) }, "NO_SPLIT_BRAIN"},
-		{"where nothing could be saved", resolve("n2", "why"), func(c *testCluster) {
+		{"keep the standby", &antlerv1.ResolveSplitBrainRequest{Keep: "n2"}, nil, "NOT_SERVED"},
+		{"no active master", resolve("", ""), func(c *testCluster) { c.serve("", 6); c.setSplitBrain("", true) }, "NOT_SERVED"},
+		{"no split brain", resolve("", ""), func(c *testCluster) { c.setSplitBrain("n1", false) }, "NO_SPLIT_BRAIN"},
+		{"backup fails", resolve("n2", "why"), func(c *testCluster) {
 			c.node("n2").metadata.asideErr = errors.New("no room")
 		}, "NOT_SAVED"},
 	} {
@@ -116,13 +118,13 @@ func TestResolveIsRefused(t *testing.T) {
 			require.Equal(t, tc.reason, reasonOf(t, err), err)
 
 			for _, name := range []string{"n1", "n2", "n3"} {
-				require.Empty(t, c.node(name).authority.asked)
+				require.Empty(t, c.node(name).authority.calls)
 			}
 		})
 	}
 }
 
-func TestResolveIsForAdministrators(t *testing.T) {
+func TestResolveRequiresAdmin(t *testing.T) {
 	c := splitBrain(t)
 
 	_, err := antlerv1.NewClusterServiceClient(c.dial("n1", c.files.Reader)).ResolveSplitBrain(t.Context(), &antlerv1.ResolveSplitBrainRequest{Keep: "n1"})

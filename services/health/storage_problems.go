@@ -1,4 +1,4 @@
-package server
+package health
 
 import (
 	"fmt"
@@ -10,18 +10,18 @@ import (
 // put a copy.
 const spaceLow = 0.1
 
-func (s snapshot) storageProblems(list *problemList) {
-	if s.serving() == "" {
+func (v View) storageProblems(list *problemList) {
+	if v.ActiveNode() == "" {
 		return
 	}
 
-	space := s.space()
-	ago, justNow := s.tookOver()
+	space := v.Space()
+	ago, justNow := v.tookOver()
 
 	switch {
 	case space.Chunkservers >= space.ChunkserversExpected:
 	case justNow:
-		list.warn("", fmt.Sprintf("%s took over %d s ago, and %d of %d chunkservers are back so far", s.self, int(ago.Seconds()), space.Chunkservers, space.ChunkserversExpected),
+		list.warn("", fmt.Sprintf("%s took over %d s ago, and %d of %d chunkservers are back so far", v.Self, int(ago.Seconds()), space.Chunkservers, space.ChunkserversExpected),
 			"wait: they come back by themselves within seconds").Reason = "CHUNKSERVERS_RETURNING"
 	default:
 		p := list.wrong("", fmt.Sprintf("%d of %d chunkservers are connected", space.Chunkservers, space.ChunkserversExpected),
@@ -34,26 +34,26 @@ func (s snapshot) storageProblems(list *problemList) {
 			"delete what is not needed, or add a chunkserver").Reason = "SPACE_LOW"
 	}
 
-	if free := s.reports[s.serving()].Report.Master.ReplicaFree; free > 0 && free < constants.LowReplicaFree {
-		list.warn(s.serving(), fmt.Sprintf("the replica's file system has %d MiB left beside the next dump of the metadata", free>>20),
+	if free := v.Reports[v.ActiveNode()].Report.Master.ReplicaFree; free > 0 && free < constants.LowReplicaFree {
+		list.warn(v.ActiveNode(), fmt.Sprintf("the replica's file system has %d MiB left beside the next dump of the metadata", free>>20),
 			fmt.Sprintf("see below %s what doesn't belong there; with less than %d MiB the master is stopped", constants.MetadataPath, constants.MinReplicaFree>>20)).Reason = "REPLICA_FILLING"
 	}
 
-	if s.serving() != s.self {
+	if v.ActiveNode() != v.Self {
 		return
 	}
 
 	switch {
-	case s.address.Error != "":
-		list.wrong(s.self, "the floating address: "+s.address.Error, "").Reason = "ADDRESS_FAILED"
-	case justNow && len(s.reports[s.self].Report.Addresses) == 0 && len(s.cluster.Floating) > 0:
-		list.warn(s.self, s.self+" takes over, and the floating address is not there yet", "wait: it comes within seconds").Reason = "ADDRESS_RETURNING"
+	case v.Address.Error != "":
+		list.wrong(v.Self, "the floating address: "+v.Address.Error, "").Reason = "ADDRESS_FAILED"
+	case justNow && len(v.Reports[v.Self].Report.Addresses) == 0 && len(v.Cluster.Floating) > 0:
+		list.warn(v.Self, v.Self+" takes over, and the floating address is not there yet", "wait: it comes within seconds").Reason = "ADDRESS_RETURNING"
 	}
 
-	s.missingChunks(list, space.Chunkservers < space.ChunkserversExpected)
+	v.missingChunks(list, space.Chunkservers < space.ChunkserversExpected)
 
-	if s.storage.Endangered > 0 {
-		list.warn("", fmt.Sprintf("%d chunks have one copy left of several", s.storage.Endangered),
+	if v.Storage.Endangered > 0 {
+		list.warn("", fmt.Sprintf("%d chunks have one copy left of several", v.Storage.Endangered),
 			"bring back the chunkservers that are down; MooseFS makes the copies again by itself").Reason = "CHUNKS_ENDANGERED"
 	}
 }
@@ -62,12 +62,12 @@ func (s snapshot) storageProblems(list *problemList) {
 // is missing: a chunk that was promised to a client when the master died, and
 // that no chunkserver ever made, counts until MooseFS's scan of all files finds
 // that no data was written to it (fs_test_files in its filesystem.c: 55 minutes).
-func (s snapshot) missingChunks(list *problemList, down bool) {
-	if s.storage.Missing == 0 {
+func (v View) missingChunks(list *problemList, down bool) {
+	if v.Storage.Missing == 0 {
 		return
 	}
 
-	what := fmt.Sprintf("%d chunks have no copy", s.storage.Missing)
+	what := fmt.Sprintf("%d chunks have no copy", v.Storage.Missing)
 	if down {
 		list.wrong("", what+": the files they belong to can't be read whole", "bring back the chunkservers that are down, before anything else").Reason = "CHUNKS_AWAY"
 

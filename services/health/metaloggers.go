@@ -1,4 +1,4 @@
-package server
+package health
 
 import (
 	"fmt"
@@ -14,14 +14,14 @@ const metaloggerLate = 5 * time.Minute
 
 // metaloggerProblem is told by the node that serves, which knows for how long it has. One that
 // doesn't run is a problem of its own, and an older antlerd doesn't tell how far it is.
-func (s snapshot) metaloggerProblem(list *problemList, member config.Member) {
-	report := s.reports[member.Name].Report
+func (v View) metaloggerProblem(list *problemList, member config.Member) {
+	report := v.Reports[member.Name].Report
 	last := report.Metalogger.LastChange
 
 	switch {
-	case !member.Has(config.RoleMetalogger) || report.Version != s.reports[s.self].Report.Version:
+	case !member.Has(config.RoleMetalogger) || report.Version != v.Reports[v.Self].Report.Version:
 		return
-	case !s.serves(s.self) || s.since.IsZero() || s.now.Sub(s.since) < metaloggerLate || s.now.Sub(last) < metaloggerLate:
+	case !v.IsActive(v.Self) || v.ActiveSince.IsZero() || v.Now.Sub(v.ActiveSince) < metaloggerLate || v.Now.Sub(last) < metaloggerLate:
 		return
 	}
 

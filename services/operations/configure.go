@@ -1,0 +1,92 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"antler/api/config"
+	"antler/api/reasons"
+	"antler/services/health"
+	"antler/services/operations/apierror"
+)
+
+// CheckConfigChange returns an error if applying next to this node would remove a replica or a vote that the cluster
+// relies on. If the change needs a reboot and force is false, the cluster must also stay available during that reboot.
+func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, force bool) error {
+	view, err := r.view(ctx, "configure "+next.Node.Name)
+	if err != nil {
+		return err
+	}
+
+	if err := checkKeepsReplicas(view, next); err != nil {
+		return err
+	}
+
+	if err := r.checkKeepsVote(ctx, next); err != nil {
+		return err
+	}
+
+	if force || !r.options.Config.NeedsRestart(next) {
+		return nil
+	}
+
+	if err := checkKeepsFloatingAddress(r.options.Config.Cluster, next.Cluster); err != nil {
+		return err
+	}
+
+	return r.CheckRestart(ctx, "")
+}
+
+// checkKeepsReplicas rejects a configuration that omits a node with a replica, or this node's own replica.
+func checkKeepsReplicas(view health.View, next *config.Config) error {
+	for _, node := range view.Authority.Replicas {
+		member, found := next.Cluster.Member(node)
+		if found && (node != view.Self || member.Has(config.RoleMetadata)) {
+			continue
+		}
+
+		return apierror.Precondition(reasons.ReplicaThere, fmt.Sprintf("%s holds a replica, but has none in this configuration", node),
+			"keep that node's entry until `antlerctl replication move` has moved its replica; nothing was changed")
+	}
+
+	return nil
+}
+
+// checkKeepsVote rejects a configuration that removes this node's vote while it is still a Raft voter.
+func (r *Runner) checkKeepsVote(ctx context.Context, next *config.Config) error {
+	if next.Self().Voter() || !r.options.Config.Self().Voter() || r.options.Voters == nil {
+		return nil
+	}
+
+	// A rejection that comes with the list of voters is ignored. It is expected here: this node still has the old voters
+	// in its configuration, and is only now getting the new ones.
+	change, err := r.options.Voters.VoterChange(ctx)
+
+	switch {
+	case len(change.Voters) == 0:
+		return apierror.Wrap(err, "list the voters")
+	case !slices.Contains(change.Voters, next.Node.Name):
+		return nil
+	}
+
+	return apierror.Precondition(reasons.Votes, next.Node.Name+" is a Raft voter, but has no vote in this configuration",
+		"configure the remaining voters first, then remove this vote with `antlerctl voters`; nothing was changed")
+}
+
+// checkKeepsFloatingAddress rejects a change of the floating address, which cannot be rolled out node by node. A node
+// looks for the master at one address only: the first node with the new address would lose the master, and the cluster
+// could then spare none of the others.
+func checkKeepsFloatingAddress(running, next config.Cluster) error {
+	// Both configurations have been validated.
+	from, _ := config.FloatingIPv4(running)
+	to, _ := config.FloatingIPv4(next)
+
+	if from == to {
+		return nil
+	}
+
+	return apierror.Precondition(reasons.FloatingAddressChanges,
+		fmt.Sprintf("the floating address would change from %s to %s, and the cluster is unavailable while nodes disagree on it", from, to),
+		"stop the workloads that use volumes, then configure all nodes at once: `antlerctl node configure --force FILE...`; nothing was changed")
+}
