@@ -212,7 +212,7 @@ func TestWriteRejectsInvalidInput(t *testing.T) {
 		"foreign image":             {func(o *Options) { o.Image = makeImage(t, layout.Boot, "rootfs") }, "partition antler-root-a is missing"},
 		"not an image":              {func(o *Options) { o.Image = yaml }, "is not a complete Antler image"},
 		"truncated partition table": {func(o *Options) { o.Image = put("short") }, "is not a complete Antler image"},
-		"invalid configuration":     {func(o *Options) { o.Config = put("version: 7\n") }, "version: 7 is not a version of the format"},
+		"invalid configuration":     {func(o *Options) { o.Config = put("version: 7\n") }, "version: 7 is not a supported format version"},
 		"client configuration":      {func(o *Options) { o.Config = filepath.Join(filepath.Dir(yaml), "admin.yaml") }, "unknown key"},
 		"expired certificate":       {func(o *Options) { o.Now = now().AddDate(20, 0, 0) }, "expired"},
 		"existing file":             {func(o *Options) { o.Target = put("precious") }, "add --erase to overwrite it"},

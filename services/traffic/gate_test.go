@@ -24,7 +24,11 @@ var (
 // enterActiveNode moves the test into a new network namespace that has a node address and floating4.
 func enterActiveNode(t *testing.T) {
 	t.Helper()
-	netnstest.EnterWithLoopback(t)
+	netnstest.Enter(t)
+
+	lo, err := netlink.LinkByName("lo")
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkSetUp(lo))
 
 	for _, prefix := range []string{"10.77.0.1/24", "10.77.0.100/24"} {
 		addr, err := netlink.ParseAddr(prefix)
