@@ -165,11 +165,11 @@ func (k k3s) install(path, root string) error {
 	}
 	errs := []error{
 		err,
-		install(path, filepath.Join(root, constants.K3sProgram)),
-		put(filepath.Join(root, constants.K3sVersion), []byte(k.version+"\n"), 0o644),
+		install(path, filepath.Join(root, constants.K3sBinary)),
+		put(filepath.Join(root, constants.K3sVersionFile), []byte(k.version+"\n"), 0o644),
 	}
 	for _, name := range k3sLinks {
-		errs = append(errs, link(filepath.Join(root, filepath.Dir(constants.K3sProgram), name), filepath.Base(constants.K3sProgram)))
+		errs = append(errs, link(filepath.Join(root, filepath.Dir(constants.K3sBinary), name), filepath.Base(constants.K3sBinary)))
 	}
 	return errors.Join(errs...)
 }

@@ -40,7 +40,7 @@ type fakeCluster struct {
 
 func (f fakeCluster) GetStatus(ctx context.Context, _ *antlerv1.GetStatusRequest) (*antlerv1.GetStatusResponse, error) {
 	node := f.self
-	if to := metadata.ValueFromIncomingContext(ctx, config.NodeMetadata); len(to) > 0 {
+	if to := metadata.ValueFromIncomingContext(ctx, config.NodeMetadataKey); len(to) > 0 {
 		node = to[0]
 	}
 

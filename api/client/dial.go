@@ -56,7 +56,7 @@ func ForwardTo(ctx context.Context, node string) context.Context {
 		return ctx
 	}
 
-	return metadata.AppendToOutgoingContext(ctx, config.NodeMetadata, node)
+	return metadata.AppendToOutgoingContext(ctx, config.NodeMetadataKey, node)
 }
 
 // Dial returns a plain gRPC connection to the endpoint of one node in cfg. Like grpc.NewClient, it does no I/O.

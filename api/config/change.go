@@ -17,7 +17,7 @@ func (c *Config) Equal(other *Config) bool {
 // NeedsReboot reports whether applying next requires a reboot. Restarting antlerd is enough for changes to the other
 // members, node addresses, this node's certificates and the backup settings. All other settings are in use, or are also
 // read by other programs.
-func (c *Config) NeedsRestart(next *Config) bool {
+func (c *Config) NeedsReboot(next *Config) bool {
 	return !c.withoutReloadable().Equal(next.withoutReloadable())
 }
 

@@ -32,7 +32,7 @@ func TestNeedsReboot(t *testing.T) {
 		next := base()
 		c.change(next)
 
-		require.Equal(t, c.reboots, base().NeedsRestart(next), c.name)
+		require.Equal(t, c.reboots, base().NeedsReboot(next), c.name)
 		require.False(t, base().Equal(next), c.name)
 	}
 

@@ -68,7 +68,7 @@ func (e Endpoint) Vsock() (cid, port uint32, isVsock bool, err error) {
 
 // NodeMetadataKey is the gRPC metadata key that names the target node of a call. The node that receives the call
 // forwards it there.
-const NodeMetadata = "antler-node"
+const NodeMetadataKey = "antler-node"
 
 // LoadClient reads a client configuration.
 func LoadClient(path string) (*Client, error) {

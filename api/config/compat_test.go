@@ -95,5 +95,5 @@ func TestReleasedPathsAndPortsAreUnchanged(t *testing.T) {
 	require.Equal(t, "/run/antler/antlerd.sock", constants.APISocket)
 
 	require.Equal(t, []int{9440, 9441, 9442, 7789, 8},
-		[]int{constants.APIPort, constants.RaftPort, constants.MetricsPort, constants.ReplicationPort, constants.ReplicationPorts})
+		[]int{constants.APIPort, constants.RaftPort, constants.MetricsPort, constants.ReplicationPort, constants.ReplicationPortCount})
 }

@@ -163,7 +163,7 @@ const (
 )
 
 // GuardTimeout returns how long a node may be without the quorum before it self-fences, or 0 if it never does.
-func (d DeadNode) Guard() time.Duration {
+func (d DeadNode) GuardTimeout() time.Duration {
 	switch {
 	case !d.Release:
 		return 0
@@ -178,7 +178,7 @@ func (d DeadNode) Guard() time.Duration {
 const DefaultKubeletDir = "/var/lib/kubelet"
 
 // KubeletRoot returns KubeletDir, or its default.
-func (k Kubernetes) Kubelet() string {
+func (k Kubernetes) KubeletRoot() string {
 	if k.KubeletDir == "" {
 		return DefaultKubeletDir
 	}
@@ -296,7 +296,7 @@ func (c Cluster) Member(name string) (Member, bool) {
 }
 
 // WithRole returns the members that have the role, in file order.
-func (c Cluster) With(role Role) []Member {
+func (c Cluster) WithRole(role Role) []Member {
 	var out []Member
 
 	for _, m := range c.Nodes {
@@ -330,7 +330,7 @@ func (c *Config) Self() Member {
 
 // Peer returns the other metadata node, or false if there is none.
 func (c *Config) Peer() (Member, bool) {
-	for _, m := range c.Cluster.With(RoleMetadata) {
+	for _, m := range c.Cluster.WithRole(RoleMetadata) {
 		if m.Name != c.Node.Name {
 			return m, true
 		}

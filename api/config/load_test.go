@@ -110,9 +110,9 @@ func TestValidateLocal(t *testing.T) {
 }
 
 func TestDeviceSizeRequiresBlockDevice(t *testing.T) {
-	_, err := config.Machine{}.DeviceSize("/dev/null")
+	_, err := config.LocalHost{}.DeviceSize("/dev/null")
 	require.EqualError(t, err, "/dev/null is not a block device")
 
-	_, err = config.Machine{}.DeviceSize("/dev/antler-does-not-exist")
+	_, err = config.LocalHost{}.DeviceSize("/dev/antler-does-not-exist")
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }

@@ -74,10 +74,10 @@ func validateInterfaces(p *Problems, host Host, floating []netip.Prefix) error {
 }
 
 // LocalHost implements Host for the machine that the process runs on.
-type Machine struct{}
+type LocalHost struct{}
 
 // Networks implements Host.
-func (Machine) Networks() ([]netip.Prefix, error) {
+func (LocalHost) Networks() ([]netip.Prefix, error) {
 	addresses, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (Machine) Networks() ([]netip.Prefix, error) {
 }
 
 // DeviceSize implements Host. It checks the file mode first, because opening some character devices has side effects.
-func (Machine) DeviceSize(path string) (int64, error) {
+func (LocalHost) DeviceSize(path string) (int64, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return 0, err

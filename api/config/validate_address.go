@@ -82,7 +82,7 @@ func (c Cluster) validateFloatingSubnet(p *Problems, path string, floating netip
 		}
 	}
 
-	for _, m := range c.With(RoleMetadata) {
+	for _, m := range c.WithRole(RoleMetadata) {
 		if !isRoutable(m.Address) || m.Address.Is4() != floating.Addr().Is4() || floating.Masked().Contains(m.Address) {
 			continue
 		}

@@ -71,11 +71,11 @@ func (c Cluster) validateKubernetes(p *Problems) {
 		return
 	}
 
-	if len(c.With(RoleClient)) == 0 {
+	if len(c.WithRole(RoleClient)) == 0 {
 		p.add(path, "no node has the role client, so no pod could mount a volume", "add the role to the nodes that run kubelet")
 	}
 
-	switch dir := k.Kubelet(); {
+	switch dir := k.KubeletRoot(); {
 	case !isPath(dir):
 		p.add(path+".kubeletDir", fmt.Sprintf("%q is not a clean absolute path", dir), "use kubelet's --root-dir, for example "+DefaultKubeletDir)
 	case len(dir) > maxKubeletDirLength:
@@ -160,7 +160,7 @@ func (m Member) validateRoles(p *Problems, path string) {
 func (c Cluster) validateVoters(p *Problems) {
 	const path = "cluster.nodes"
 
-	metadata, voters := c.With(RoleMetadata), c.Voters()
+	metadata, voters := c.WithRole(RoleMetadata), c.Voters()
 
 	switch {
 	case len(metadata) == 0:
@@ -180,7 +180,7 @@ func (c Cluster) validateVoters(p *Problems) {
 }
 
 func (c Cluster) validateStorage(p *Problems) {
-	chunkservers := len(c.With(RoleChunkserver))
+	chunkservers := len(c.WithRole(RoleChunkserver))
 
 	switch copies := c.Storage.Copies; {
 	case copies < 1 || copies > 9:

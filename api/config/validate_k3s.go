@@ -31,7 +31,7 @@ func (k K3s) validate(p *Problems) {
 	k.validateJoining(p, path)
 
 	if reason := checkToken(k.Token); reason != "" {
-		p.add(path+".token", reason, "copy the whole line of "+constants.K3sData+"/server/token from a server, or choose a long random string")
+		p.add(path+".token", reason, "copy the whole line of "+constants.K3sDataDir+"/server/token from a server, or choose a long random string")
 	}
 }
 

@@ -33,12 +33,12 @@ const (
 // Paths of k3s on the appliance image.
 const (
 	// K3sBinary is the k3s executable. It exists only in images built with k3s.
-	K3sProgram = "/usr/local/bin/k3s"
+	K3sBinary = "/usr/local/bin/k3s"
 	// K3sVersionFile holds the version of that executable.
-	K3sVersion = "/usr/local/share/k3s/version"
+	K3sVersionFile = "/usr/local/share/k3s/version"
 	// K3sDataDir is the data directory of k3s. It is on the state partition, because the replica holds only MooseFS
 	// metadata and is not always mounted.
-	K3sData = "/var/lib/rancher/k3s"
+	K3sDataDir = "/var/lib/rancher/k3s"
 	// K3sDropIn is the configuration file that Antler generates. k3s reads the operator's config.yaml first, then the
 	// files of this directory in lexical order.
 	K3sDropIn = "/etc/rancher/k3s/config.yaml.d/10-antler.yaml"

@@ -12,7 +12,7 @@ const (
 	ReplicationPort = 7789
 	// ReplicationPortCount is the size of that range. Each replica move advances to the next port, and wraps around at
 	// the end.
-	ReplicationPorts = 8
+	ReplicationPortCount = 8
 
 	// The default ports of MooseFS, from its manual pages.
 	MasterMetaloggerPort  = 9419

@@ -151,7 +151,7 @@ func OtherThan(self string, nodes []string) string {
 // LastForced returns the latest forced failover or restore in the audit trail, or the zero value. Such a grant ignores
 // what other replicas and copies hold. Metadata served before it may therefore be ahead of the metadata served after
 // it, and version numbers are reused from that point.
-func (s AuthorityStatusSpec) Forced() Audit {
+func (s AuthorityStatusSpec) LastForced() Audit {
 	for _, a := range slices.Backward(s.Audit) {
 		if a.Kind == CommandForceGrant || a.Kind == CommandRestore {
 			return a
@@ -162,7 +162,7 @@ func (s AuthorityStatusSpec) Forced() Audit {
 }
 
 // HandingOver reports whether this node is stepping down gracefully, for a switchover or a shutdown.
-func (s AuthorityStatusSpec) HandsOver() bool {
+func (s AuthorityStatusSpec) HandingOver() bool {
 	return s.Leaving || s.Target != "" && s.Target != s.Self
 }
 

@@ -51,14 +51,14 @@ const (
 )
 
 // VerifyState is the state of the DRBD online verify of the two replicas.
-type Comparison string
+type VerifyState string
 
 // Online verify states. The empty state means that the replicas match, or that no verify is due.
 const (
 	// VerifyPending means that an online verify is due and has not finished.
-	ComparisonOutstanding Comparison = "outstanding"
+	VerifyPending VerifyState = "outstanding"
 	// VerifyMismatch means that the replicas differ, and it is unknown which one is correct.
-	ComparisonDifferent Comparison = "different"
+	VerifyMismatch VerifyState = "different"
 )
 
 // ReplicaStatusSpec is the observed state of this node's replica.
@@ -108,7 +108,7 @@ type ReplicaStatusSpec struct {
 	Compared time.Time `yaml:"compared,omitempty"`
 	// Comparison is the active node's online verify state for the current connection: `outstanding` until a due verify
 	// finishes, and `different` after a mismatch. It is empty if the replicas match or no verify is due.
-	Comparison Comparison `yaml:"comparison,omitempty"`
+	Comparison VerifyState `yaml:"comparison,omitempty"`
 	// IOErrors counts the I/O errors of the backing disk since startup. The first error detaches the disk.
 	IOErrors int `yaml:"ioErrors,omitempty"`
 	// Error describes a failure, and the next step.

@@ -54,7 +54,7 @@ that the floating addresses are in one of its networks. Nothing is changed.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := load()
 			if err == nil && here {
-				err = config.ValidateLocal(cfg, config.Machine{})
+				err = config.ValidateLocal(cfg, config.LocalHost{})
 			}
 
 			if err != nil {

@@ -181,14 +181,14 @@ func TestMasterExitsWhenLeaseExpires(t *testing.T) {
 	require.Error(t, cmd.Wait())
 	require.Contains(t, output.String(), "it can't see for how long it may serve")
 
-	require.NoError(t, lease.Remember(time.Hour))
+	require.NoError(t, lease.Save(time.Hour))
 
 	cmd, out, output := serve()
 	line, err := out.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "serves\n", line)
 
-	require.NoError(t, lease.Remember(0))
+	require.NoError(t, lease.Save(0))
 	require.Error(t, cmd.Wait())
 	require.Contains(t, output.String(), "it is over")
 }

@@ -154,7 +154,7 @@ func requireCleared(ctx context.Context, t *testing.T, m *lab.Machine) {
 	text, err := m.ReadBoot(ctx, bootconfig.File)
 	require.NoError(t, err)
 	require.NotContains(t, text, "PRIVATE KEY")
-	require.Contains(t, text, "key: \""+bootconfig.Kept+"\"")
+	require.Contains(t, text, "key: \""+bootconfig.SecretPlaceholder+"\"")
 
 	status, err := m.ReadBoot(ctx, bootconfig.StatusFile)
 	require.NoError(t, err)

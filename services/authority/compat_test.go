@@ -37,7 +37,7 @@ func TestReleasedLeaseFileLoads(t *testing.T) {
 	require.InDelta(t, 100, float64(left)/float64(year), 5)
 
 	path := filepath.Join(t.TempDir(), "lease")
-	require.NoError(t, LeaseFile(path).Remember(time.Second))
+	require.NoError(t, LeaseFile(path).Save(time.Second))
 
 	written, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -55,7 +55,7 @@ func eventsBetween(prev, cur resources.AuthorityStatusSpec) []event {
 	add(leads && cur.Target != "" && cur.Target != prev.Target, events.AuthoritySwitchover, "switchover from %s to %s requested", cur.Holder, cur.Target)
 	add(leads && cur.Discard != "" && cur.Discard != prev.Discard, events.AuthorityDiscard, "discarding the changes on %s in favor of the data on %s", cur.Discard, cur.Holder)
 	add(leads && knew && !slices.Equal(cur.Replicas, prev.Replicas), events.AuthorityReplicaMoved, "moved a replica: the replicas are now on %q, previously on %q", cur.Replicas, prev.Replicas)
-	add(leads && cur.Forced().Epoch > prev.Forced().Epoch, events.AuthorityFailover, "epoch %d was force-granted to %s", cur.Epoch, cur.Holder)
+	add(leads && cur.LastForced().Epoch > prev.LastForced().Epoch, events.AuthorityFailover, "epoch %d was force-granted to %s", cur.Epoch, cur.Holder)
 
 	return out
 }

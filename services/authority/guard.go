@@ -123,7 +123,7 @@ func (a *Authority) extendGuard(sent time.Time) {
 
 // saveGuard saves the guard's expiry and reports whether that succeeded. Only the renewal loop calls it.
 func (a *Authority) saveGuard(left time.Duration) bool {
-	err := a.config.GuardStore.Remember(left)
+	err := a.config.GuardStore.Save(left)
 	if err != nil && !a.guardSaveFailed {
 		a.config.Logger.Warn("cannot save the self-fencing deadline for the next run of antlerd", zap.Error(err))
 	}

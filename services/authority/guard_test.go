@@ -19,8 +19,8 @@ type failingGuardStore struct {
 	fails error
 }
 
-func (m failingGuardStore) Remember(left time.Duration) error {
-	return errors.Join(m.fails, m.GuardFile.Remember(left))
+func (m failingGuardStore) Save(left time.Duration) error {
+	return errors.Join(m.fails, m.GuardFile.Save(left))
 }
 
 // A guard binds a node that gets no more answers, and also the next run of antlerd. A node that was never answered has

@@ -50,7 +50,7 @@ func nextHolderAction(s holderInputs) holderAction {
 		}
 
 		return holderIdle
-	case s.authority.HandsOver():
+	case s.authority.HandingOver():
 		if s.masterStopped() && !s.address {
 			return holderReleaseForSwitchover
 		}

@@ -20,7 +20,7 @@ import (
 // nothing that the lease covers does.
 type LeaseStore interface {
 	// Save records that the lease expires after the given time from now.
-	Remember(left time.Duration) error
+	Save(left time.Duration) error
 	// Load returns the remaining time of the lease. known is false if none was saved since the boot.
 	Load() (left time.Duration, known bool, err error)
 }
@@ -30,7 +30,7 @@ type LeaseStore interface {
 type LeaseFile string
 
 // Save implements LeaseStore.
-func (f LeaseFile) Remember(left time.Duration) error {
+func (f LeaseFile) Save(left time.Duration) error {
 	now, err := sinceBoot()
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func TestLeaseFile(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, known, "nothing was saved since the boot")
 
-	require.NoError(t, store.Remember(time.Hour))
+	require.NoError(t, store.Save(time.Hour))
 
 	left, known, err := store.Load()
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestLeaseFile(t *testing.T) {
 	require.Greater(t, left, 59*time.Minute)
 
 	for _, expired := range []time.Duration{0, -time.Second, math.MinInt64} {
-		require.NoError(t, store.Remember(expired))
+		require.NoError(t, store.Save(expired))
 
 		left, known, err = store.Load()
 		require.NoError(t, err)
@@ -104,7 +104,7 @@ func TestRestartInheritsLease(t *testing.T) {
 
 type fixedLeaseStore struct{ left *time.Duration }
 
-func (fixedLeaseStore) Remember(time.Duration) error { return nil }
+func (fixedLeaseStore) Save(time.Duration) error { return nil }
 
 func (r fixedLeaseStore) Load() (time.Duration, bool, error) {
 	if r.left == nil {

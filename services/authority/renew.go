@@ -230,7 +230,7 @@ func (a *Authority) saveLease() {
 	a.mu.Unlock()
 
 	// Save without a.mu, so that the write cannot delay the reporting of the lease's expiry.
-	err := a.config.LeaseStore.Remember(max(left, 0) + a.requestedHold)
+	err := a.config.LeaseStore.Save(max(left, 0) + a.requestedHold)
 	if err != nil && !a.leaseSaveFailed {
 		a.config.Logger.Warn("cannot save the lease expiry for the next run of antlerd", zap.Error(err))
 	}

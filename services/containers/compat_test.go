@@ -18,7 +18,7 @@ func TestReleasedContainerLabelsAreUnchanged(t *testing.T) {
 
 // A restarted antlerd finds the files and the cgroup of an adopted container by path.
 func TestReleasedContainerPathsAreUnchanged(t *testing.T) {
-	paths := DefaultPlaces("/run/antler")
+	paths := DefaultPaths("/run/antler")
 	require.Equal(t, "/run/antler/log/mfsmaster.log", paths.log("mfsmaster"))
 	require.Equal(t, "/run/antler/containers/mfsmaster.b/etc", paths.etc("mfsmaster.b"))
 	require.Equal(t, "/run/antler/containers/mfsmaster.b/etc/start", paths.pipe("mfsmaster.b"))

@@ -49,14 +49,14 @@ const (
 // Containerd implements Runtime and Killer with containerd.
 type Containerd struct {
 	client *containerd.Client
-	paths  Places
+	paths  Paths
 	live   instances
 	spares spares
 }
 
 // NewContainerd returns a runtime that uses containerd's socket. It succeeds while containerd is down; calls fail
 // until it is up.
-func NewContainerd(socket string, paths Places) (*Containerd, error) {
+func NewContainerd(socket string, paths Paths) (*Containerd, error) {
 	client, err := Connect(socket, Namespace)
 	if err != nil {
 		return nil, err

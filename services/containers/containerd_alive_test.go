@@ -11,7 +11,7 @@ import (
 // A killed container is dead even while its successor is being created in the other slot.
 func TestAliveIgnoresSpareUnderConstruction(t *testing.T) {
 	groups := t.TempDir()
-	c := &Containerd{paths: Places{CgroupFS: groups}}
+	c := &Containerd{paths: Paths{CgroupFS: groups}}
 
 	for id, events := range map[string]string{"master": "populated 0\n", "master.b": "populated 1\n"} {
 		require.NoError(t, os.Mkdir(filepath.Join(groups, id), 0o700))

@@ -21,7 +21,7 @@ import (
 
 // realContainerd connects to the containerd whose socket ANTLER_TEST_CONTAINERD names. These tests need root and
 // cgroup v2. The VM tests cover the same behavior on the product.
-func realContainerd(t *testing.T) (*containers.Containerd, string, containers.Places) {
+func realContainerd(t *testing.T) (*containers.Containerd, string, containers.Paths) {
 	t.Helper()
 
 	socket := os.Getenv("ANTLER_TEST_CONTAINERD")
@@ -38,7 +38,7 @@ func realContainerd(t *testing.T) (*containers.Containerd, string, containers.Pl
 		require.NoError(t, os.Symlink("usr/"+link, filepath.Join(root, link)))
 	}
 
-	paths := containers.DefaultPlaces(t.TempDir())
+	paths := containers.DefaultPaths(t.TempDir())
 	paths.RootFS = root
 
 	runtime, err := containers.NewContainerd(socket, paths)
@@ -180,7 +180,7 @@ func TestContainerdSharesMounts(t *testing.T) {
 	assert.NotContains(t, string(mounts), paths.RootFS, "the container's private mounts must not propagate")
 }
 
-func awaitLog(t *testing.T, paths containers.Places, name, text string) {
+func awaitLog(t *testing.T, paths containers.Paths, name, text string) {
 	t.Helper()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

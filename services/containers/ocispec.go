@@ -12,7 +12,7 @@ import (
 )
 
 // Paths are the host paths that containers are built from.
-type Places struct {
+type Paths struct {
 	// RootFS is the read-only skeleton of mount points and usr-merge links.
 	RootFS string
 	// Usr is mounted at /usr. It is the host's, or that of the Talos extension.
@@ -27,8 +27,8 @@ type Places struct {
 }
 
 // DefaultPaths returns the paths of the appliance image.
-func DefaultPlaces(run string) Places {
-	return Places{
+func DefaultPaths(run string) Paths {
+	return Paths{
 		RootFS:       "/usr/lib/antler/rootfs",
 		Usr:          "/usr",
 		Run:          run,
@@ -38,15 +38,15 @@ func DefaultPlaces(run string) Places {
 	}
 }
 
-func (p Places) etc(id string) string    { return filepath.Join(p.Run, "containers", id, "etc") }
-func (p Places) bundle(id string) string { return filepath.Join(p.Bundles, id) }
+func (p Paths) etc(id string) string    { return filepath.Join(p.Run, "containers", id, "etc") }
+func (p Paths) bundle(id string) string { return filepath.Join(p.Bundles, id) }
 
-func (p Places) log(name string) string { return filepath.Join(p.LogDir(), name+".log") }
+func (p Paths) log(name string) string { return filepath.Join(p.LogDir(), name+".log") }
 
 // LogDir returns the directory of the containers' log files.
-func (p Places) LogDir() string { return filepath.Join(p.Run, "log") }
+func (p Paths) LogDir() string { return filepath.Join(p.Run, "log") }
 
-func (p Places) cgroup(id string) string {
+func (p Paths) cgroup(id string) string {
 	return filepath.Join(p.CgroupFS, p.CgroupParent, id)
 }
 
@@ -58,7 +58,7 @@ var baseCapabilities = []string{"CAP_DAC_READ_SEARCH", "CAP_SETGID", "CAP_SETUID
 const fuseMajor, fuseMinor = 10, 229
 
 // ociSpec returns the complete OCI configuration of a container.
-func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, paths Places) *specs.Spec {
+func ociSpec(id string, spec resources.ContainerSpecSpec, args []string, paths Paths) *specs.Spec {
 	capabilities := slices.Concat(baseCapabilities, spec.Capabilities)
 	if spec.Fuse {
 		capabilities = append(capabilities, "CAP_SYS_ADMIN")
@@ -128,7 +128,7 @@ const fuseMode = 0o600
 
 // ociMounts returns the mounts in order. The empty tmpfs at /var/lib/antler precedes the bind mounts below it, because
 // mount points cannot be created in the read-only skeleton.
-func ociMounts(id string, spec resources.ContainerSpecSpec, paths Places) []specs.Mount {
+func ociMounts(id string, spec resources.ContainerSpecSpec, paths Paths) []specs.Mount {
 	restricted := []string{"nosuid", "nodev", "noexec"}
 
 	mounts := []specs.Mount{

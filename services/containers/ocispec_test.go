@@ -22,7 +22,7 @@ func TestOCISpecGrantsLeastPrivilege(t *testing.T) {
 			{Source: "/srv", Destination: "/srv", ReadOnly: true},
 		},
 	}
-	oci := ociSpec("master", spec, spec.Args, DefaultPlaces("/run/antler"))
+	oci := ociSpec("master", spec, spec.Args, DefaultPaths("/run/antler"))
 
 	assert.Equal(t, []string{"CAP_DAC_READ_SEARCH", "CAP_SETGID", "CAP_SETUID", "CAP_SYS_NICE"}, oci.Process.Capabilities.Bounding)
 	assert.Empty(t, oci.Process.Capabilities.Ambient)
@@ -49,7 +49,7 @@ func TestOCISpecGrantsLeastPrivilege(t *testing.T) {
 func TestOCISpecForFuse(t *testing.T) {
 	oci := ociSpec("mount", resources.ContainerSpecSpec{Fuse: true, Mounts: []resources.ContainerMount{
 		{Source: "/m", Destination: "/m", Shared: true},
-	}}, nil, DefaultPlaces("/run/antler"))
+	}}, nil, DefaultPaths("/run/antler"))
 
 	assert.Contains(t, oci.Process.Capabilities.Effective, "CAP_SYS_ADMIN")
 	assert.Equal(t, "rshared", oci.Linux.RootfsPropagation)

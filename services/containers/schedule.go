@@ -62,7 +62,7 @@ func schedule(pid int, spec resources.ContainerSpecSpec) error {
 }
 
 // prefetch reads a program into the page cache to speed up its first start. It is best effort.
-func (p Places) prefetch(program string) {
+func (p Paths) prefetch(program string) {
 	inside, found := strings.CutPrefix(program, "/usr/")
 	if !found {
 		return

@@ -24,10 +24,10 @@ func spareArgs(pipe string, args []string) []string {
 	return append([]string{shell, "-c", waitLine, pipe}, args...)
 }
 
-func (p Places) pipe(id string) string { return filepath.Join(p.etc(id), pipeName) }
+func (p Paths) pipe(id string) string { return filepath.Join(p.etc(id), pipeName) }
 
 // makePipe creates a spare's start pipe, which appears in the container's /etc. It must exist before the spare runs.
-func (p Places) makePipe(id string) error {
+func (p Paths) makePipe(id string) error {
 	err := unix.Mkfifo(p.pipe(id), 0o600)
 	if err != nil {
 		return fmt.Errorf("create the spare's start pipe: %w", err)
@@ -37,7 +37,7 @@ func (p Places) makePipe(id string) error {
 }
 
 // triggerSpare makes the spare exec its program. It fails if no spare is waiting.
-func (p Places) triggerSpare(id string) error {
+func (p Paths) triggerSpare(id string) error {
 	pipe, err := p.openPipe(id)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (p Places) triggerSpare(id string) error {
 
 // cancelSpare makes a waiting spare exit, and reports whether there was one. After a restart of antlerd, only the pipe
 // shows whether a container is still a spare: a label cannot be updated atomically with the trigger.
-func (p Places) cancelSpare(id string) (bool, error) {
+func (p Paths) cancelSpare(id string) (bool, error) {
 	pipe, err := p.openPipe(id)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENXIO) {
 		return false, nil
@@ -65,7 +65,7 @@ func (p Places) cancelSpare(id string) (bool, error) {
 }
 
 // openPipe opens the start pipe without blocking. It returns ENXIO if the pipe has no reader.
-func (p Places) openPipe(id string) (*os.File, error) {
+func (p Paths) openPipe(id string) (*os.File, error) {
 	pipe, err := os.OpenFile(p.pipe(id), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open the spare's start pipe: %w", err)

@@ -12,7 +12,7 @@ import (
 )
 
 // startSpareShell starts the shell command of a spare.
-func startSpareShell(t *testing.T, paths Places, args ...string) (*exec.Cmd, *bytes.Buffer) {
+func startSpareShell(t *testing.T, paths Paths, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
 
 	require.NoError(t, os.MkdirAll(paths.etc("spare"), 0o755))
@@ -28,7 +28,7 @@ func startSpareShell(t *testing.T, paths Places, args ...string) (*exec.Cmd, *by
 }
 
 func TestTriggerSpareExecsProgram(t *testing.T) {
-	paths := DefaultPlaces(t.TempDir())
+	paths := DefaultPaths(t.TempDir())
 	cmd, output := startSpareShell(t, paths, "/bin/echo", "two words", "$0")
 
 	require.Eventually(t, func() bool { return paths.triggerSpare("spare") == nil }, 10*time.Second, time.Millisecond)
@@ -44,7 +44,7 @@ func TestTriggerSpareExecsProgram(t *testing.T) {
 }
 
 func TestCancelSpare(t *testing.T) {
-	paths := DefaultPlaces(t.TempDir())
+	paths := DefaultPaths(t.TempDir())
 	cmd, output := startSpareShell(t, paths, "/bin/echo", "never")
 
 	require.Eventually(t, func() bool {
@@ -57,7 +57,7 @@ func TestCancelSpare(t *testing.T) {
 }
 
 func TestStartPipeWithoutSpare(t *testing.T) {
-	paths := DefaultPlaces(t.TempDir())
+	paths := DefaultPaths(t.TempDir())
 
 	canceled, err := paths.cancelSpare("missing")
 	require.NoError(t, err)

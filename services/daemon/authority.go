@@ -28,8 +28,8 @@ import (
 	"antler/services/timing"
 )
 
-func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, wall *clock.Clock, lasting *address.LifetimeRefresher, logger *zap.Logger) (*authority.Authority, error) {
-	serverTLS, clientTLS, err := nodesOnly(cfg.PKI)
+func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, wall *clock.Clock, addressLifetime *address.LifetimeRefresher, logger *zap.Logger) (*authority.Authority, error) {
+	serverTLS, clientTLS, err := peerTLS(cfg.PKI)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 		Self: cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
 		Timing: times, ServerTLS: serverTLS, ClientTLS: clientTLS, Now: time.Now, Logger: logger,
 		OnActiveClock: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, OnRenewal: wall.UndoBackwardStep,
-		LeaseStore: leaseMemory{constants.LeasePath, lasting},
+		LeaseStore: leaseStore{constants.LeasePath, addressLifetime},
 		Boot:       bootID(logger), GuardStore: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(constants.RunDir, "guard"))},
 	}
 
@@ -60,17 +60,17 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 
 // leaseStore publishes the lease's expiry to its two enforcers that work without antlerd: mfsmaster, which reads the
 // file, and the kernel, which expires the floating address.
-type leaseMemory struct {
+type leaseStore struct {
 	authority.LeaseFile
 
-	lasting *address.LifetimeRefresher
+	addressLifetime *address.LifetimeRefresher
 }
 
-// Remember implements authority.LeaseStore.
-func (m leaseMemory) Remember(left time.Duration) error {
-	m.lasting.SetLeaseExpiry(time.Now().Add(left))
+// Save implements authority.LeaseStore.
+func (m leaseStore) Save(left time.Duration) error {
+	m.addressLifetime.SetLeaseExpiry(time.Now().Add(left))
 
-	return m.LeaseFile.Remember(left)
+	return m.LeaseFile.Save(left)
 }
 
 // certificateReserve is the minimum certificate lifetime that must remain after the clock is stepped.
@@ -99,7 +99,7 @@ func bootID(logger *zap.Logger) string {
 
 // peerTLS returns the server and client TLS configurations for connections between nodes. They reject operator
 // certificates, although those have the same CA.
-func nodesOnly(pki config.PKI) (*tls.Config, *tls.Config, error) {
+func peerTLS(pki config.PKI) (*tls.Config, *tls.Config, error) {
 	pair, pool, err := pki.TLSCertificate()
 	if err != nil {
 		return nil, nil, err

@@ -46,19 +46,19 @@ func TestPeerTLSAcceptsOnlyClusterNodes(t *testing.T) {
 func pkiOf(t *testing.T) ([]config.PKI, config.PKI) {
 	t.Helper()
 
-	ca, err := gen.NewAuthority("home", time.Now())
+	ca, err := gen.NewCA("home", time.Now())
 	require.NoError(t, err)
 
 	var nodes []config.PKI
 
 	for _, name := range []string{"n1", "n2"} {
-		node, err := ca.Node(config.Member{Name: name, Address: netip.MustParseAddr("10.5.0.1")}, config.Cluster{}, time.Now())
+		node, err := ca.IssueNode(config.Member{Name: name, Address: netip.MustParseAddr("10.5.0.1")}, config.Cluster{}, time.Now())
 		require.NoError(t, err)
 
 		nodes = append(nodes, node)
 	}
 
-	admin, err := ca.Person("anna", config.OrganizationAdmin, time.Now(), time.Hour)
+	admin, err := ca.IssueClient("anna", config.OrganizationAdmin, time.Now(), time.Hour)
 	require.NoError(t, err)
 
 	return nodes, admin
@@ -68,9 +68,9 @@ func pkiOf(t *testing.T) ([]config.PKI, config.PKI) {
 func handshake(t *testing.T, server, client config.PKI) error {
 	t.Helper()
 
-	serverTLS, _, err := nodesOnly(server)
+	serverTLS, _, err := peerTLS(server)
 	require.NoError(t, err)
-	_, clientTLS, err := nodesOnly(client)
+	_, clientTLS, err := peerTLS(client)
 	require.NoError(t, err)
 
 	clientTLS.ServerName = "n1"

@@ -14,34 +14,34 @@ import (
 
 const (
 	// awaitInterval is the time between probes of the mount, and awaitTimeout bounds each probe.
-	awaitPoll   = time.Second
-	awaitAnswer = 2 * time.Second
+	awaitInterval = time.Second
+	awaitTimeout  = 2 * time.Second
 )
 
 // awaitMount polls the mount until it responds. It logs the reason for waiting whenever that changes.
 func awaitMount(ctx context.Context, mounts moosefs.MountProber, log io.Writer, sleep func(context.Context, time.Duration) error) error {
-	told := ""
+	lastLogged := ""
 
 	for {
-		missing := mountMissing(ctx, mounts)
+		missing := mountProblem(ctx, mounts)
 		if missing == "" {
 			return nil
 		}
 
-		if missing != told {
+		if missing != lastLogged {
 			fmt.Fprintf(log, "antlerd: waiting: %s\n", missing)
-			told = missing
+			lastLogged = missing
 		}
 
-		err := sleep(ctx, awaitPoll)
+		err := sleep(ctx, awaitInterval)
 		if err != nil {
 			return fmt.Errorf("%s: %w", missing, err)
 		}
 	}
 }
 
-func mountMissing(ctx context.Context, mounts moosefs.MountProber) string {
-	ctx, cancel := context.WithTimeout(ctx, awaitAnswer)
+func mountProblem(ctx context.Context, mounts moosefs.MountProber) string {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 
 	mounted, err := mounts.Probe(ctx, constants.MountPath)

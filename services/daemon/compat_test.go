@@ -12,7 +12,7 @@ import (
 func TestReleasedStoragePathsAreWired(t *testing.T) {
 	var paths []string
 
-	for _, c := range (&antlerd{config: &config.Config{}}).storage() {
+	for _, c := range (&antlerd{config: &config.Config{}}).storageControllers() {
 		switch c := c.(type) {
 		case *moosefs.ChunkserverController:
 			paths = append(paths, "chunkserver "+c.DataPath, "chunks "+c.Stores.(moosefs.HostStores).Root)

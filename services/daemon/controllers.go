@@ -42,9 +42,9 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 		return nil, fmt.Errorf("set up the controllers: %w", err)
 	}
 
-	list := append(d.everywhere(), d.storage()...)
+	list := append(d.nodeControllers(), d.storageControllers()...)
 	if d.config.Self().Has(config.RoleMetadata) {
-		list = slices.Concat(list, d.serving(), d.provisioning(), d.releasing())
+		list = slices.Concat(list, d.metadataControllers(), d.provisionerControllers(), d.releaseControllers())
 
 		if d.config.Cluster.Metadata.Backup.Enabled() {
 			list = append(list, d.backups())
@@ -62,7 +62,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 }
 
 // nodeControllers returns the controllers that run on every node.
-func (d *antlerd) everywhere() []controller.Controller {
+func (d *antlerd) nodeControllers() []controller.Controller {
 	return []controller.Controller{
 		&authority.StatusController{Authority: d.authority, Events: d.events},
 		&authority.ReportController{Authority: d.authority, Version: constants.Version},
@@ -71,32 +71,32 @@ func (d *antlerd) everywhere() []controller.Controller {
 			FenceHandlerUnused: func() bool { return d.drbd.Version() == resources.DRBD9 },
 		},
 		&node.StateDiskController{Check: func() error { return node.CheckWritable(constants.StateDir) }, Interval: node.StateDiskInterval},
-		d.fence(),
-		&node.WatchdogController{Arm: d.arm, Interval: node.WatchdogInterval, ReportAfter: node.WatchdogReportAfter},
-		&containers.Controller{Runtime: d.tasks, LogDir: d.platform.places.LogDir()},
-		&containers.LogController{Dir: d.platform.places.LogDir()},
+		d.fenceController(),
+		&node.WatchdogController{Arm: d.armWatchdog, Interval: node.WatchdogInterval, ReportAfter: node.WatchdogReportAfter},
+		&containers.Controller{Runtime: d.tasks, LogDir: d.platform.containerPaths.LogDir()},
+		&containers.LogController{Dir: d.platform.containerPaths.LogDir()},
 	}
 }
 
 const (
 	watchdogFeed = 3 * time.Second
 	// fenceReportTimeout bounds the reporting of a self-fence. It is a small part of the fence deadline.
-	fenceTell = 50 * time.Millisecond
+	fenceReportTimeout = 50 * time.Millisecond
 )
 
-func (d *antlerd) fence() *node.FenceController {
+func (d *antlerd) fenceController() *node.FenceController {
 	d.watchdog = node.NewWatchdog(constants.WatchdogDevice, d.timing.WatchdogTimeout)
 
 	// The previous antlerd may have left the watchdog armed. Otherwise WatchdogController arms it once the feeder is
 	// running: a node's first start waits for kernel modules before that, which can take longer than the watchdog
 	// timeout.
 	if !node.WatchdogIdle(node.WatchdogState) {
-		_ = d.arm()
+		_ = d.armWatchdog()
 	}
 
 	d.fencer = &node.FenceController{
 		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,
-		Deadline: d.timing.FenceDeadline, EventDelay: fenceTell, FeedInterval: watchdogFeed,
+		Deadline: d.timing.FenceDeadline, EventDelay: fenceReportTimeout, FeedInterval: watchdogFeed,
 		Reset: node.Reset, Events: d.events, Now: time.Now, CanAnswer: process.CanAnswer, Feed: d.watchdog.Feed,
 	}
 
@@ -104,7 +104,7 @@ func (d *antlerd) fence() *node.FenceController {
 }
 
 // selfFence resets this node, provided that another node can take over.
-func (d *antlerd) relieve(why string) error {
+func (d *antlerd) selfFence(why string) error {
 	if !d.authority.PeerCanTakeOver() {
 		return nil
 	}
@@ -113,17 +113,17 @@ func (d *antlerd) relieve(why string) error {
 }
 
 // armWatchdog arms the watchdog, and only then offers the guard: the guarantee to self-fence in time depends on it.
-func (d *antlerd) arm() error {
+func (d *antlerd) armWatchdog() error {
 	err := d.watchdog.Arm()
 	if err == nil && d.servesKubelet() {
-		d.authority.OfferGuard(d.config.Cluster.Kubernetes.DeadNode.Guard())
+		d.authority.OfferGuard(d.config.Cluster.Kubernetes.DeadNode.GuardTimeout())
 	}
 
 	return err
 }
 
 // metadataControllers returns the controllers of a node that can become active.
-func (d *antlerd) serving() []controller.Controller {
+func (d *antlerd) metadataControllers() []controller.Controller {
 	gate := traffic.ClientGate{
 		Floating:  floatingAddresses(d.config.Cluster),
 		FirstPort: constants.MasterMetaloggerPort, LastPort: constants.MasterClientPort, RequestPort: constants.MasterClientPort,
@@ -149,7 +149,7 @@ func (d *antlerd) serving() []controller.Controller {
 		&replication.SpecController{},
 		&replication.ReplicaController{
 			Node: d.config.Node.Name, Runner: command.Exec{}, Device: d.blockDevice(),
-			Fencer: d.authority, Saver: d.aside, Events: d.events, Timing: d.timing,
+			Fencer: d.authority, Saver: d.exporter, Events: d.events, Timing: d.timing,
 			Config: drbd.ConfigPath, Marker: replication.MarkerPath, AbortFlag: replication.AbortFlagPath,
 			DiskLostFlag: replication.DiskLostFlagPath, VerifiedFlag: replication.VerifiedFlagPath,
 			Handler: d.handler, HelperRunning: drbd.HelperThreads{Proc: "/proc"}.Running,
@@ -161,16 +161,16 @@ func (d *antlerd) serving() []controller.Controller {
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
 			Gate: gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
-			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.relieve,
-			FastShutdown: d.hurry, FastShutdownSaveTimeout: d.platform.patience.save,
+			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.selfFence,
+			FastShutdown: d.fastShutdown, FastShutdownSaveTimeout: d.platform.timeouts.save,
 		},
 		&address.SpecController{},
-		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lifetime: d.lasting}, Events: d.events, Timing: address.DefaultTiming()},
+		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lifetime: d.addressLifetime}, Events: d.events, Timing: address.DefaultTiming()},
 		&moosefs.StatusController{
 			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Persistent() },
 			Runner: command.Exec{}, Events: d.events,
 		},
-		&volume.PurgeController{Store: d.newStore(), Events: d.events},
+		&volume.PurgeController{Store: d.volumeStore(), Events: d.events},
 	}
 }
 
@@ -183,7 +183,7 @@ func (d *antlerd) backups() controller.Controller {
 	settings := d.config.Cluster.Metadata.Backup
 
 	backups := &metadata.BackupController{
-		Backups: metadata.HostBackups{Config: settings, Paths: d.places(), Master: metadata.NewLocalMaster(), Now: time.Now},
+		Backups: metadata.HostBackups{Config: settings, Paths: d.metadataPaths(), Master: metadata.NewLocalMaster(), Now: time.Now},
 		Every:   settings.Every, Events: d.events, Now: time.Now,
 	}
 	if settings.Volume != "" {
@@ -194,7 +194,7 @@ func (d *antlerd) backups() controller.Controller {
 }
 
 // storageControllers returns the controllers of chunkservers, metaloggers and mounts.
-func (d *antlerd) storage() []controller.Controller {
+func (d *antlerd) storageControllers() []controller.Controller {
 	return []controller.Controller{
 		&moosefs.ChunkserverController{
 			Stores: moosefs.HostStores{
@@ -232,14 +232,14 @@ func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connecte
 		return 0, 0, err
 	}
 
-	master, hangUp := moosefs.Client{Address: address}.Persistent()
-	defer hangUp()
+	master, closeMaster := moosefs.Client{Address: address}.Persistent()
+	defer closeMaster()
 
 	return moosefs.EndSessions(ctx, master, member.Address)
 }
 
 // volumeStore returns the node's volume store, and creates it on first use.
-func (d *antlerd) newStore() *volume.Store {
+func (d *antlerd) volumeStore() *volume.Store {
 	if d.volumes == nil {
 		d.volumes = volume.New(volume.Options{
 			Mount: constants.AdminMountPath, Cluster: d.config.Cluster.ID,
@@ -248,7 +248,7 @@ func (d *antlerd) newStore() *volume.Store {
 				TrashTime: time.Duration(d.config.Cluster.Storage.TrashTime) * time.Second,
 			},
 			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
-			MayChange: d.mayChange, Quiesce: d.still,
+			MayChange: d.mayChange, Quiesce: d.quiesce,
 			Emit: func(kind events.Kind, message string) { d.events.Emit(kind, 0, message) },
 		})
 	}
@@ -287,7 +287,7 @@ func nodeAddresses(cluster config.Cluster) []netip.Addr {
 	return out
 }
 
-func (d *antlerd) places() files.Paths {
+func (d *antlerd) metadataPaths() files.Paths {
 	return metadata.HostPaths(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
 }
 
@@ -295,12 +295,14 @@ func (d *antlerd) places() files.Paths {
 type hostMetadata struct {
 	files.Paths
 
-	aside *metadata.ReplicaExporter
+	exporter *metadata.ReplicaExporter
 	*metadata.Rebuilder
 }
 
 // SaveAside implements server.Metadata.
-func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) { return m.aside.Save(ctx) }
+func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) {
+	return m.exporter.Save(ctx)
+}
 
 // Save implements server.Metadata.
 func (hostMetadata) Save(ctx context.Context) error { return metadata.NewLocalMaster().Save(ctx) }

@@ -63,9 +63,9 @@ type antlerd struct {
 	volumes   *volume.Store
 	clock     *clock.Clock
 	// addressLifetime makes the floating address expire with the lease.
-	lasting *address.LifetimeRefresher
+	addressLifetime *address.LifetimeRefresher
 	// exporter saves a replica's metadata before it is discarded.
-	aside *metadata.ReplicaExporter
+	exporter *metadata.ReplicaExporter
 	// drbd is the kernel module.
 	drbd *drbd.Module
 	// orphans and mounts are nil on a node whose pods cannot use volumes.
@@ -76,7 +76,7 @@ type antlerd struct {
 	watchdog *node.Watchdog
 	fencer   *node.FenceController
 	// fastShutdown is closed when a host with a short grace period shuts down.
-	hurry chan struct{}
+	fastShutdown chan struct{}
 }
 
 // Run runs the daemon until ctx is done, then shuts it down in order.
@@ -89,7 +89,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 
 	debug.SetGCPercent(heapGrowth)
 
-	err = keepProgramInMemory()
+	err = lockExecutable()
 	if err != nil {
 		d.logger.Warn("antlerd's executable is not locked in memory; paging it back in may delay lease renewal", zap.Error(err))
 	}
@@ -106,7 +106,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	defer stop()
 
 	context.AfterFunc(ctx, func() {
-		d.leave(life)
+		d.beginShutdown(life)
 		stop()
 	})
 
@@ -114,7 +114,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	group.Go(func() error { return d.events.Print(inner, os.Stdout) })
 	group.Go(func() error { return d.authority.Run(inner) })
 	group.Go(func() error {
-		d.lasting.Run(inner, d.logger)
+		d.addressLifetime.Run(inner, d.logger)
 
 		return nil
 	})
@@ -141,8 +141,8 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 		d.logger.Warn("notify systemd", zap.Error(err))
 	}
 
-	err = within(life, d.endTime, group.Wait)
-	d.standDown(context.WithoutCancel(ctx))
+	err = waitWithGrace(life, d.servicesTimeout, group.Wait)
+	d.finishShutdown(context.WithoutCancel(ctx))
 
 	if d.journal != nil && shutdown.InProgress(constants.RunDir) {
 		d.journal.FinalFlush(context.WithoutCancel(ctx))
@@ -186,9 +186,9 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 
 	d := &antlerd{
 		platform: on, config: cfg, timing: times, drbd: drbd.NewModule(drbd.ProcPath),
-		hurry: make(chan struct{}), lasting: address.NewLifetimeRefresher(floatingAddresses(cfg.Cluster)),
+		fastShutdown: make(chan struct{}), addressLifetime: address.NewLifetimeRefresher(floatingAddresses(cfg.Cluster)),
 	}
-	d.aside = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)
+	d.exporter = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)
 
 	d.logger, err = NewLogger()
 	if err != nil {
@@ -219,7 +219,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 		}
 	}
 
-	d.tasks, err = containers.NewContainerd(constants.ContainerdSocket, d.platform.places)
+	d.tasks, err = containers.NewContainerd(constants.ContainerdSocket, d.platform.containerPaths)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +229,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 		return nil, err
 	}
 
-	d.authority, err = newAuthority(ctx, cfg, d.timing, d.clock, d.lasting, d.logger)
+	d.authority, err = newAuthority(ctx, cfg, d.timing, d.clock, d.addressLifetime, d.logger)
 	if err != nil {
 		return nil, err
 	}
@@ -269,12 +269,12 @@ func NewLogger() (*zap.Logger, error) {
 }
 
 func (d *antlerd) newServer() (*server.Server, error) {
-	logs := d.platform.places.LogDir()
+	logs := d.platform.containerPaths.LogDir()
 
 	options := server.Options{
 		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
-		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.places(), d.aside, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
-		Volumes: d.newStore(), EndSessions: d.endSessions,
+		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.exporter, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
+		Volumes: d.volumeStore(), EndSessions: d.endSessions,
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

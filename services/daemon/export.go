@@ -40,10 +40,10 @@ func (d *antlerd) exportBackup(ctx context.Context, backup files.Source) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
-	var said strings.Builder
+	var stderr strings.Builder
 
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", ExportCommand, "--keep", strconv.Itoa(settings.Keep), backup.Path)
-	cmd.Stdin, cmd.Stderr = data, &said
+	cmd.Stdin, cmd.Stderr = data, &stderr
 	cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}
 
 	err = cmd.Start()
@@ -56,7 +56,7 @@ func (d *antlerd) exportBackup(ctx context.Context, backup files.Source) error {
 
 	if err != nil {
 		// The output may contain file names chosen by a pod. Quote it, because the API accepts only UTF-8.
-		return fmt.Errorf("write to volume %s: %w: %.300q", settings.Volume, err, strings.TrimSpace(said.String()))
+		return fmt.Errorf("write to volume %s: %w: %.300q", settings.Volume, err, strings.TrimSpace(stderr.String()))
 	}
 
 	return nil

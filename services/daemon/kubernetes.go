@@ -51,8 +51,8 @@ func (d *antlerd) registerCSI(registrar grpc.ServiceRegistrar) {
 
 	remote := csidriver.RemoteClient{Client: csi.NewControllerClient(conn)}
 	node := &csidriver.NodeServer{
-		Name: d.config.Node.Name, Cluster: cluster.ID, Password: cluster.Password, KubeletDir: cluster.Kubernetes.Kubelet(), MaxVolumes: cluster.Kubernetes.MaxVolumes,
-		Reader: d.nodeStore(), Mounter: csidriver.NewHostMounter(cluster.Kubernetes.Kubelet(), constants.MountPath, constants.VolumeMountDir),
+		Name: d.config.Node.Name, Cluster: cluster.ID, Password: cluster.Password, KubeletDir: cluster.Kubernetes.KubeletRoot(), MaxVolumes: cluster.Kubernetes.MaxVolumes,
+		Reader: d.readOnlyStore(), Mounter: csidriver.NewHostMounter(cluster.Kubernetes.KubeletRoot(), constants.MountPath, constants.VolumeMountDir),
 		VolumeMounts: d.mounts, Attacher: remote,
 	}
 	d.orphans = &csidriver.OrphanCollector{Node: node, Volumes: remote, Logger: d.logger}
@@ -64,26 +64,26 @@ func (d *antlerd) csiController() *csidriver.ControllerServer {
 	cluster := d.config.Cluster
 
 	return &csidriver.ControllerServer{
-		Volumes: d.newStore(), Cluster: cluster.ID, Nodes: clientNodes(cluster), CheckLease: d.mayChange,
+		Volumes: d.volumeStore(), Cluster: cluster.ID, Nodes: clientNodes(cluster), CheckLease: d.mayChange,
 		DefaultCopies: cluster.Storage.Copies, MaxVolumes: cluster.Kubernetes.MaxVolumes, IsDead: d.authority.IsDead,
 	}
 }
 
 // releaseControllers returns the controller that detaches volumes from dead nodes, if that is enabled.
-func (d *antlerd) releasing() []controller.Controller {
+func (d *antlerd) releaseControllers() []controller.Controller {
 	if !d.config.Cluster.Kubernetes.DeadNode.Release {
 		return nil
 	}
 
 	return []controller.Controller{&csidriver.ReleaseController{
-		Volumes: d.newStore(), EndSessions: d.endSessions,
+		Volumes: d.volumeStore(), EndSessions: d.endSessions,
 		Nodes: clientNodes(d.config.Cluster), IsDead: d.authority.IsDead, Events: d.events,
 	}}
 }
 
 // nodesToTaint returns a function that lists the nodes that need Kubernetes's out-of-service taint, or nil if tainting
 // is disabled.
-func (d *antlerd) tainting() func() []string {
+func (d *antlerd) nodesToTaint() func() []string {
 	if policy := d.config.Cluster.Kubernetes.DeadNode; !policy.Release || !policy.Taint {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (d *antlerd) kubeconfigs() provisioner.Kubeconfigs {
 }
 
 // provisionerControllers returns the controller that provisions claims, if a kubeconfig is configured.
-func (d *antlerd) provisioning() []controller.Controller {
+func (d *antlerd) provisionerControllers() []controller.Controller {
 	kubeconfig := d.config.Kubeconfig()
 	if !d.config.Cluster.Kubernetes.Enabled || kubeconfig == "" {
 		return nil
@@ -128,7 +128,7 @@ func (d *antlerd) provisioning() []controller.Controller {
 				Node: d.config.Node.Name, Version: constants.Version, Epoch: epoch,
 				Kubeconfig: kubeconfig, Counts: counts, Backoff: provisioner.DefaultBackoff(),
 				Interval: provisioner.DefaultInterval, Now: time.Now, Logger: logger,
-				DeadNodes: d.tainting(), Emit: func(kind events.Kind, message string) { d.events.Emit(kind, epoch, message) },
+				DeadNodes: d.nodesToTaint(), Emit: func(kind events.Kind, message string) { d.events.Emit(kind, epoch, message) },
 			})
 		},
 	}}
@@ -141,7 +141,7 @@ func (d *antlerd) servesKubelet() bool {
 
 func (d *antlerd) kubeletSockets() *csidriver.KubeletSockets {
 	return &csidriver.KubeletSockets{
-		Registration: &csidriver.RegistrationServer{KubeletDir: d.config.Cluster.Kubernetes.Kubelet(), Logger: d.logger},
+		Registration: &csidriver.RegistrationServer{KubeletDir: d.config.Cluster.Kubernetes.KubeletRoot(), Logger: d.logger},
 		Serve:        d.server.Serve,
 	}
 }
@@ -149,7 +149,7 @@ func (d *antlerd) kubeletSockets() *csidriver.KubeletSockets {
 // volumeMounts returns the node's per-volume mounts, including those recorded by the previous antlerd.
 func (d *antlerd) volumeMounts(ctx context.Context) *moosefs.VolumeMounts {
 	mounts := moosefs.NewVolumeMounts(moosefs.VolumeMounts{
-		State: d.state, Dir: constants.VolumeMountDir, Records: constants.VolumeMountRecords, Logs: d.platform.places.LogDir(),
+		State: d.state, Dir: constants.VolumeMountDir, Records: constants.VolumeMountRecords, Logs: d.platform.containerPaths.LogDir(),
 		Self: d.config.Self().Address, Verify: volume.VerifyMooseFS, Release: containers.UnshareMountpoint,
 		Sessions: func(ctx context.Context) ([]protocol.SessionRoot, error) {
 			master, err := config.MasterAddress(d.config.Cluster)
@@ -172,7 +172,7 @@ func (d *antlerd) volumeMounts(ctx context.Context) *moosefs.VolumeMounts {
 var errReadOnly = errors.New("volumes can be changed only on the active node")
 
 // readOnlyStore returns the volumes as seen through this node's client mount.
-func (d *antlerd) nodeStore() *volume.Store {
+func (d *antlerd) readOnlyStore() *volume.Store {
 	return volume.New(volume.Options{
 		Mount: constants.MountPath, Cluster: d.config.Cluster.ID,
 		Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
@@ -183,7 +183,7 @@ func (d *antlerd) nodeStore() *volume.Store {
 func clientNodes(cluster config.Cluster) []string {
 	var out []string
 
-	for _, member := range cluster.With(config.RoleClient) {
+	for _, member := range cluster.WithRole(config.RoleClient) {
 		out = append(out, member.Name)
 	}
 

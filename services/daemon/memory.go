@@ -19,8 +19,8 @@ const mlockOnFault = 1
 
 // lockExecutable keeps the resident pages of antlerd's executable from being evicted. Reading them back from a busy
 // card can take longer than the lease, and the next antlerd starts from the same pages.
-func keepProgramInMemory() error {
-	parts, err := program()
+func lockExecutable() error {
+	parts, err := executableMappings()
 	if err != nil {
 		return fmt.Errorf("find the executable's mappings: %w", err)
 	}
@@ -36,7 +36,7 @@ func keepProgramInMemory() error {
 }
 
 // executableMappings returns the memory mappings of this process's executable.
-func program() ([]*procfs.ProcMap, error) {
+func executableMappings() ([]*procfs.ProcMap, error) {
 	self, err := procfs.Self()
 	if err != nil {
 		return nil, err

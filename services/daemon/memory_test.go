@@ -9,7 +9,7 @@ import (
 )
 
 func TestExecutableMappingsIncludeCode(t *testing.T) {
-	parts, err := program()
+	parts, err := executableMappings()
 	require.NoError(t, err)
 
 	code := 0
@@ -28,7 +28,7 @@ func TestLockExecutable(t *testing.T) {
 		t.Skip("needs root to exceed RLIMIT_MEMLOCK")
 	}
 
-	require.NoError(t, keepProgramInMemory())
+	require.NoError(t, lockExecutable())
 
 	self, err := procfs.Self()
 	require.NoError(t, err)

@@ -22,12 +22,12 @@ import (
 // Platform holds the differences between the host systems that antlerd runs on.
 type Platform struct {
 	// helper is the program that the kernel runs as DRBD's fence-peer handler.
-	helper string
-	places containers.Places
-	loader node.Loader
+	helper         string
+	containerPaths containers.Paths
+	loader         node.Loader
 	// shortGracePeriod is set if the host kills antlerd soon after asking it to stop.
-	impatient bool
-	patience  patience
+	shortGracePeriod bool
+	timeouts         shutdownTimeouts
 	// journal opens the system journal; nil if the platform has its own log.
 	journal func(*zap.Logger) *journal.Journal
 	// configuration replaces the node's configuration; nil if the platform manages it.
@@ -37,12 +37,12 @@ type Platform struct {
 }
 
 // shutdownTimeouts bound the consecutive steps of a host shutdown.
-type patience struct {
+type shutdownTimeouts struct {
 	// handOver bounds the release of the active role. With a short grace period, save is the part of it for saving the
 	// metadata.
 	handOver, save time.Duration
 	// services bounds the exit of antlerd's own goroutines; 0 means no timeout.
-	end time.Duration
+	services time.Duration
 	// containers bounds the stop of all containers, and container is the grace period of each. A mount that cannot
 	// reach a master never exits by itself.
 	containers, container time.Duration
@@ -61,10 +61,10 @@ func NewPlatform(name, configPath string) (Platform, error) {
 	switch name {
 	case Appliance:
 		return Platform{
-			helper: "/usr/bin/antler-fence", places: containers.DefaultPlaces(constants.RunDir), loader: node.Modprobe{}, journal: appliance.NewJournal,
+			helper: "/usr/bin/antler-fence", containerPaths: containers.DefaultPaths(constants.RunDir), loader: node.Modprobe{}, journal: appliance.NewJournal,
 			configuration: appliance.Configuration{Path: configPath},
 			// antlerd.service allows 45 s in total.
-			patience: patience{handOver: timing.Default().SwitchoverDeadline, containers: 20 * time.Second, container: 5 * time.Second},
+			timeouts: shutdownTimeouts{handOver: timing.Default().SwitchoverDeadline, containers: 20 * time.Second, container: 5 * time.Second},
 		}, nil
 	case Talos:
 		builtin, err := modulesBuiltin()
@@ -81,9 +81,9 @@ func NewPlatform(name, configPath string) (Platform, error) {
 		loader := node.PreloadedModules{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
 
 		return Platform{
-			helper: talos.Helper, places: talos.Paths(), loader: loader, taken: taken.Lookup, impatient: true,
-			patience: patience{
-				handOver: talos.HandoverTimeout, save: talos.SaveTimeout, end: talos.ExitTimeout,
+			helper: talos.Helper, containerPaths: talos.Paths(), loader: loader, taken: taken.Lookup, shortGracePeriod: true,
+			timeouts: shutdownTimeouts{
+				handOver: talos.HandoverTimeout, save: talos.SaveTimeout, services: talos.ExitTimeout,
 				containers: talos.ContainersTimeout, container: talos.ContainerTimeout,
 			},
 		}, nil

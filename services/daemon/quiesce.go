@@ -35,7 +35,7 @@ func (d *antlerd) pause() traffic.Pause {
 //
 // The snapshots are crash-consistent: they hold the state of all volumes after a power cut of all clients at one
 // instant.
-func (d *antlerd) still(ctx context.Context, do func() error) error {
+func (d *antlerd) quiesce(ctx context.Context, do func() error) error {
 	port, err := d.adminPort(ctx)
 	if err != nil {
 		return fmt.Errorf("quiesce clients: find the admin mount's connection: %w", err)

@@ -19,12 +19,12 @@ import (
 
 // beginShutdown is the first step of a graceful exit. If the host is shutting down, the node hands over the active
 // role. Otherwise mfsmaster keeps running, and the quorum is asked to hold the epoch until antlerd has restarted.
-func (d *antlerd) leave(ctx context.Context) {
+func (d *antlerd) beginShutdown(ctx context.Context) {
 	d.events.Emit(events.NodeStopping, 0, "antlerd is stopping")
 
 	if shutdown.InProgress(constants.RunDir) {
-		if d.platform.impatient {
-			close(d.hurry)
+		if d.platform.shortGracePeriod {
+			close(d.fastShutdown)
 		}
 
 		d.handOver(ctx)
@@ -42,7 +42,7 @@ func (d *antlerd) leave(ctx context.Context) {
 	err := d.authority.Hold(ctx, d.timing.RestartHold)
 	if err == nil {
 		// No process refreshes the address's lifetime until antlerd is back.
-		err = d.lasting.Refresh()
+		err = d.addressLifetime.Refresh()
 	}
 
 	if err != nil {
@@ -53,7 +53,7 @@ func (d *antlerd) leave(ctx context.Context) {
 // handOver releases the active role in order and notifies the quorum. It does so even if no node can take over: the
 // host shuts down in any case, and a file system mounted on a suspended replica would block that.
 func (d *antlerd) handOver(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, d.platform.patience.handOver)
+	ctx, cancel := context.WithTimeout(ctx, d.platform.timeouts.handOver)
 	defer cancel()
 
 	d.authority.BeginShutdown()
@@ -62,22 +62,22 @@ func (d *antlerd) handOver(ctx context.Context) {
 	defer ticker.Stop()
 
 	// The quorum may be shutting down too. Once the node is inactive, wait for it only one ApplyTimeout.
-	told := time.Time{}
+	notifyDeadline := time.Time{}
 
 	for {
-		serves, err := d.serves(ctx)
+		serves, err := d.isActive(ctx)
 		if err != nil {
 			d.logger.Warn("shutting down without a handover", zap.Error(err))
 
 			return
 		}
 
-		if !serves && told.IsZero() {
-			told = time.Now().Add(d.timing.ApplyTimeout)
+		if !serves && notifyDeadline.IsZero() {
+			notifyDeadline = time.Now().Add(d.timing.ApplyTimeout)
 		}
 
 		status, _ := d.authority.Status()
-		if !serves && (!status.IsHolder || time.Now().After(told)) {
+		if !serves && (!status.IsHolder || time.Now().After(notifyDeadline)) {
 			return
 		}
 
@@ -92,7 +92,7 @@ func (d *antlerd) handOver(ctx context.Context) {
 }
 
 // isActive reports whether the replica is still mounted or primary on this node.
-func (d *antlerd) serves(ctx context.Context) (bool, error) {
+func (d *antlerd) isActive(ctx context.Context) (bool, error) {
 	master, err := resources.Spec[*resources.MasterStatus](ctx, d.state, resources.MasterStatusID)
 	if err != nil || master != nil && master.Mounted {
 		return true, err
@@ -107,17 +107,17 @@ func (d *antlerd) serves(ctx context.Context) (bool, error) {
 }
 
 // servicesTimeout returns how long to wait for antlerd's own goroutines to exit; 0 means no timeout.
-func (d *antlerd) endTime() time.Duration {
+func (d *antlerd) servicesTimeout() time.Duration {
 	if !shutdown.InProgress(constants.RunDir) {
 		return 0
 	}
 
-	return d.platform.patience.end
+	return d.platform.timeouts.services
 }
 
 // waitWithGrace returns the result of wait, or an error once limit has passed since ctx was done. One hung service
 // must not block the rest of the shutdown. A limit of 0 means no timeout.
-func within(ctx context.Context, limit func() time.Duration, wait func() error) error {
+func waitWithGrace(ctx context.Context, limit func() time.Duration, wait func() error) error {
 	ended := make(chan error, 1)
 
 	go func() { ended <- wait() }()
@@ -146,26 +146,26 @@ func within(ctx context.Context, limit func() time.Duration, wait func() error) 
 // On an inactive node the watchdog is disarmed, so that it cannot turn a slow shutdown into a reset. On an active node
 // it stays armed, and resets the node if antlerd does not return. It also stays armed on a guarded node until no mount
 // is left.
-func (d *antlerd) standDown(ctx context.Context) {
+func (d *antlerd) finishShutdown(ctx context.Context) {
 	_, guarded := d.authority.GuardedUntil()
 	if !guarded {
 		d.disarm(ctx)
 	}
 
 	if shutdown.InProgress(constants.RunDir) {
-		ctx, cancel := context.WithTimeout(ctx, d.platform.patience.containers)
+		ctx, cancel := context.WithTimeout(ctx, d.platform.timeouts.containers)
 		defer cancel()
 
-		if d.stopAll(ctx) {
-			d.letGo(ctx)
+		if d.stopContainers(ctx) {
+			d.unmountAndDisarm(ctx)
 		}
 	}
 }
 
 // unmountAndDisarm unmounts the replica if the handover timed out, and disarms the watchdog. No container is left to
 // write, and a reset must not interrupt the host's next step, such as a Talos upgrade.
-func (d *antlerd) letGo(ctx context.Context) {
-	serves, err := d.serves(ctx)
+func (d *antlerd) unmountAndDisarm(ctx context.Context) {
+	serves, err := d.isActive(ctx)
 	if err == nil && serves {
 		err = metadata.HostDisk{}.Unmount(ctx)
 	}
@@ -180,7 +180,7 @@ func (d *antlerd) letGo(ctx context.Context) {
 }
 
 func (d *antlerd) disarm(ctx context.Context) {
-	serves, err := d.serves(ctx)
+	serves, err := d.isActive(ctx)
 	if err == nil && !serves {
 		err = d.watchdog.Disarm()
 	}
@@ -192,8 +192,8 @@ func (d *antlerd) disarm(ctx context.Context) {
 
 // stopContainers stops every container. The mounts matter most: without a reachable master they cannot be unmounted,
 // and would block the host's shutdown.
-func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
-	begun := time.Now()
+func (d *antlerd) stopContainers(ctx context.Context) (stopped bool) {
+	started := time.Now()
 	names, err := d.tasks.Names(ctx)
 
 	running := atomic.Bool{}
@@ -211,7 +211,7 @@ func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
 				// Remove the spare first. It blocks on a pipe and ignores SIGTERM, and Stop would signal it if no
 				// other task of this name is running.
 				d.tasks.RemoveSpare(ctx, name),
-				d.tasks.Stop(ctx, name, syscall.SIGTERM, d.platform.patience.container),
+				d.tasks.Stop(ctx, name, syscall.SIGTERM, d.platform.timeouts.container),
 				d.tasks.Delete(ctx, name),
 			)
 			if err != nil {
@@ -221,7 +221,7 @@ func (d *antlerd) stopAll(ctx context.Context) (stopped bool) {
 				return
 			}
 
-			d.logger.Info("stopped container", zap.String("container", name), zap.Duration("took", time.Since(begun)))
+			d.logger.Info("stopped container", zap.String("container", name), zap.Duration("took", time.Since(started)))
 		})
 	}
 

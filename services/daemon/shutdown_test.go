@@ -15,12 +15,12 @@ func TestWaitWithGraceTimesOut(t *testing.T) {
 	soon := func() time.Duration { return time.Millisecond }
 	hangs := func() error { select {} }
 
-	require.ErrorIs(t, within(ctx, soon, func() error { return failed }), failed, "while antlerd runs")
+	require.ErrorIs(t, waitWithGrace(ctx, soon, func() error { return failed }), failed, "while antlerd runs")
 
 	stop()
-	require.ErrorContains(t, within(ctx, soon, hangs), "timed out")
+	require.ErrorContains(t, waitWithGrace(ctx, soon, hangs), "timed out")
 
-	require.ErrorIs(t, within(ctx, func() time.Duration { return 0 }, func() error {
+	require.ErrorIs(t, waitWithGrace(ctx, func() time.Duration { return 0 }, func() error {
 		time.Sleep(10 * time.Millisecond)
 
 		return failed

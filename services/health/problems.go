@@ -319,7 +319,7 @@ func (v View) provisionerProblem(list *problemList) {
 }
 
 func (v View) settingProblems(list *problemList) {
-	metadataNodes := v.Cluster.With(config.RoleMetadata)
+	metadataNodes := v.Cluster.WithRole(config.RoleMetadata)
 	if len(metadataNodes) == 1 {
 		list.warn("", fmt.Sprintf("there is one replica of the metadata only, on %s: its loss is the loss of everything", metadataNodes[0].Name),
 			"a running cluster can't get a second one: copy the metadata elsewhere with `antlerctl metadata backup`, and form the cluster anew from that, with two metadata nodes and a witness (docs/recovery.md)").Reason = "ONE_REPLICA"

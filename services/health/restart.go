@@ -104,10 +104,10 @@ const ReplicasDiffer = "the replicas are not the same, and nobody knows which is
 // comparisonMissing: a disk may have forgotten what it said it had written. The other node
 // would serve from it if this one restarts, and if they differ any restart decides for one.
 func comparisonMissing(node *antlerv1.NodeStatus, restarting string) string {
-	switch comparison := resources.Comparison(node.GetReplica().GetComparison()); {
-	case comparison == resources.ComparisonDifferent:
+	switch comparison := resources.VerifyState(node.GetReplica().GetComparison()); {
+	case comparison == resources.VerifyMismatch:
 		return ReplicasDiffer
-	case comparison == resources.ComparisonOutstanding && node.GetName() == restarting:
+	case comparison == resources.VerifyPending && node.GetName() == restarting:
 		return "it serves, and the replicas have not been compared yet since they were connected"
 	default:
 		return ""

@@ -53,7 +53,7 @@ func TestMissing(t *testing.T) {
 // Only a restart of the one that serves lets the other one serve.
 func TestWhoServesMayNotRestartBeforeTheReplicasAreCompared(t *testing.T) {
 	status := healthy()
-	status.Nodes[0].Replica.Comparison = string(resources.ComparisonOutstanding)
+	status.Nodes[0].Replica.Comparison = string(resources.VerifyPending)
 
 	require.Contains(t, RestartBlocker(status, "n1"), "have not been compared yet")
 	require.Empty(t, RestartBlocker(status, "n2"))

@@ -143,7 +143,7 @@ func (v View) Space() *antlerv1.Space {
 		FreeBytes:            master.FreeSpace,
 		Chunks:               master.Chunks,
 		Chunkservers:         uint32(master.Chunkservers),
-		ChunkserversExpected: uint32(len(v.Cluster.With(config.RoleChunkserver))),
+		ChunkserversExpected: uint32(len(v.Cluster.WithRole(config.RoleChunkserver))),
 	}
 }
 

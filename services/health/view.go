@@ -179,7 +179,7 @@ func (v View) ReplicaNodes() []config.Member {
 // ConfiguredReplicas returns the sorted names of the nodes with the metadata role.
 func (v View) ConfiguredReplicas() []string {
 	var names []string
-	for _, member := range v.Cluster.With(config.RoleMetadata) {
+	for _, member := range v.Cluster.WithRole(config.RoleMetadata) {
 		names = append(names, member.Name)
 	}
 

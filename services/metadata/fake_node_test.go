@@ -305,7 +305,7 @@ func (m *fakeNode) activity(int) process.Activity {
 
 	a := process.Activity{At: time.Now(), State: "S"}
 	if m.slow {
-		a.Turns, a.Waited = m.samples, time.Duration(m.samples)*time.Hour
+		a.Timeslices, a.Waited = m.samples, time.Duration(m.samples)*time.Hour
 	}
 
 	return a

@@ -109,7 +109,7 @@ func wantedMaster(authority *resources.AuthorityStatusSpec, replica *resources.R
 		Device:         replica.Device,
 		MinMetaVersion: authority.MetaVersion,
 		MetadataID:     authority.MetadataID,
-		Forced:         authority.Forced().Epoch,
+		Forced:         authority.LastForced().Epoch,
 		Stop:           resources.StopKill,
 	}
 
@@ -119,7 +119,7 @@ func wantedMaster(authority *resources.AuthorityStatusSpec, replica *resources.R
 		return spec, false
 	case !authority.IsHolder || !authority.LeaseValid:
 		return spec, true
-	case authority.HandsOver():
+	case authority.HandingOver():
 		spec.Stop = resources.StopClean
 
 		return spec, true

@@ -79,7 +79,7 @@ func (m *master) checkHealth(ctx context.Context, spec *resources.MasterSpecSpec
 	}
 
 	if m.failures > 0 {
-		m.logger.Info("mfsmaster is responding again", zap.String("since", m.Activity(m.container.PID).Since(m.firstActivity)))
+		m.logger.Info("mfsmaster is responding again", zap.String("since", m.Activity(m.container.PID).DescribeSince(m.firstActivity)))
 	}
 
 	m.failures = 0
@@ -175,7 +175,7 @@ func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, err
 		return fastPoll, nil
 	}
 
-	reason := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.lastActivity.Since(m.firstActivity))
+	reason := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.lastActivity.DescribeSince(m.firstActivity))
 
 	wait, err := m.restart(ctx, "mfsmaster is running but not responding")
 	if err == nil {

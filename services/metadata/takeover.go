@@ -295,7 +295,7 @@ func (m *master) selfFenceIfHung() error {
 		return err
 	}
 
-	return m.SelfFence(fmt.Sprintf("mfsmaster (PID %d) still hangs in the kernel %s after SIGKILL, in state %s", m.killedPID, killTimeout, m.Activity(m.killedPID).Where()))
+	return m.SelfFence(fmt.Sprintf("mfsmaster (PID %d) still hangs in the kernel %s after SIGKILL, in state %s", m.killedPID, killTimeout, m.Activity(m.killedPID).DescribeState()))
 }
 
 // containerTimeoutError returns the error that abandons a start because containerd does not respond.

@@ -88,5 +88,5 @@ func (c *MetaloggerController) directory(record *resources.AuthorityStatusSpec) 
 		return ""
 	}
 
-	return files.MetaloggerPath(c.DataPath, record.Forced().Epoch)
+	return files.MetaloggerPath(c.DataPath, record.LastForced().Epoch)
 }

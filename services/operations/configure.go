@@ -27,7 +27,7 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 		return err
 	}
 
-	if force || !r.options.Config.NeedsRestart(next) {
+	if force || !r.options.Config.NeedsReboot(next) {
 		return nil
 	}
 

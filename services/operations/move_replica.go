@@ -109,7 +109,7 @@ func (r *Runner) deviceBlocker(ctx context.Context, size int64) (string, error) 
 		return "moving a replica is untested with DRBD 9, which remembers its peers by node ID", nil
 	}
 
-	needed, err := config.Machine{}.DeviceSize(local.Backing)
+	needed, err := config.LocalHost{}.DeviceSize(local.Backing)
 	if err != nil || size >= needed {
 		return "", err
 	}

@@ -68,7 +68,7 @@ func (r *Runner) ListSources(ctx context.Context, request *antlerv1.ListSourcesR
 // supersededWarning returns a warning if an operator forced an epoch after the source's last change, or "". Such a source
 // lacks every change since then, even if its version is the highest.
 func supersededWarning(view health.View, source *antlerv1.MetadataSource) string {
-	forced := view.Authority.Forced()
+	forced := view.Authority.LastForced()
 	forcedAt := time.Unix(forced.At, 0)
 
 	if forced.Epoch == 0 || source.Time == nil || source.Name == ReplicaSource(view.ActiveNode()) || !source.Time.AsTime().Before(forcedAt) {

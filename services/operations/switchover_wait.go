@@ -89,7 +89,7 @@ func switchoverBlocker(view health.View, target string) string {
 	case replica.Role != string(resources.RolePrimary) || replica.Connection != resources.ConnectionConnected ||
 		replica.PeerDisk != resources.DiskUpToDate:
 		return fmt.Sprintf("%s is not replicating to %s yet", holder, target)
-	case verifyState(view) == resources.ComparisonOutstanding:
+	case verifyState(view) == resources.VerifyPending:
 		return fmt.Sprintf("the online verify of the replicas on %s and %s has not completed since they connected", holder, target)
 	default:
 		return ""
@@ -97,14 +97,14 @@ func switchoverBlocker(view health.View, target string) string {
 }
 
 // verifyState returns the state of the online verify, as the holder reports it.
-func verifyState(view health.View) resources.Comparison {
-	return resources.Comparison(view.Reports[view.Authority.Holder].Report.Replica.Comparison)
+func verifyState(view health.View) resources.VerifyState {
+	return resources.VerifyState(view.Reports[view.Authority.Holder].Report.Replica.Comparison)
 }
 
 // checkAfterWait rejects a switchover that the wait has shown to be impossible or unsafe.
 func (t *transition) checkAfterWait(view health.View) error {
 	_, err := switchoverTarget(view, t.target)
-	if err != nil || view.IsActive(t.target) || verifyState(view) != resources.ComparisonDifferent {
+	if err != nil || view.IsActive(t.target) || verifyState(view) != resources.VerifyMismatch {
 		return err
 	}
 
@@ -128,7 +128,7 @@ func (t *transition) waitTimeoutError(ctx context.Context, view health.View, blo
 	}
 
 	message := t.operation + ": not started: " + blocker
-	if verifyState(view) != resources.ComparisonOutstanding {
+	if verifyState(view) != resources.VerifyPending {
 		return apierror.New(codes.DeadlineExceeded, reasons.NotBegun, message, "see `antlerctl status`, or retry with a longer --timeout")
 	}
 

@@ -42,7 +42,7 @@ func TestSwitchoverBlocker(t *testing.T) {
 	for want, edit := range map[string]func(*health.View, *resources.ReplicaReport){
 		"": func(*health.View, *resources.ReplicaReport) {},
 		"online verify": func(_ *health.View, r *resources.ReplicaReport) {
-			r.Comparison = string(resources.ComparisonOutstanding)
+			r.Comparison = string(resources.VerifyPending)
 		},
 		"lacks acknowledged writes": func(v *health.View, _ *resources.ReplicaReport) { v.Authority.UpToDate = []string{"n1"} },
 		"n1 is not replicating":     func(_ *health.View, r *resources.ReplicaReport) { r.Connection = "Connecting" },
@@ -57,7 +57,7 @@ func TestSwitchoverBlocker(t *testing.T) {
 	}
 
 	require.Empty(t, blocker(func(v *health.View, r *resources.ReplicaReport) {
-		r.Comparison = string(resources.ComparisonOutstanding)
+		r.Comparison = string(resources.VerifyPending)
 		v.Reports["n2"] = resources.NodeReportSpec{}
 	}), "an unreachable target is rejected without waiting")
 }

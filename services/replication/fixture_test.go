@@ -89,7 +89,7 @@ func newFixtureWith(t *testing.T, setup func(*fixture), version resources.DRBDVe
 
 	timing := timing.Default()
 	timing.ReplicaPingInterval, timing.ReplicaPingTimeout = 5*time.Millisecond, 5*time.Millisecond
-	timing.PromoteDeadline, timing.CompareAfter = f.deadline, f.verifyDelay
+	timing.PromoteDeadline, timing.VerifyDelay = f.deadline, f.verifyDelay
 
 	config := filepath.Join(dir, "drbd", "meta.res")
 

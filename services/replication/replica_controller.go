@@ -74,7 +74,7 @@ func (c *ReplicaController) Run(ctx context.Context, r controller.Runtime, logge
 		failures:          map[step]int{},
 		notBefore:         map[step]time.Time{},
 		diskLostFlag:      flagFile{c.DiskLostFlag},
-		verify:            verifyState{verifiedFlag: flagFile{c.VerifiedFlag}, delay: c.Timing.CompareAfter, interval: c.Timing.CompareEvery},
+		verify:            verifyState{verifiedFlag: flagFile{c.VerifiedFlag}, delay: c.Timing.VerifyDelay, interval: c.Timing.VerifyInterval},
 	}
 	rec.executor = executor{
 		drbd:          drbd.Driver{Runner: c.Runner, Config: c.Config, Node: c.Node, Module: c.Module},

@@ -137,10 +137,10 @@ func desiredSpec(cfg *config.Config, in specInput) resources.ReplicaSpecSpec {
 	entitled := in.record.IsHolder && in.record.LeaseValid && !in.aborted() && !in.diskLost()
 	// This also holds during a switchover, because clients keep writing until it ends.
 	out.PeerTrusted = entitled && slices.Contains(in.record.UpToDate, out.Peer)
-	out.HandsOver = in.record.HandsOver()
+	out.HandsOver = in.record.HandingOver()
 
 	switch {
-	case entitled && !in.record.HandsOver():
+	case entitled && !in.record.HandingOver():
 		out.Role, out.Epoch, out.First = resources.RolePrimary, in.record.Epoch, !in.record.Formatted
 		out.Restored = out.First && in.record.MetaVersion > 0
 		out.PeerYields = in.steppedDown(out.Peer)

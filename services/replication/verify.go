@@ -105,14 +105,14 @@ func (v *verifyState) overwritten(k drbd.State) bool {
 
 // verifyStatus returns the active node's verify result. Results do not survive a restart of antlerd, which verifies
 // again.
-func (r *reconciler) verifyStatus() resources.Comparison {
+func (r *reconciler) verifyStatus() resources.VerifyState {
 	switch {
 	case !r.kernel.PrimaryWithPeer() || r.drbd.IsDRBD9():
 		return ""
 	case r.verify.unrepairedKiB > 0:
-		return resources.ComparisonDifferent
+		return resources.VerifyMismatch
 	case r.verify.passedAt.IsZero():
-		return resources.ComparisonOutstanding
+		return resources.VerifyPending
 	default:
 		return ""
 	}

@@ -88,7 +88,7 @@ func TestMismatchIsOnlyReportedOnUnverifiedReplica(t *testing.T) {
 	f.setSpec(activeSpec)
 	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Contains(s.Error, "differ by 128 KiB")
-		a.Equal(resources.ComparisonDifferent, s.Comparison)
+		a.Equal(resources.VerifyMismatch, s.Comparison)
 	})
 	assert.Equal(t, []string{cmdStatistics, cmdVerifyRate, cmdVerify, cmdResyncRate, cmdStatistics}, f.drbd.commands())
 	assert.Contains(t, f.events.all(), "replication.differed")
@@ -152,9 +152,9 @@ func TestActiveNodeReportsOutstandingVerify(t *testing.T) {
 	for name, test := range map[string]struct {
 		role resources.ReplicaRole
 		spec func(*resources.ReplicaSpecSpec)
-		want resources.Comparison
+		want resources.VerifyState
 	}{
-		"active":  {resources.RolePrimary, activeSpec, resources.ComparisonOutstanding},
+		"active":  {resources.RolePrimary, activeSpec, resources.VerifyPending},
 		"standby": {resources.RoleSecondary, standbySpec, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -105,13 +105,13 @@ func TestCallIsForwardedToNamedNode(t *testing.T) {
 	c.serve("n1", 5)
 
 	nodes := antlerv1.NewNodeServiceClient(c.dial("n1", c.files.Reader))
-	ctx := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadata, "n3")
+	ctx := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadataKey, "n3")
 
 	reply, err := nodes.GetResources(ctx, &antlerv1.GetResourcesRequest{Type: "config"})
 	require.NoError(t, err)
 	require.Equal(t, "n3", reply.Node)
 
-	stranger := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadata, "n9")
+	stranger := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadataKey, "n9")
 
 	_, err = nodes.GetResources(stranger, &antlerv1.GetResourcesRequest{Type: "config"})
 	require.Equal(t, codes.InvalidArgument, status.Code(err))

@@ -213,7 +213,7 @@ func replicaOf(r resources.ReplicaReport) *resources.ReplicaStatus {
 	replica := resources.NewReplicaStatus()
 	*replica.TypedSpec() = resources.ReplicaStatusSpec{
 		Phase: resources.ReplicaPhase(r.Phase), Role: resources.ReplicaRole(r.Role), Disk: r.Disk, Connection: r.Connection, PeerDisk: r.PeerDisk,
-		SyncPercent: r.SyncPercent, Comparison: resources.Comparison(r.Comparison),
+		SyncPercent: r.SyncPercent, Comparison: resources.VerifyState(r.Comparison),
 	}
 
 	return replica

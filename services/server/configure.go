@@ -53,7 +53,7 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 			"generate it with this cluster's ca.yaml; nothing was changed")
 	}
 
-	reply := &antlerv1.ConfigureResponse{Node: running.Node.Name, InForce: running.Equal(next), RestartsMachine: running.NeedsRestart(next)}
+	reply := &antlerv1.ConfigureResponse{Node: running.Node.Name, InForce: running.Equal(next), RestartsMachine: running.NeedsReboot(next)}
 
 	status, err := s.observer.Status(ctx)
 	if err != nil {

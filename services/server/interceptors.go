@@ -81,7 +81,7 @@ func (s *Server) admit(ctx context.Context, fullMethod string) (context.Context,
 func (s *Server) destination(ctx context.Context, caller Caller, where route) (string, error) {
 	self := s.options.Config.Node.Name
 
-	to := incomingMetadata(ctx, config.NodeMetadata)
+	to := incomingMetadata(ctx, config.NodeMetadataKey)
 	if where == activeNode {
 		active, err := s.observer.activeNode(ctx)
 		if err != nil {
@@ -100,7 +100,7 @@ func (s *Server) destination(ctx context.Context, caller Caller, where route) (s
 	}
 
 	if _, known := s.options.Config.Cluster.Member(to); !known {
-		return "", apierror.BadField(config.NodeMetadata, fmt.Sprintf("unknown node %q", to))
+		return "", apierror.BadField(config.NodeMetadataKey, fmt.Sprintf("unknown node %q", to))
 	}
 
 	return to, nil

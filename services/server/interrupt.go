@@ -83,7 +83,7 @@ func writableChunkservers(view health.View) []string {
 
 	var out []string
 
-	for _, member := range view.Cluster.With(config.RoleChunkserver) {
+	for _, member := range view.Cluster.WithRole(config.RoleChunkserver) {
 		if connected[member.Name] || view.Reports[member.Name].Alive {
 			out = append(out, member.Name)
 		}

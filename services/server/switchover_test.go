@@ -40,7 +40,7 @@ func TestSwitchoverToActiveNodeIsNoop(t *testing.T) {
 }
 
 // setVerifyState records on every node the verify state that the active node n1 reports.
-func (c *testCluster) setVerifyState(comparison resources.Comparison) {
+func (c *testCluster) setVerifyState(comparison resources.VerifyState) {
 	for _, n := range c.nodes {
 		reported := resources.NewNodeReport("n1")
 		reported.TypedSpec().Alive = true
@@ -57,7 +57,7 @@ func (c *testCluster) setVerifyState(comparison resources.Comparison) {
 func TestSwitchoverWaitsForOnlineVerify(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.setVerifyState(resources.ComparisonOutstanding)
+	c.setVerifyState(resources.VerifyPending)
 
 	stream, err := antlerv1.NewClusterServiceClient(c.dial("n3", c.files.Admin)).Switchover(t.Context(), &antlerv1.SwitchoverRequest{})
 	require.NoError(t, err)
@@ -82,7 +82,7 @@ func TestSwitchoverWaitsForOnlineVerify(t *testing.T) {
 func TestSwitchoverTimesOutWaitingForVerify(t *testing.T) {
 	c := newCluster(t)
 	c.serve("n1", 5)
-	c.setVerifyState(resources.ComparisonOutstanding)
+	c.setVerifyState(resources.VerifyPending)
 
 	// The server reserves the last second of the deadline for its reply.
 	ctx, cancel := context.WithTimeout(t.Context(), 1100*time.Millisecond)
@@ -112,7 +112,7 @@ func TestSwitchoverErrors(t *testing.T) {
 		{"unreachable target", "n2", func(c *testCluster) {
 			c.put(c.node("n1"), resources.NewNodeReport("n2"))
 		}, codes.FailedPrecondition, "TARGET_DOWN"},
-		{"verify mismatch", "n2", func(c *testCluster) { c.setVerifyState(resources.ComparisonDifferent) }, codes.FailedPrecondition, "REPLICAS_DIFFER"},
+		{"verify mismatch", "n2", func(c *testCluster) { c.setVerifyState(resources.VerifyMismatch) }, codes.FailedPrecondition, "REPLICAS_DIFFER"},
 		{"witness as target", "n3", func(*testCluster) {}, codes.InvalidArgument, ""},
 		{"unknown target", "n9", func(*testCluster) {}, codes.InvalidArgument, ""},
 		{"no active master", "n2", func(c *testCluster) { c.serve("", 5) }, codes.FailedPrecondition, "NOBODY_SERVES"},

@@ -18,11 +18,11 @@ import (
 
 // Systems manages the node's A/B system slots.
 type Systems interface {
-	// Look describes the running system and the one that boots next.
-	Look() (upgrade.Info, error)
+	// Inspect describes the running system and the one that boots next.
+	Inspect() (upgrade.Info, error)
 	// Upgrade writes the inactive slot and schedules a trial boot of it. If mayTry fails after the write, it schedules
 	// nothing and returns that error.
-	Upgrade(ctx context.Context, system upgrade.System, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (slot string, err error)
+	Upgrade(ctx context.Context, system upgrade.Image, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (slot string, err error)
 	// Restart reboots the machine gracefully.
 	Restart() error
 }
@@ -33,15 +33,15 @@ func (n *nodeService) GetSystem(ctx context.Context, request *antlerv1.GetSystem
 		return n.UnimplementedNodeServiceServer.GetSystem(ctx, request)
 	}
 
-	info, err := n.server.options.Systems.Look()
+	info, err := n.server.options.Systems.Inspect()
 	if err != nil {
 		return nil, apierror.Wrap(err, "inspect the system")
 	}
 
 	return &antlerv1.GetSystemResponse{
 		Node: n.server.options.Config.Node.Name, Version: constants.Version, BootId: info.BootID,
-		Slot: info.Started.Slot, DefaultSlot: info.State.Slot, Trial: info.Started.Trial && info.State.Slot != info.Started.Slot,
-		Missing: info.Missing, LastUpgrade: info.Last, NotUpgradable: info.NotUpgradable, Root: info.Root,
+		Slot: info.Boot.Slot, DefaultSlot: info.State.Slot, Trial: info.Boot.Trial && info.State.Slot != info.Boot.Slot,
+		Missing: info.Unmet, LastUpgrade: info.LastUpgrade, NotUpgradable: info.NotUpgradable, Root: info.Root,
 	}, nil
 }
 
@@ -112,8 +112,8 @@ func (n *nodeService) checkKeepsK3s(ctx context.Context, arguments string) error
 		"build the image with K3S=, or remove node.k3s from this node's antler.yaml and restart the node first")
 }
 
-func systemFromAPI(begin *antlerv1.UpgradeRequest_Begin) upgrade.System {
-	return upgrade.System{
+func systemFromAPI(begin *antlerv1.UpgradeRequest_Begin) upgrade.Image {
+	return upgrade.Image{
 		Arguments: begin.GetArguments(),
 		RootSize:  int64(begin.GetRootSize()), KernelSize: int64(begin.GetKernelSize()), InitrdSize: int64(begin.GetInitrdSize()),
 		KernelSHA256: begin.GetKernelSha256(), InitrdSHA256: begin.GetInitrdSha256(),

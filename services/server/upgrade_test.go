@@ -32,16 +32,16 @@ type fakeSystems struct {
 	written   func() // called after the data is written
 }
 
-// Look implements Systems.
-func (f fakeSystems) Look() (upgrade.Info, error) {
+// Inspect implements Systems.
+func (f fakeSystems) Inspect() (upgrade.Info, error) {
 	return upgrade.Info{
-		Started: slots.BootInfo{Slot: "b", Loader: true, Trial: true}, State: slots.State{Slot: "a"},
-		BootID: "boot of " + f.node, Missing: "the replica", Root: "antler.root=1:ab",
+		Boot: slots.BootInfo{Slot: "b", Loader: true, Trial: true}, State: slots.State{Slot: "a"},
+		BootID: "boot of " + f.node, Unmet: "the replica", Root: "antler.root=1:ab",
 	}, nil
 }
 
 // Upgrade implements Systems.
-func (f fakeSystems) Upgrade(ctx context.Context, system upgrade.System, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (string, error) {
+func (f fakeSystems) Upgrade(ctx context.Context, system upgrade.Image, data io.Reader, progress upgrade.Progress, mayTry func(context.Context) error) (string, error) {
 	if f.err != nil {
 		return "", f.err
 	}
@@ -127,7 +127,7 @@ func TestUpgradeStreamsImageToNode(t *testing.T) {
 	require.Equal(t, upgrade.Writing, replies[0].GetStep())
 
 	// A forwarded call streams in both directions.
-	ctx := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadata, "n2")
+	ctx := metadata.AppendToOutgoingContext(t.Context(), config.NodeMetadataKey, "n2")
 	replies, sum, err = sendUpgrade(ctx, c.dial("n1", c.files.Admin))
 	require.NoError(t, err)
 	require.Equal(t, sum, got["n2"])
@@ -147,7 +147,7 @@ func TestUpgradeErrors(t *testing.T) {
 
 	// Waiting does not fix a mismatch, so it has a reason on which antlerctl does not retry.
 	c.serve("n1", 5)
-	c.setVerifyState(resources.ComparisonDifferent)
+	c.setVerifyState(resources.VerifyMismatch)
 
 	_, _, err = sendUpgrade(t.Context(), c.dial("n2", c.files.Admin))
 	require.Equal(t, "REPLICAS_DIFFER", reasonOf(t, err))

@@ -108,7 +108,7 @@ type Timing struct {
 	// VerifyDelay is the time from a connection or resync of the replicas until an online verify starts, so that it
 	// does not compete with a failover for the disks. VerifyInterval is the time until the next one; the DRBD user's
 	// guide recommends a month at most.
-	CompareAfter, CompareEvery time.Duration
+	VerifyDelay, VerifyInterval time.Duration
 
 	// ProbeInterval and ProbeTimeout apply to the health probe, which uses mfsmaster's own protocol. After
 	// ProbesFailed consecutive failures, mfsmaster counts as not serving.
@@ -180,8 +180,8 @@ func Default() Timing {
 		ReplicaPingTimeout:  500 * ms,
 		ReplicaTimeout:      time.Second,
 
-		CompareAfter: 30 * time.Second,
-		CompareEvery: 7 * 24 * time.Hour,
+		VerifyDelay:    30 * time.Second,
+		VerifyInterval: 7 * 24 * time.Hour,
 
 		ProbeInterval: 700 * ms,
 		ProbeTimeout:  800 * ms,
@@ -359,7 +359,7 @@ func (t Timing) positive() bool {
 		t.GrantWait, t.RestartHold, t.WatchdogTimeout, t.DeadWait, t.GuardMin, t.RaftHeartbeat, t.RaftElection, t.LeaderSilence, t.DeposedLeaderBackoff, t.HeartbeatInterval, t.RaftLeaderLease,
 		t.RaftCommit, t.RaftTakeover, t.RaftIO, t.ConnectTimeout, t.HandshakeTimeout, t.ApplyTimeout, t.TransferDelay, t.SwitchoverDeadline,
 		t.FailureBackoff, t.FailureBackoffMax, t.ReplicaPingInterval, t.ReplicaPingTimeout, t.ReplicaTimeout,
-		t.CompareAfter, t.CompareEvery,
+		t.VerifyDelay, t.VerifyInterval,
 		t.ProbeInterval, t.ProbeTimeout, t.PromoteDeadline, t.FsckDeadline, t.MountDeadline,
 		t.StartDeadline, t.ContainerDeadline, t.LoadDeadline, t.StopDeadline, t.SettleTime,
 		t.DrainTime, t.ChunkserverWait, t.VersionInterval,

@@ -29,7 +29,7 @@ const (
 func validFrom() time.Time { return time.Date(2025, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // CA is a cluster's certificate authority.
-type Authority struct {
+type CA struct {
 	cert *x509.Certificate
 	key  crypto.Signer
 	// Cert is the CA certificate, in PEM format.
@@ -39,7 +39,7 @@ type Authority struct {
 }
 
 // NewCA generates the CA of the named cluster.
-func NewAuthority(name string, now time.Time) (*Authority, error) {
+func NewCA(name string, now time.Time) (*CA, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate the CA key: %w", err)
@@ -66,11 +66,11 @@ func NewAuthority(name string, now time.Time) (*Authority, error) {
 		return nil, err
 	}
 
-	return LoadAuthority(encodeCert(der), keyPEM)
+	return LoadCA(encodeCert(der), keyPEM)
 }
 
 // LoadCA parses a CA from its PEM certificate and key.
-func LoadAuthority(certPEM, keyPEM string) (*Authority, error) {
+func LoadCA(certPEM, keyPEM string) (*CA, error) {
 	certBlock, _ := pem.Decode([]byte(certPEM))
 	keyBlock, _ := pem.Decode([]byte(keyPEM))
 
@@ -93,12 +93,12 @@ func LoadAuthority(certPEM, keyPEM string) (*Authority, error) {
 		return nil, errors.New("load CA: the key does not match the certificate")
 	}
 
-	return &Authority{cert: cert, key: key, Cert: certPEM, Key: keyPEM}, nil
+	return &CA{cert: cert, key: key, Cert: certPEM, Key: keyPEM}, nil
 }
 
 // IssueNode issues a member's certificate. It covers the member's name and address, localhost, and the floating
 // addresses, on which any member may have to respond.
-func (a *Authority) Node(member config.Member, cluster config.Cluster, now time.Time) (config.PKI, error) {
+func (a *CA) IssueNode(member config.Member, cluster config.Cluster, now time.Time) (config.PKI, error) {
 	template, err := template(pkix.Name{CommonName: member.Name, Organization: []string{config.OrganizationNode}}, now.Add(nodeLifetime))
 	if err != nil {
 		return config.PKI{}, err
@@ -123,7 +123,7 @@ func (a *Authority) Node(member config.Member, cluster config.Cluster, now time.
 
 // IssueClient issues a client certificate for an API role, such as config.OrganizationAdmin. A lifetime of 0 means one
 // year.
-func (a *Authority) Person(name, organization string, now time.Time, lifetime time.Duration) (config.PKI, error) {
+func (a *CA) IssueClient(name, organization string, now time.Time, lifetime time.Duration) (config.PKI, error) {
 	if lifetime == 0 {
 		lifetime = clientLifetime
 	}
@@ -138,7 +138,7 @@ func (a *Authority) Person(name, organization string, now time.Time, lifetime ti
 	return a.issue(template)
 }
 
-func (a *Authority) issue(template *x509.Certificate) (config.PKI, error) {
+func (a *CA) issue(template *x509.Certificate) (config.PKI, error) {
 	name := template.Subject.CommonName
 
 	// A certificate cannot be verified after its CA has expired.

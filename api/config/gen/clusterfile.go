@@ -159,7 +159,7 @@ func (f *ClusterFile) storage(members []config.Member) config.Storage {
 		Durability: config.DurabilitySafe,
 	}
 
-	if len((config.Cluster{Nodes: members}).With(config.RoleChunkserver)) == 1 {
+	if len((config.Cluster{Nodes: members}).WithRole(config.RoleChunkserver)) == 1 {
 		out.Copies = 1
 	}
 

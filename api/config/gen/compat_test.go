@@ -26,7 +26,7 @@ func TestReleasedSecretsLoad(t *testing.T) {
 	require.Equal(t, "test-chunkserver-secret", secrets.ChunkserverSecret)
 	require.Equal(t, config.Endpoint{Node: "n3", Address: "10.5.0.3:9440"}, secrets.Endpoints[2])
 
-	_, err = gen.LoadAuthority(secrets.CACert, secrets.CAKey)
+	_, err = gen.LoadCA(secrets.CACert, secrets.CAKey)
 	require.NoError(t, err)
 
 	written, err := yaml.Marshal(secrets)

@@ -71,7 +71,7 @@ func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error
 }
 
 func nodeConfigs(file *ClusterFile, cluster config.Cluster, secrets *Secrets, now time.Time) ([]*config.Config, error) {
-	ca, err := LoadAuthority(secrets.CACert, secrets.CAKey)
+	ca, err := LoadCA(secrets.CACert, secrets.CAKey)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func nodeConfigs(file *ClusterFile, cluster config.Cluster, secrets *Secrets, no
 	out := make([]*config.Config, 0, len(file.Nodes))
 
 	for i, n := range file.Nodes {
-		pki, err := ca.Node(cluster.Nodes[i], cluster, now)
+		pki, err := ca.IssueNode(cluster.Nodes[i], cluster, now)
 		if err != nil {
 			return nil, err
 		}

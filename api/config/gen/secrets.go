@@ -41,7 +41,7 @@ type Secrets struct {
 
 // NewSecrets generates the secrets of a new cluster.
 func NewSecrets(cluster string, now time.Time) (*Secrets, error) {
-	ca, err := NewAuthority(cluster, now)
+	ca, err := NewCA(cluster, now)
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +96,12 @@ func SecretsFor(dir, name string, renew bool, now time.Time) (*Secrets, error) {
 
 // Client issues a client configuration. A lifetime of 0 means one year.
 func (s *Secrets) Client(name, organization string, now time.Time, lifetime time.Duration) (*config.Client, error) {
-	ca, err := LoadAuthority(s.CACert, s.CAKey)
+	ca, err := LoadCA(s.CACert, s.CAKey)
 	if err != nil {
 		return nil, err
 	}
 
-	pki, err := ca.Person(name, organization, now, lifetime)
+	pki, err := ca.IssueClient(name, organization, now, lifetime)
 	if err != nil {
 		return nil, err
 	}

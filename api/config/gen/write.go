@@ -55,7 +55,7 @@ func (f *Files) Write(dir string) ([]string, error) {
 }
 
 // Overwrites reports whether writing the files into dir would overwrite the file at path.
-func (f *Files) Replaces(dir, path string) bool {
+func (f *Files) Overwrites(dir, path string) bool {
 	existing, err := os.Stat(path)
 	if err != nil {
 		return false

@@ -164,7 +164,7 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return err
 	}
 
-	if files.Replaces(dir, path) {
+	if files.Overwrites(dir, path) {
 		return fmt.Errorf("a generated file would overwrite %s: rename it to cluster.yaml, or select another directory with -o", path)
 	}
 

@@ -20,7 +20,7 @@ func (n *fakeNode) ListServices(ctx context.Context, _ *antlerv1.ListServicesReq
 	node := "n2"
 
 	asked, _ := metadata.FromIncomingContext(ctx)
-	if to := asked.Get(config.NodeMetadata); len(to) > 0 {
+	if to := asked.Get(config.NodeMetadataKey); len(to) > 0 {
 		node = to[0]
 	}
 

@@ -69,7 +69,7 @@ type Activity struct {
 	// Ran is the time spent on a CPU, and Waited the time spent runnable but waiting for one. Timeslices counts how
 	// often the process was scheduled.
 	Ran, Waited time.Duration
-	Turns       uint64
+	Timeslices  uint64
 }
 
 // ActivityOf samples /proc/PID/schedstat: CPU time in ns, run queue wait time and timeslices (see sched-stats in the
@@ -85,7 +85,7 @@ func ActivityOf(pid int) Activity {
 		return a
 	}
 
-	_, err = fmt.Sscan(string(content), &a.Ran, &a.Waited, &a.Turns)
+	_, err = fmt.Sscan(string(content), &a.Ran, &a.Waited, &a.Timeslices)
 	if err != nil {
 		return Activity{At: a.At, State: a.State, WaitChannel: a.WaitChannel}
 	}
@@ -100,7 +100,7 @@ const spinningShare = 0.8
 // indefinitely, or in a busy loop. A process that waits for a disk or a CPU, or alternates between running and
 // sleeping, is slow rather than stuck.
 func (a Activity) StuckSince(before Activity) bool {
-	if a.Turns == before.Turns {
+	if a.Timeslices == before.Timeslices {
 		return !a.waitsForResource()
 	}
 
@@ -123,7 +123,7 @@ func (a Activity) WorkedSince(before Activity) bool {
 func (a Activity) waitsForResource() bool { return a.State == "D" || a.State == "R" }
 
 // DescribeSince returns a human-readable summary of the process's activity since before.
-func (a Activity) Since(before Activity) string {
+func (a Activity) DescribeSince(before Activity) string {
 	if a.State == "" {
 		return "the process has exited"
 	}
@@ -131,11 +131,11 @@ func (a Activity) Since(before Activity) string {
 	const ms = time.Millisecond
 
 	return fmt.Sprintf("in %s the process ran for %s in %d timeslices and waited %s for a CPU; its state is %s",
-		a.At.Sub(before.At).Round(ms), (a.Ran - before.Ran).Round(ms), a.Turns-before.Turns, (a.Waited - before.Waited).Round(ms), a.Where())
+		a.At.Sub(before.At).Round(ms), (a.Ran - before.Ran).Round(ms), a.Timeslices-before.Timeslices, (a.Waited - before.Waited).Round(ms), a.DescribeState())
 }
 
 // DescribeState returns the state letter and, if known, the wait channel.
-func (a Activity) Where() string {
+func (a Activity) DescribeState() string {
 	if a.WaitChannel == "" {
 		return a.State
 	}

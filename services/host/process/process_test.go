@@ -23,7 +23,7 @@ func TestProcessCanAnswer(t *testing.T) {
 
 func TestStuckSinceAndWorkedSince(t *testing.T) {
 	at := time.Unix(100, 0)
-	before := process.Activity{At: at, Ran: time.Second, Waited: time.Second, Turns: 50}
+	before := process.Activity{At: at, Ran: time.Second, Waited: time.Second, Timeslices: 50}
 
 	const ms = time.Millisecond
 
@@ -45,7 +45,7 @@ func TestStuckSinceAndWorkedSince(t *testing.T) {
 	} {
 		after := process.Activity{
 			At: at.Add(time.Second), State: test.state,
-			Ran: before.Ran + test.ran, Waited: before.Waited + test.waited, Turns: before.Turns + test.turns,
+			Ran: before.Ran + test.ran, Waited: before.Waited + test.waited, Timeslices: before.Timeslices + test.turns,
 		}
 		assert.Equal(t, test.stuck, after.StuckSince(before), test.name)
 		assert.Equal(t, test.worked, after.WorkedSince(before), test.name)
@@ -53,15 +53,15 @@ func TestStuckSinceAndWorkedSince(t *testing.T) {
 }
 
 func TestActivityDescription(t *testing.T) {
-	before := process.Activity{At: time.Unix(100, 0), State: "S", Ran: time.Second, Waited: time.Second, Turns: 50}
-	after := process.Activity{At: time.Unix(110, 0), State: "R", Ran: 2 * time.Second, Waited: 9 * time.Second, Turns: 70}
+	before := process.Activity{At: time.Unix(100, 0), State: "S", Ran: time.Second, Waited: time.Second, Timeslices: 50}
+	after := process.Activity{At: time.Unix(110, 0), State: "R", Ran: 2 * time.Second, Waited: 9 * time.Second, Timeslices: 70}
 
-	assert.Equal(t, "in 10s the process ran for 1s in 20 timeslices and waited 8s for a CPU; its state is R", after.Since(before))
+	assert.Equal(t, "in 10s the process ran for 1s in 20 timeslices and waited 8s for a CPU; its state is R", after.DescribeSince(before))
 
 	after.State, after.WaitChannel = "D", "jbd2_log_wait_commit"
-	assert.Contains(t, after.Since(before), "its state is D in jbd2_log_wait_commit")
+	assert.Contains(t, after.DescribeSince(before), "its state is D in jbd2_log_wait_commit")
 
-	assert.Equal(t, "the process has exited", process.Activity{}.Since(before))
+	assert.Equal(t, "the process has exited", process.Activity{}.DescribeSince(before))
 }
 
 // Checks the assumption behind StuckSince against the real kernel: a stopped process gets no timeslices.
@@ -83,6 +83,6 @@ func TestActivityOfStoppedProcess(t *testing.T) {
 
 	require.NoError(t, sleeper.Process.Signal(syscall.SIGCONT))
 	require.Eventually(t, func() bool {
-		return process.ActivityOf(sleeper.Process.Pid).Turns > before.Turns
+		return process.ActivityOf(sleeper.Process.Pid).Timeslices > before.Timeslices
 	}, 5*time.Second, time.Millisecond)
 }

@@ -42,11 +42,11 @@ func prepareK3s(cfg *config.Config, root string) error {
 	}
 
 	settings := k3sSettings{
-		NodeName: cfg.Node.Name, NodeIP: cfg.Self().Address.String(), DataDir: constants.K3sData,
+		NodeName: cfg.Node.Name, NodeIP: cfg.Self().Address.String(), DataDir: constants.K3sDataDir,
 		Server: cfg.Node.K3s.Server, Token: cfg.Node.K3s.Token,
 	}
 
-	if dir := cfg.Cluster.Kubernetes.Kubelet(); dir != config.DefaultKubeletDir {
+	if dir := cfg.Cluster.Kubernetes.KubeletRoot(); dir != config.DefaultKubeletDir {
 		settings.KubeletArgs = []string{"root-dir=" + dir}
 	}
 
@@ -115,7 +115,7 @@ func K3sMissing(cfg *config.Config, root string) string {
 		return ""
 	}
 
-	_, err := os.Stat(filepath.Join(root, constants.K3sProgram))
+	_, err := os.Stat(filepath.Join(root, constants.K3sBinary))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "this image was built without k3s, so this node runs no pods; other services are not affected"
 	}
@@ -130,7 +130,7 @@ func K3sMissing(cfg *config.Config, root string) string {
 // InspectK3s describes the k3s installation below root, which is "/" except in tests.
 func InspectK3s(cfg *config.Config, root string) *resources.K3sStatus {
 	// The version file is optional.
-	version, _ := os.ReadFile(filepath.Join(root, constants.K3sVersion))
+	version, _ := os.ReadFile(filepath.Join(root, constants.K3sVersionFile))
 
 	return resources.NewK3sStatus(resources.K3sStatusSpec{
 		Role: cfg.Node.K3s.Role, Version: strings.TrimSpace(string(version)), Error: K3sMissing(cfg, root),

@@ -80,7 +80,7 @@ func TestK3sMissing(t *testing.T) {
 	server := withK3s(config.K3s{Role: config.K3sServer})
 	require.Contains(t, appliance.K3sMissing(server, root), "built without k3s")
 
-	program := filepath.Join(root, constants.K3sProgram)
+	program := filepath.Join(root, constants.K3sBinary)
 	require.NoError(t, os.MkdirAll(filepath.Dir(program), 0o755))
 	require.NoError(t, os.WriteFile(program, nil, 0o755))
 	require.Empty(t, appliance.K3sMissing(server, root))
@@ -91,7 +91,7 @@ func TestInspectK3sReportsVersion(t *testing.T) {
 	server := withK3s(config.K3s{Role: config.K3sServer})
 	require.Contains(t, appliance.InspectK3s(server, root).TypedSpec().Error, "built without k3s")
 
-	for path, text := range map[string]string{constants.K3sProgram: "", constants.K3sVersion: "v1.33.1+k3s1\n"} {
+	for path, text := range map[string]string{constants.K3sBinary: "", constants.K3sVersionFile: "v1.33.1+k3s1\n"} {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, path)), 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(root, path), []byte(text), 0o755))
 	}

@@ -43,7 +43,7 @@ func newService(load func() (*config.Config, error), stage *StageWatcher, logger
 		}
 
 		if cfg.Cluster.Kubernetes.Enabled {
-			node.Kubelet = cfg.Cluster.Kubernetes.Kubelet()
+			node.Kubelet = cfg.Cluster.Kubernetes.KubeletRoot()
 		}
 
 		return newPreflight(logger).Run(ctx, cfg)

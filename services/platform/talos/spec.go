@@ -21,8 +21,8 @@ const (
 )
 
 // Paths returns the container paths on a Talos node.
-func Paths() containers.Places {
-	paths := containers.DefaultPlaces(constants.RunDir)
+func Paths() containers.Paths {
+	paths := containers.DefaultPaths(constants.RunDir)
 	paths.RootFS, paths.Usr = Root+paths.RootFS, Root+paths.Usr
 
 	return paths

@@ -150,7 +150,7 @@ func endpoint(address string, moves int) (string, error) {
 
 // port returns the replication port, which changes with every move of a replica. DRBD accepts any caller as its peer,
 // and the kernel of a node whose replica has moved away may keep connecting. It then finds the old port closed.
-func port(moves int) int { return constants.ReplicationPort + moves%constants.ReplicationPorts }
+func port(moves int) int { return constants.ReplicationPort + moves%constants.ReplicationPortCount }
 
 // parseEndpoints returns the addresses in a rendered configuration, the local one first, in drbdsetup's syntax.
 func parseEndpoints(content string) []string {

@@ -55,7 +55,7 @@ func clearSecrets(boot Partition, raw []byte, cfg *config.Config, note string) e
 	return errors.Join(commentErr, writeStatus(boot, fmt.Sprintf("%s was applied: this is node %s of cluster %s.\n\n"+
 		"Its secrets were moved to the node and replaced in the file by %q.\n"+
 		"To change the configuration, leave those lines as they are, edit the others, and reboot the node.\n",
-		File, cfg.Node.Name, cfg.Cluster.Name, Kept)+note))
+		File, cfg.Node.Name, cfg.Cluster.Name, SecretPlaceholder)+note))
 }
 
 // wipe overwrites a file in place and then removes it. Otherwise any undelete tool could recover it from the FAT file

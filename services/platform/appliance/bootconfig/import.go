@@ -27,7 +27,7 @@ const (
 )
 
 // SecretPlaceholder replaces a secret in antler.yaml once the node has stored it.
-const Kept = layout.SecretPlaceholder
+const SecretPlaceholder = layout.SecretPlaceholder
 
 // Partition is the mounted boot partition.
 type Partition interface {
@@ -150,13 +150,13 @@ func loadWithSecrets(raw []byte, last *config.Config, now time.Time) (*config.Co
 	var missing config.Problems
 
 	for i, secret := range next.Secrets() {
-		if *secret.Value != Kept {
+		if *secret.Value != SecretPlaceholder {
 			continue
 		}
 
 		if storedSecrets == nil || *storedSecrets[i].Value == "" {
 			missing = append(missing, config.Problem{
-				Path: secret.Path, Reason: "is " + Kept + ", but this node has no stored value",
+				Path: secret.Path, Reason: "is " + SecretPlaceholder + ", but this node has no stored value",
 				Hint: "replace this file with the complete one that `antlerctl gen config` generated for this node",
 			})
 

@@ -355,10 +355,10 @@ func TestPlaceholderWithoutStoredSecretIsRejected(t *testing.T) {
 	d.put(bootconfig.File, strings.Replace(text, "a-token-of-k3s", `""`, 1))
 	require.NoError(t, d.start().Rejected)
 
-	d.edit(`token: ""`, `token: "`+bootconfig.Kept+`"`)
+	d.edit(`token: ""`, `token: "`+bootconfig.SecretPlaceholder+`"`)
 	require.ErrorContains(t, d.start().Rejected, "node.k3s.token: is (kept on the node), but this node has no stored value")
 
-	d.edit(`token: "`+bootconfig.Kept+`"`, "token: a-token-of-k3s")
+	d.edit(`token: "`+bootconfig.SecretPlaceholder+`"`, "token: a-token-of-k3s")
 	require.NoError(t, d.start().Rejected)
 	require.Equal(t, cfg, d.config())
 	d.requireClean(cfg)
@@ -398,7 +398,7 @@ func TestImportRecoversFromPowerCut(t *testing.T) {
 			require.Equal(t, cfg, d.config())
 			d.requireClean(cfg)
 			require.NoFileExists(t, filepath.Join(d.boot, "antler-taken.yaml"))
-			require.Contains(t, d.get(bootconfig.File), bootconfig.Kept)
+			require.Contains(t, d.get(bootconfig.File), bootconfig.SecretPlaceholder)
 			require.Equal(t, bootconfig.Result{}, d.start())
 		})
 	}

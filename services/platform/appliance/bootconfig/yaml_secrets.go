@@ -69,11 +69,11 @@ func stripSecrets(raw []byte) ([]byte, bool, error) {
 
 	for _, secret := range (&config.Config{}).Secrets() {
 		node := find(&doc, strings.Split(secret.Path, "."))
-		if node == nil || node.Value == Kept || node.Value == "" || node.ShortTag() == "!!null" {
+		if node == nil || node.Value == SecretPlaceholder || node.Value == "" || node.ShortTag() == "!!null" {
 			continue
 		}
 
-		node.SetString(Kept)
+		node.SetString(SecretPlaceholder)
 
 		node.Style, found = yaml.DoubleQuotedStyle, true
 	}

@@ -12,16 +12,16 @@ import (
 
 // Info is a node's boot and upgrade state.
 type Info struct {
-	Started slots.BootInfo
-	State   slots.State
+	Boot  slots.BootInfo
+	State slots.State
 	// Root is the kernel argument that identifies the root file system.
 	Root string
 	// BootID changes with every boot.
 	BootID string
 	// Unmet is the health condition that a trial boot is waiting for.
-	Missing string
+	Unmet string
 	// LastUpgrade is the outcome of the last upgrade.
-	Last string
+	LastUpgrade string
 	// NotUpgradable is the reason why the node cannot be upgraded in place, or "".
 	NotUpgradable string
 }
@@ -80,7 +80,7 @@ func inspect(device BootDevice, paths Paths) (Info, error) {
 
 	unmet, _ := os.ReadFile(paths.Unmet)
 
-	info = Info{Started: boot, Root: paths.root(), BootID: strings.TrimSpace(string(id)), Missing: string(unmet), NotUpgradable: notUpgradable(boot)}
+	info = Info{Boot: boot, Root: paths.root(), BootID: strings.TrimSpace(string(id)), Unmet: string(unmet), NotUpgradable: notUpgradable(boot)}
 	if info.NotUpgradable != "" {
 		return info, nil
 	}
@@ -95,7 +95,7 @@ func inspect(device BootDevice, paths Paths) (Info, error) {
 		return info, fmt.Errorf("read the record of the last upgrade: %w", err)
 	}
 
-	info.Last = record.describe(boot, info.State)
+	info.LastUpgrade = record.describe(boot, info.State)
 
 	return info, nil
 }

@@ -18,7 +18,7 @@ type Upgrader struct {
 }
 
 // Inspect returns the node's boot and upgrade state.
-func (u *Upgrader) Look() (Info, error) {
+func (u *Upgrader) Inspect() (Info, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 
@@ -28,7 +28,7 @@ func (u *Upgrader) Look() (Info, error) {
 // Upgrade writes the image to the inactive slot, schedules a trial boot, and returns the slot's name. It calls
 // checkRestart between the two steps. If that fails, Upgrade returns its error and the node keeps booting the running
 // slot.
-func (u *Upgrader) Upgrade(ctx context.Context, image System, data io.Reader, progress Progress, checkRestart func(context.Context) error) (string, error) {
+func (u *Upgrader) Upgrade(ctx context.Context, image Image, data io.Reader, progress Progress, checkRestart func(context.Context) error) (string, error) {
 	if !u.mu.TryLock() {
 		return "", refused("another upgrade of this node is in progress")
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Image describes the upgrade stream, which contains the root file system, the kernel and the initrd, in that order.
-type System struct {
+type Image struct {
 	// Arguments is the kernel command line, including the root hash.
 	Arguments                        string
 	RootSize, KernelSize, InitrdSize int64
@@ -41,7 +41,7 @@ func refused(format string, args ...any) error {
 const maxKernelSize = 64 << 20
 
 // validate checks the description and returns the root hash from the kernel arguments.
-func (s System) validate() (verity.Root, error) {
+func (s Image) validate() (verity.Root, error) {
 	_, err := slots.ParseEntry(slots.Entry(s.Arguments))
 	if err != nil {
 		return verity.Root{}, refused("invalid image: %w", err)
@@ -72,7 +72,7 @@ func describeBoard(board string) string {
 	return "board " + board + " (antler-VERSION-arm64-" + board + ".img.xz)"
 }
 
-func (s System) total() int64 { return s.RootSize + s.KernelSize + s.InitrdSize }
+func (s Image) total() int64 { return s.RootSize + s.KernelSize + s.InitrdSize }
 
 // ReadState returns the state that the boot loader will read at the next boot.
 func ReadState(device BootDevice) (slots.State, error) {
@@ -93,7 +93,7 @@ func ReadState(device BootDevice) (slots.State, error) {
 
 // Write writes the image from data to the inactive slot and returns that slot. Whether or not it succeeds, the node
 // keeps booting the running slot; see ScheduleTrial.
-func Write(ctx context.Context, device BootDevice, boot slots.BootInfo, image System, data io.Reader, progress Progress) (string, error) {
+func Write(ctx context.Context, device BootDevice, boot slots.BootInfo, image Image, data io.Reader, progress Progress) (string, error) {
 	root, err := image.validate()
 	if err != nil {
 		return "", err
@@ -122,7 +122,7 @@ type job struct {
 	ctx      context.Context
 	device   BootDevice
 	slot     string
-	image    System
+	image    Image
 	data     io.Reader
 	progress Progress
 	done     int64

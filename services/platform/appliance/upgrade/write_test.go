@@ -34,10 +34,10 @@ func newRelease(t *testing.T, name byte, blocks int) release {
 	return release{root: append(data, tree...), kernel: bytes.Repeat([]byte{name}, 5000), initrd: bytes.Repeat([]byte{name}, 700), hash: hash}
 }
 
-func (r release) image() System {
+func (r release) image() Image {
 	kernel, initrd := sha256.Sum256(r.kernel), sha256.Sum256(r.initrd)
 
-	return System{
+	return Image{
 		Arguments: "quiet " + r.hash.Argument(),
 		RootSize:  int64(len(r.root)), KernelSize: int64(len(r.kernel)), InitrdSize: int64(len(r.initrd)),
 		KernelSHA256: kernel[:], InitrdSHA256: initrd[:],
@@ -149,7 +149,7 @@ func (f fakeDevice) state(t *testing.T) slots.State {
 func noProgress(string, int64, int64) {}
 
 // writeAndTry performs an upgrade without a restart check.
-func writeAndTry(device BootDevice, boot slots.BootInfo, image System, data io.Reader, progress Progress) (string, error) {
+func writeAndTry(device BootDevice, boot slots.BootInfo, image Image, data io.Reader, progress Progress) (string, error) {
 	slot, err := Write(context.Background(), device, boot, image, data, progress)
 	if err != nil {
 		return slot, err
@@ -204,16 +204,16 @@ func TestWriteRejectsInvalidRequestBeforeWriting(t *testing.T) {
 
 	for name, tc := range map[string]struct {
 		boot slots.BootInfo
-		edit func(*System)
+		edit func(*Image)
 		want string
 	}{
-		"during a trial boot":      {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*System) {}, "a trial boot is in progress"},
-		"arguments without a hash": {bootedFrom(layout.SlotA), func(s *System) { s.Arguments = "quiet" }, "antler.root= is missing"},
-		"two lines of arguments":   {bootedFrom(layout.SlotA), func(s *System) { s.Arguments += "\nslot=b" }, "expected a single line"},
-		"truncated root":           {bootedFrom(layout.SlotA), func(s *System) { s.RootSize -= verity.Block }, "its hash covers"},
-		"another board":            {bootedFrom(layout.SlotA), func(s *System) { s.Arguments += " antler.board=pi5" }, "is for board pi5 (antler-VERSION-arm64-pi5.img.xz), but this node runs the image for generic boards"},
-		"no kernel":                {bootedFrom(layout.SlotA), func(s *System) { s.KernelSize = 0 }, "empty or too large"},
-		"oversized initrd":         {bootedFrom(layout.SlotA), func(s *System) { s.InitrdSize = 1 << 40 }, "empty or too large"},
+		"during a trial boot":      {slots.BootInfo{Slot: layout.SlotB, Trial: true}, func(*Image) {}, "a trial boot is in progress"},
+		"arguments without a hash": {bootedFrom(layout.SlotA), func(s *Image) { s.Arguments = "quiet" }, "antler.root= is missing"},
+		"two lines of arguments":   {bootedFrom(layout.SlotA), func(s *Image) { s.Arguments += "\nslot=b" }, "expected a single line"},
+		"truncated root":           {bootedFrom(layout.SlotA), func(s *Image) { s.RootSize -= verity.Block }, "its hash covers"},
+		"another board":            {bootedFrom(layout.SlotA), func(s *Image) { s.Arguments += " antler.board=pi5" }, "is for board pi5 (antler-VERSION-arm64-pi5.img.xz), but this node runs the image for generic boards"},
+		"no kernel":                {bootedFrom(layout.SlotA), func(s *Image) { s.KernelSize = 0 }, "empty or too large"},
+		"oversized initrd":         {bootedFrom(layout.SlotA), func(s *Image) { s.InitrdSize = 1 << 40 }, "empty or too large"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			device, old := newFakeDevice(t), newRelease(t, 'o', 20)
