@@ -51,8 +51,8 @@ func parse(t *testing.T, content []byte) (out []object) {
 	}
 }
 
-// kustomized returns the objects of a kustomization by kind and name.
-func kustomized(t *testing.T, dir string) map[string]object {
+// loadKustomization returns the objects of a kustomization by kind and name.
+func loadKustomization(t *testing.T, dir string) map[string]object {
 	t.Helper()
 
 	read := func(path string) []object {
@@ -70,7 +70,7 @@ func kustomized(t *testing.T, dir string) map[string]object {
 		path := filepath.Join(dir, resource.(string))
 
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			for name, o := range kustomized(t, path) {
+			for name, o := range loadKustomization(t, path) {
 				out[name] = o
 			}
 
@@ -85,9 +85,9 @@ func kustomized(t *testing.T, dir string) map[string]object {
 	return out
 }
 
-// charted renders the chart. Its templates use only text/template's built-in functions,
-// so the test does not need Helm.
-func charted(t *testing.T, change func(values object)) map[string]object {
+// renderChart renders the chart. Its templates use only text/template's built-in functions, so the test does not need
+// Helm.
+func renderChart(t *testing.T, change func(values object)) map[string]object {
 	t.Helper()
 
 	content, err := os.ReadFile("chart/values.yaml")
@@ -118,14 +118,14 @@ func charted(t *testing.T, change func(values object)) map[string]object {
 }
 
 func TestChartMatchesKustomizations(t *testing.T) {
-	require.Equal(t, kustomized(t, "base"), charted(t, func(object) {}))
-	require.Equal(t, kustomized(t, "snapshots"), charted(t, func(values object) {
+	require.Equal(t, loadKustomization(t, "base"), renderChart(t, func(object) {}))
+	require.Equal(t, loadKustomization(t, "snapshots"), renderChart(t, func(values object) {
 		values["snapshotClass"] = object{"enabled": true}
 	}))
 
-	monitored := kustomized(t, "base")
-	maps.Copy(monitored, kustomized(t, "monitoring"))
-	require.Equal(t, monitored, charted(t, enableMonitoring))
+	monitored := loadKustomization(t, "base")
+	maps.Copy(monitored, loadKustomization(t, "monitoring"))
+	require.Equal(t, monitored, renderChart(t, enableMonitoring))
 }
 
 // enableMonitoring turns monitoring on, with the kustomization's example nodes.
@@ -134,8 +134,8 @@ func enableMonitoring(values object) {
 	monitoring["enabled"], monitoring["nodes"] = true, []any{"10.0.0.11", "10.0.0.12", "10.0.0.13"}
 }
 
-// strict decodes an object into its API type, and fails on unknown fields.
-func strict(t *testing.T, o object, into any) {
+// decodeStrict decodes an object into its API type, and fails on unknown fields.
+func decodeStrict(t *testing.T, o object, into any) {
 	t.Helper()
 
 	content, err := json.Marshal(o)
@@ -148,28 +148,28 @@ func strict(t *testing.T, o object, into any) {
 
 // The manifests contain only the expected kinds, and therefore no workloads.
 func TestObjectsMatchAPITypes(t *testing.T) {
-	for name, o := range kustomized(t, "snapshots") {
+	for name, o := range loadKustomization(t, "snapshots") {
 		switch o["kind"] {
 		case "CSIDriver":
 			var driver storagev1.CSIDriver
 
-			strict(t, o, &driver)
+			decodeStrict(t, o, &driver)
 			require.Equal(t, csidriver.DriverName, driver.Name)
 			require.False(t, *driver.Spec.AttachRequired)
 		case "StorageClass":
 			var class storagev1.StorageClass
 
-			strict(t, o, &class)
+			decodeStrict(t, o, &class)
 			require.Equal(t, csidriver.DriverName, class.Provisioner)
 
 			_, err := csidriver.ParseParameters("parameters", class.Parameters)
 			require.NoError(t, err)
 		case "ClusterRole":
-			strict(t, o, &rbacv1.ClusterRole{})
+			decodeStrict(t, o, &rbacv1.ClusterRole{})
 		case "ClusterRoleBinding":
-			strict(t, o, &rbacv1.ClusterRoleBinding{})
+			decodeStrict(t, o, &rbacv1.ClusterRoleBinding{})
 		case "ServiceAccount":
-			strict(t, o, &corev1.ServiceAccount{})
+			decodeStrict(t, o, &corev1.ServiceAccount{})
 		case "VolumeSnapshotClass":
 			require.Equal(t, csidriver.DriverName, o["driver"])
 		default:
@@ -180,7 +180,7 @@ func TestObjectsMatchAPITypes(t *testing.T) {
 
 // Prometheus selects monitoring objects by label and namespace.
 func TestMonitoringValuesApply(t *testing.T) {
-	all := charted(t, func(values object) {
+	all := renderChart(t, func(values object) {
 		enableMonitoring(values)
 
 		monitoring, _ := values["monitoring"].(object)
@@ -196,7 +196,7 @@ func TestMonitoringValuesApply(t *testing.T) {
 	require.Equal(t, object{"name": "mine", "key": "tls.key"}, tls["keySecret"])
 	require.Equal(t, "HTTPS", spec["scheme"], "metrics require a reader certificate")
 
-	rules := charted(t, func(values object) {
+	rules := renderChart(t, func(values object) {
 		enableMonitoring(values)
 
 		monitoring, _ := values["monitoring"].(object)
@@ -207,7 +207,7 @@ func TestMonitoringValuesApply(t *testing.T) {
 }
 
 func TestDefaultClass(t *testing.T) {
-	class := charted(t, func(values object) {
+	class := renderChart(t, func(values object) {
 		values["storageClasses"] = []any{object{
 			"name": "fast", "reclaimPolicy": "Retain", "default": true, "parameters": object{"copies": "3", "nameTemplate": "${pv.name}"},
 		}}
@@ -215,7 +215,7 @@ func TestDefaultClass(t *testing.T) {
 
 	var typed storagev1.StorageClass
 
-	strict(t, class, &typed)
+	decodeStrict(t, class, &typed)
 	require.Equal(t, "true", typed.Annotations["storageclass.kubernetes.io/is-default-class"])
 	require.Equal(t, map[string]string{"copies": "3", "nameTemplate": "${pv.name}"}, typed.Parameters)
 }
@@ -226,7 +226,7 @@ func TestClassMountOptions(t *testing.T) {
 		values := object{"name": "own", "reclaimPolicy": "Delete", "default": false, "parameters": object{"mountMode": "volume"}}
 		change(values)
 
-		strict(t, charted(t, func(all object) { all["storageClasses"] = []any{values} })["StorageClass/own"], &typed)
+		decodeStrict(t, renderChart(t, func(all object) { all["storageClasses"] = []any{values} })["StorageClass/own"], &typed)
 
 		return typed
 	}

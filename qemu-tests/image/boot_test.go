@@ -17,10 +17,10 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// timeout ends a test that waits for what never comes; it judges no time.
+// timeout aborts a test that hangs. It is not a performance target.
 const timeout = 10 * time.Minute
 
-// newNode is one machine whose disk `antlerctl flash` wrote.
+// newNode returns one machine whose disk was written by `antlerctl flash`.
 func newNode(ctx context.Context, t *testing.T, loader string) (*lab.Cluster, *lab.Machine) {
 	t.Helper()
 
@@ -29,7 +29,7 @@ func newNode(ctx context.Context, t *testing.T, loader string) (*lab.Cluster, *l
 	return c, c.Machines[0]
 }
 
-// newNodes are machines whose disks `antlerctl flash` wrote, with the image in a directory.
+// newNodes returns machines whose disks were written by `antlerctl flash`, with the image in the directory from.
 func newNodes(ctx context.Context, t *testing.T, from string, options lab.Options) *lab.Cluster {
 	t.Helper()
 
@@ -51,11 +51,11 @@ func newNodes(ctx context.Context, t *testing.T, from string, options lab.Option
 	return c
 }
 
-// TestFlashedCard is the life of a card: written, started with three wrong
-// configurations that it tells about, started with the right one, and again. Its machine has
-// one network port, which the configuration leaves to the node to find.
+// TestFlashedCard flashes a card, boots it with three invalid configurations that it must report, and then boots it
+// repeatedly with the valid one. The machine has one network port, which the node must detect because the
+// configuration does not name it.
 func TestFlashedCard(t *testing.T) {
-	figures := report(t, "a card tells of three wrong configurations, serves with a right one, and keeps its secrets over a power cut")
+	figures := report(t, "a node reports three invalid configurations, becomes active with a valid one, and keeps its secrets across a power cut")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -65,12 +65,12 @@ func TestFlashedCard(t *testing.T) {
 
 	right, err := m.ReadBoot(ctx, bootconfig.File)
 	require.NoError(t, err)
-	require.Contains(t, right, "PRIVATE KEY", "the card has the configuration it was flashed with")
+	require.Contains(t, right, "PRIVATE KEY", "the card must contain the configuration it was flashed with")
 
 	for name, wrong := range map[string]struct{ from, to, want string }{
-		"a key that is not known":     {"version: 1", "version: 1\ncolour: red", "colour"},
-		"a value that makes no sense": {"copies: 1", "copies: 12", "cluster.storage.copies"},
-		"a device that is none":       {"device: /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_replica", "device: photos", "node.replica.device"},
+		"an unknown key":        {"version: 1", "version: 1\ncolour: red", "colour"},
+		"an out-of-range value": {"copies: 1", "copies: 12", "cluster.storage.copies"},
+		"an invalid device":     {"device: /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_replica", "device: photos", "node.replica.device"},
 	} {
 		require.Contains(t, right, wrong.from)
 		require.NoError(t, m.WriteBoot(ctx, bootconfig.File, strings.Replace(right, wrong.from, wrong.to, 1)))
@@ -80,13 +80,13 @@ func TestFlashedCard(t *testing.T) {
 
 		// The console names the key after the status file has been written.
 		_, err = m.Console().Wait(ctx, mark, func(line string) bool { return strings.Contains(line, wrong.want) })
-		require.NoError(t, err, "%s: the console says so", name)
+		require.NoError(t, err, "%s: the console must report the error", name)
 		m.PowerCut()
 
 		status, err := m.ReadBoot(ctx, bootconfig.StatusFile)
 		require.NoError(t, err)
 		require.Contains(t, status, wrong.want, name)
-		c.Logf("refused %s, and the card says so", name)
+		c.Logf("the node rejected %s and reported it on the card", name)
 	}
 
 	require.NoError(t, m.WriteBoot(ctx, bootconfig.File, right))
@@ -97,10 +97,10 @@ func TestFlashedCard(t *testing.T) {
 
 	figures["first_boot_to_serving_s"] = seconds(begin)
 
-	before := written(ctx, t, m, figures, "first_boot", nil)
+	before := recordWrites(ctx, t, m, figures, "first_boot", nil)
 
 	time.Sleep(time.Minute)
-	written(ctx, t, m, figures, "next_minute", before)
+	recordWrites(ctx, t, m, figures, "next_minute", before)
 
 	requireGrown(ctx, t, m)
 
@@ -110,14 +110,14 @@ func TestFlashedCard(t *testing.T) {
 	begin = time.Now()
 	require.NoError(t, c.PowerOn(ctx, m))
 	_, err = c.AwaitServing(ctx, "")
-	require.NoError(t, err, "the node has its secrets")
+	require.NoError(t, err, "the node must have kept its secrets")
 
 	figures["boot_to_serving_s"] = seconds(begin)
 
 	requireNoShell(ctx, t, c, m)
 }
 
-// requireNoShell edits the card, which asks for the debug shell, and fails if there is still one.
+// requireNoShell disables the debug shell in the card's configuration, and fails if the shell still responds.
 func requireNoShell(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine) {
 	t.Helper()
 	c.PowerCut(m)
@@ -129,20 +129,20 @@ func requireNoShell(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Ma
 
 	require.NoError(t, m.PowerOn())
 	_, err = c.AwaitServing(ctx, "")
-	require.NoError(t, err, "a node serves without the shell")
+	require.NoError(t, err, "the node must become active without the shell")
 
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 
 	_, err = m.Console().Run(ctx, "true")
-	require.ErrorIs(t, err, context.DeadlineExceeded, "nobody answers at the console")
+	require.ErrorIs(t, err, context.DeadlineExceeded, "the console must not respond")
 }
 
-// requireGrown fails if the state partition does not have the room of the card.
+// requireGrown fails unless the state partition has grown to fill the card.
 func requireGrown(ctx context.Context, t *testing.T, m *lab.Machine) {
 	t.Helper()
 
-	// In KiB; the image's own has 64 MiB, the card 3 GiB.
+	// The size is in KiB. The image's partition has 64 MiB, and the card has 3 GiB.
 	_, err := m.Console().Run(ctx, `test "$(df -k /var | awk 'NR==2 {print $2}')" -gt 1500000`)
 	require.NoError(t, err)
 }
@@ -167,9 +167,8 @@ func configApplied(status string) bool {
 	return regexp.MustCompile(`\bn1\b`).MatchString(status) && regexp.MustCompile(`\blab\b`).MatchString(status)
 }
 
-// requireNoKey fails if the private key is anywhere on the boot partition, in a
-// removed file for example. It holds for a card as it was flashed: an editor on a
-// laptop leaves copies that the node can't know of.
+// requireNoKey fails if the private key is anywhere on the boot partition, for example in a deleted file. This holds
+// only for a card as it was flashed: an editor on a laptop leaves copies that the node cannot find.
 func requireNoKey(t *testing.T, m *lab.Machine) {
 	t.Helper()
 
@@ -178,7 +177,7 @@ func requireNoKey(t *testing.T, m *lab.Machine) {
 
 	defer disk.Close()
 
-	boot := make([]byte, rootAt)
+	boot := make([]byte, rootOffset)
 	_, err = disk.ReadAt(boot, 0)
 	require.NoError(t, err)
 	require.True(t, !bytes.Contains(boot, []byte("PRIVATE KEY")), "the private key is still on the boot partition")

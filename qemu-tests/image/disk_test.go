@@ -13,10 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFlashToADisk writes to a real block device, a loop device, and sees that
-// one that is in use is left alone.
-func TestFlashToADisk(t *testing.T) {
-	report(t, "flash writes a real disk, and leaves one alone that is in use")
+// TestFlashToBlockDevice flashes a loop device, and checks that a mounted device is rejected and left unchanged.
+func TestFlashToBlockDevice(t *testing.T) {
+	report(t, "flash writes a block device, and rejects one that is in use")
 
 	const size = 1 << 30
 
@@ -32,7 +31,7 @@ func TestFlashToADisk(t *testing.T) {
 	t.Cleanup(func() { run(t, "losetup", "--detach", card) })
 
 	flash(t, card)
-	require.Contains(t, refused(t, card), "--erase")
+	require.Contains(t, flashError(t, card), "--erase")
 	flash(t, card, "--erase")
 
 	mountPoint := filepath.Join(dir, "mounted")
@@ -44,7 +43,7 @@ func TestFlashToADisk(t *testing.T) {
 
 	precious := filepath.Join(mountPoint, "precious")
 	require.NoError(t, os.WriteFile(precious, []byte("photos"), 0o600))
-	require.Contains(t, refused(t, card, "--erase"), mountPoint)
+	require.Contains(t, flashError(t, card, "--erase"), mountPoint)
 
 	text, err := os.ReadFile(precious)
 	require.NoError(t, err)
@@ -66,8 +65,8 @@ func flash(t *testing.T, card string, more ...string) {
 	require.Positive(t, result.Bytes)
 }
 
-// refused runs a flash that must fail and returns what it said.
-func refused(t *testing.T, card string, more ...string) string {
+// flashError runs a flash that must fail and returns its output.
+func flashError(t *testing.T, card string, more ...string) string {
 	t.Helper()
 
 	cmd := exec.Command("build/bin/antlerctl", append([]string{"flash", "build/image/antler.img", card}, more...)...)

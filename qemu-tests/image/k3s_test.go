@@ -16,11 +16,10 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// TestK3sIsStartedOnceMooseFSIsMounted has the image start a program in k3s's place, and reads
-// in the system's log what that found; also after an orderly restart, which empties the
-// journal.
-func TestK3sIsStartedOnceMooseFSIsMounted(t *testing.T) {
-	report(t, "k3s starts as antler.yaml says once MooseFS is mounted, and the log of that outlives a restart")
+// TestK3sStartsAfterMooseFSIsMounted boots an image with a stand-in for k3s, and reads the stand-in's output from the
+// system log. It reads the log again after a clean restart, which empties the journal.
+func TestK3sStartsAfterMooseFSIsMounted(t *testing.T) {
+	report(t, "k3s starts with the settings in antler.yaml after MooseFS is mounted, and its log survives a restart")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -44,11 +43,11 @@ func TestK3sIsStartedOnceMooseFSIsMounted(t *testing.T) {
 	require.Contains(t, log, "stand-in: setting node-ip: 10.77.0.11\n")
 	require.Contains(t, log, "stand-in: setting token: a-long-word-of-your-own\n")
 	require.Contains(t, log, "stand-in: the mount is FUSE: true, error: <nil>\n")
-	require.NotContains(t, log, "stand-in: told to end\n")
+	require.NotContains(t, log, "stand-in: received SIGTERM\n")
 
 	cleared, err := m.ReadBoot(ctx, bootconfig.File)
 	require.NoError(t, err)
-	require.NotContains(t, cleared, "a-long-word-of-your-own", "the token stays on the card's FAT")
+	require.NotContains(t, cleared, "a-long-word-of-your-own", "the token must be removed from the boot partition")
 
 	_, err = m.Console().Run(ctx, "(sleep 1; systemctl poweroff) >/dev/null 2>&1 &")
 	require.NoError(t, err)
@@ -56,11 +55,11 @@ func TestK3sIsStartedOnceMooseFSIsMounted(t *testing.T) {
 	c.PowerCut(m)
 	require.NoError(t, c.PowerOn(ctx, m))
 
-	log = awaitLog(ctx, t, c, "stand-in: told to end")
-	require.Equal(t, 1, strings.Count(log, "stand-in: told to end\n"), "before the restart")
+	log = awaitLog(ctx, t, c, "stand-in: received SIGTERM")
+	require.Equal(t, 1, strings.Count(log, "stand-in: received SIGTERM\n"), "want one stop, from before the restart")
 }
 
-// awaitLog returns what the system has said, once the text is in it.
+// awaitLog waits until the system log contains the text, and returns the log.
 func awaitLog(ctx context.Context, t *testing.T, c *lab.Cluster, text string) string {
 	t.Helper()
 
@@ -68,14 +67,14 @@ func awaitLog(ctx context.Context, t *testing.T, c *lab.Cluster, text string) st
 		logs := exec.CommandContext(ctx, "build/bin/antlerctl", "logs", "system", "-n", "n1")
 		logs.Dir, logs.Env = root, append(os.Environ(), "ANTLERCONFIG="+c.ConfigFile("admin"))
 
-		said, err := logs.Output()
-		if err == nil && strings.Contains(string(said), text) {
-			return string(said)
+		output, err := logs.Output()
+		if err == nil && strings.Contains(string(output), text) {
+			return string(output)
 		}
 
 		select {
 		case <-ctx.Done():
-			t.Fatalf("%q is not in the system's log: %v\n%s", text, err, said)
+			t.Fatalf("%q is not in the system log: %v\n%s", text, err, output)
 		case <-time.After(time.Second):
 		}
 	}

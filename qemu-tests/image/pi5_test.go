@@ -13,20 +13,20 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestImageForRaspberryPi5 starts the image with the other kernel in QEMU's own machine: there is
-// no emulated Raspberry Pi 5.
+// TestImageForRaspberryPi5 boots the image with the newer kernel on QEMU's virt machine, because QEMU does not emulate
+// a Raspberry Pi 5.
 func TestImageForRaspberryPi5(t *testing.T) {
-	figures := report(t, "the image for a Raspberry Pi 5 is started by its boot loader and serves, and takes no upgrade to the one for other boards")
+	figures := report(t, "the Raspberry Pi 5 image boots through its boot loader, becomes active, and rejects an upgrade to the image for other boards")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
 	c := newNodes(ctx, t, "build/image-pi5", lab.Options{Nodes: 1, Loader: lab.Loader})
-	node := upgraded{t: t, c: c, m: c.Machines[0]}
+	node := testNode{t: t, c: c, m: c.Machines[0]}
 
 	begin := time.Now()
 	require.NoError(t, c.PowerOn(ctx, node.m))
-	node.healthy(ctx)
+	node.awaitUpgradable(ctx)
 
 	figures["first_boot_to_healthy_s"] = seconds(begin)
 

@@ -19,40 +19,39 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestRaspberryPi3 starts the card in an emulated board, with that board's device tree and the
-// drivers that the initrd has for it.
+// TestRaspberryPi3 boots the card on an emulated board, with that board's device tree and the initrd's drivers for it.
 func TestRaspberryPi3(t *testing.T) {
-	figures := report(t, "the image runs from the card of a Raspberry Pi 3, as far as QEMU has one")
+	figures := report(t, "the image boots from the card of a Raspberry Pi 3, as emulated by QEMU")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
 	c, _ := newNode(ctx, t, "")
 	card := filepath.Join(t.TempDir(), "card")
-	// QEMU's card has a size that is a power of two.
+	// QEMU requires a card size that is a power of two.
 	run(t, "build/bin/antlerctl", "flash", "build/image/antler.img", card, "--node-config", filepath.Join("build/lab/image/config", filepath.Base(c.ConfigFile("n1"))), "--size", "4GiB")
 
 	console := startPi(ctx, t, card)
 	begin := time.Now()
 
-	var said strings.Builder
+	var output strings.Builder
 
 	for console.Scan() {
-		said.WriteString(console.Text() + "\n")
+		output.WriteString(console.Text() + "\n")
 
 		if event, found := lab.ParseEvent(console.Text()); found && event.Kind == "node.started" {
 			figures["boot_to_antlerd_s"] = seconds(begin)
 
-			require.Equal(t, "n1", event.Node, "antlerd runs with the configuration on the card")
+			require.Equal(t, "n1", event.Node, "antlerd must use the configuration on the card")
 
 			return
 		}
 	}
 
-	t.Fatalf("antlerd does not run: %v\n%s", console.Err(), said.String())
+	t.Fatalf("antlerd did not start: %v\n%s", console.Err(), output.String())
 }
 
-// startPi returns the lines of its console, until the test ends.
+// startPi starts the board and returns a scanner of its console. The board runs until the test finishes.
 func startPi(ctx context.Context, t *testing.T, card string) *bufio.Scanner {
 	t.Helper()
 
@@ -65,7 +64,7 @@ func startPi(ctx context.Context, t *testing.T, card string) *bufio.Scanner {
 
 	defer listener.Close()
 
-	// The emulated board is reset when its watchdog is armed, and not when nobody feeds it.
+	// Disable the watchdog: the emulated board resets when it is armed, instead of when it expires.
 	qemu := exec.CommandContext(ctx, "qemu-system-aarch64", "-M", "raspi3b", "-display", "none",
 		"-dtb", root+"build/image/boot/bcm2837-rpi-3-b.dtb", "-kernel", root+"build/image/vmlinuz", "-initrd", root+"build/image/initrd.img",
 		"-append", strings.TrimSpace(string(arguments))+" module_blacklist=bcm2835_wdt",

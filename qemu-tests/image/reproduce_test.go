@@ -1,7 +1,7 @@
 //go:build vm
 
-// Package image holds the promises about the disk image: that it is built to the
-// same bytes each time, and that what `antlerctl flash` writes boots.
+// Package image tests the disk image: the build is reproducible, and a disk written by `antlerctl flash` boots and can
+// be upgraded.
 package image
 
 import (
@@ -18,10 +18,10 @@ import (
 
 const root = "../../"
 
-// TestSameInputsSameBytes builds the image twice from the locked packages, in
-// two places and with nothing taken over but the packages' archives.
-func TestSameInputsSameBytes(t *testing.T) {
-	report(t, "the same inputs give the same bytes")
+// TestBuildIsReproducible builds the image twice from the locked packages, in two directories that share only the
+// package archives.
+func TestBuildIsReproducible(t *testing.T) {
+	report(t, "the same inputs produce an identical image")
 
 	builder := filepath.Join(t.TempDir(), "image")
 	run(t, "go", "build", "-o", builder, "./image")
@@ -41,14 +41,14 @@ func TestSameInputsSameBytes(t *testing.T) {
 	}
 }
 
-// TestSizes is about the image as it was built: the blank slot takes no room.
+// TestSizes checks that the built image is sparse: the blank slot occupies no disk space.
 func TestSizes(t *testing.T) {
 	figures := report(t, "the image is sparse")
 
-	size, taken := mebibytes(t, "build/image/antler.img")
+	size, allocated := mebibytes(t, "build/image/antler.img")
 	_, root := mebibytes(t, "build/image/root.squashfs")
-	figures["image_mib"], figures["image_taken_mib"], figures["root_mib"] = size, taken, root
-	require.Less(t, taken, root+60, "the root, what is on the boot partition, and a little")
+	figures["image_mib"], figures["image_taken_mib"], figures["root_mib"] = size, allocated, root
+	require.Less(t, allocated, root+60, "only the root, the boot files and a small overhead may be allocated")
 }
 
 // run runs a command at the top of the source tree.
@@ -63,7 +63,7 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// requireSame compares two files block by block: they are large.
+// requireSame compares two files block by block, because they are large.
 func requireSame(t *testing.T, one, other string) {
 	t.Helper()
 

@@ -22,10 +22,10 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// TestBootLoaderChooses compares the boot loader's script with the decision as it
-// is written in Go, for every state and for states that make no sense.
-func TestBootLoaderChooses(t *testing.T) {
-	report(t, "the boot loader decides as slots.Choose does")
+// TestBootLoaderMatchesChoose compares the boot loader's script with slots.Choose, for every valid state and for
+// invalid ones.
+func TestBootLoaderMatchesChoose(t *testing.T) {
+	report(t, "the boot loader selects the same slots as slots.Choose")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -52,16 +52,15 @@ func TestBootLoaderChooses(t *testing.T) {
 			lines = append(lines, fmt.Sprintf("looking at slot %s, trial %s", slot, trial))
 		}
 
-		require.Equal(t, lines, choices(ctx, t, disk), "%q", state)
+		require.Equal(t, lines, triedSlots(ctx, t, disk), "%q", state)
 
 		after, err := exec.CommandContext(ctx, "mtype", "-i", disk+"@@1M", "::"+slots.StateFile).Output()
 		require.NoError(t, err)
-		require.Equal(t, want.Next, slots.ParseState(after), "what the next start finds, after %q", state)
+		require.Equal(t, want.Next, slots.ParseState(after), "state for the next boot, after %q", state)
 	}
 }
 
-// entriesWithoutKernels is the image with nothing to start in either slot, so that
-// the boot loader looks at both.
+// entriesWithoutKernels returns a copy of the image with no kernel in either slot, so that the boot loader tries both.
 func entriesWithoutKernels(ctx context.Context, t *testing.T) string {
 	t.Helper()
 
@@ -83,9 +82,8 @@ func writeBoot(ctx context.Context, t *testing.T, disk, name string, content []b
 	require.NoError(t, err, "%s", out)
 }
 
-// choices starts the boot loader and returns what it says of slots until it gives
-// up.
-func choices(ctx context.Context, t *testing.T, disk string) []string {
+// triedSlots runs the boot loader until it has found no bootable slot, and returns its lines about the slots it tried.
+func triedSlots(ctx context.Context, t *testing.T, disk string) []string {
 	t.Helper()
 
 	socket := filepath.Join(t.TempDir(), "console")
@@ -113,25 +111,25 @@ func choices(ctx context.Context, t *testing.T, disk string) []string {
 
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 
-	var said strings.Builder
+	var output strings.Builder
 
 	buffer := make([]byte, 4096)
 
-	for !strings.Contains(said.String(), "no slot holds a system that starts") {
+	for !strings.Contains(output.String(), "no slot holds a system that starts") {
 		n, err := conn.Read(buffer)
-		require.NoError(t, err, "%s", said.String())
-		said.Write(buffer[:n])
+		require.NoError(t, err, "%s", output.String())
+		output.Write(buffer[:n])
 	}
 
 	var lines []string
-	for _, match := range regexp.MustCompile(`antler: (looking at slot [^\r\n]*)`).FindAllStringSubmatch(said.String(), -1) {
+	for _, match := range regexp.MustCompile(`antler: (looking at slot [^\r\n]*)`).FindAllStringSubmatch(output.String(), -1) {
 		lines = append(lines, match[1])
 	}
 
 	return lines
 }
 
-// TestBootLoaderStartsTheCard starts a node with nothing but its disk.
+// TestBootLoaderStartsTheCard boots a node from its disk alone.
 func TestBootLoaderStartsTheCard(t *testing.T) {
 	figures := report(t, "the boot loader starts the image from its boot partition")
 

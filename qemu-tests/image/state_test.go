@@ -17,21 +17,20 @@ import (
 	"antler/services/platform/appliance/bootconfig"
 )
 
-// stateAt is where the state partition begins on the disk, see image/disk.go.
-const stateAt = rootAt + 2*384<<20
+// stateOffset is the offset of the state partition on the disk. See image/disk.go.
+const stateOffset = rootOffset + 2*384<<20
 
-// TestStateOfACard is what becomes of a card that wears out: it takes no more writes, its
-// file system is damaged, and then is gone. After that the node begins anew by a file that any
-// laptop can write.
+// TestStateOfACard simulates a card that wears out: it rejects writes, then its file system is damaged, and finally
+// destroyed. The node is then reset by a file that any laptop can write to the card.
 func TestStateOfACard(t *testing.T) {
-	report(t, "a card that takes no more writes is told of, a damaged one repaired, and a node whose state is gone begins anew by a file on the card")
+	report(t, "a card that rejects writes is reported, a damaged one is repaired, and a node that lost its state is reset by a file on the card")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
 	c, m := newNode(ctx, t, "")
 
-	// The node's secrets are on the card only until its first start.
+	// The node's secrets are on the boot partition only until its first boot.
 	written, err := m.ReadBoot(ctx, bootconfig.File)
 	require.NoError(t, err)
 
@@ -44,14 +43,14 @@ func TestStateOfACard(t *testing.T) {
 	require.NoError(t, c.AwaitProblem(ctx, "STATE_FAILED", m.Name))
 	c.PowerCut(m)
 
-	// The second block, which says where everything is. There are copies of it.
-	overwrite(t, m, stateAt+4096, 4096)
+	// Overwrite the second block, which holds the group descriptors. ext4 keeps backups of it.
+	overwrite(t, m, stateOffset+4096, 4096)
 	require.NoError(t, c.PowerOn(ctx, m))
 	_, err = c.AwaitServing(ctx, "")
-	require.NoError(t, err, "it has its configuration and its secrets")
+	require.NoError(t, err, "the node must have kept its configuration and secrets")
 	c.PowerCut(m)
 
-	overwrite(t, m, stateAt, 64<<20)
+	overwrite(t, m, stateOffset, 64<<20)
 
 	mark := m.Console().Len()
 	require.NoError(t, m.PowerOn())
@@ -64,16 +63,16 @@ func TestStateOfACard(t *testing.T) {
 	require.NoError(t, m.WriteBoot(ctx, layout.ResetFile, ""))
 	require.NoError(t, m.WriteBoot(ctx, bootconfig.File, written))
 	require.NoError(t, c.PowerOn(ctx, m))
-	// Nobody formats what another installation made.
+	// The node must not format a replica from another installation.
 	require.NoError(t, c.AwaitProblem(ctx, "REPLICA_FAILED", m.Name))
 	c.PowerCut(m)
 
 	_, err = m.ReadBoot(ctx, layout.ResetFile)
-	require.Error(t, err, "it is asked for once")
+	require.Error(t, err, "the reset file must be removed after use")
 	awaitOnCard(ctx, t, m, configApplied)
 }
 
-// overwrite a part of the machine's disk with what is no file system.
+// overwrite fills a part of the machine's disk with garbage.
 func overwrite(t *testing.T, m *lab.Machine, at, size int64) {
 	t.Helper()
 
@@ -86,8 +85,8 @@ func overwrite(t *testing.T, m *lab.Machine, at, size int64) {
 	require.NoError(t, err)
 }
 
-// awaitOnCard waits until the card's status satisfies the condition, and pulls the plug: it is written when the
-// node has found out.
+// awaitOnCard waits until the status file on the card satisfies the condition, and then cuts the power. The node
+// writes the file only once it has determined its state.
 func awaitOnCard(ctx context.Context, t *testing.T, m *lab.Machine, condition func(status string) bool) {
 	t.Helper()
 

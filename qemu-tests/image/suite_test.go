@@ -16,14 +16,14 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// suite is what was found, for build/reports/image.json.
+// suite collects the results for build/reports/image.json.
 var suite lab.Report
 
 func TestMain(m *testing.M) {
 	suite.Name = "image"
 	code := m.Run()
 
-	// As with ONLY=Upgrade.
+	// A run with a filter, such as ONLY=Upgrade, keeps the earlier results of the other tests.
 	suite.Partial = flag.Lookup("test.run").Value.String() != ""
 
 	if err := suite.Write(root+"build/reports", os.Stdout); err != nil {
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 
 func exit(code int) { os.Exit(code) }
 
-// report adds the test's case when it has ended, with the figures it has by then.
+// report adds the test to the report when it finishes, with the figures recorded by then.
 func report(t *testing.T, promise string) (figures map[string]any) {
 	t.Helper()
 
@@ -50,14 +50,14 @@ func report(t *testing.T, promise string) (figures map[string]any) {
 	return figures
 }
 
-// seconds since a moment, for a figure.
+// seconds returns the elapsed time in seconds, rounded for the report.
 func seconds(since time.Time) float64 {
 	return time.Since(since).Round(100 * time.Millisecond).Seconds()
 }
 
-// written adds to the figures how many MB have gone to each of the machine's partitions since
-// the counts before, and returns the counts of now.
-func written(ctx context.Context, t *testing.T, m *lab.Machine, figures map[string]any, when string, before map[string]int64) map[string]int64 {
+// recordWrites records how many MB were written to each of the machine's partitions since the counters in before, and
+// returns the current counters.
+func recordWrites(ctx context.Context, t *testing.T, m *lab.Machine, figures map[string]any, when string, before map[string]int64) map[string]int64 {
 	t.Helper()
 
 	now, err := m.BytesWritten(ctx)
@@ -72,8 +72,8 @@ func written(ctx context.Context, t *testing.T, m *lab.Machine, figures map[stri
 	return now
 }
 
-// mebibytes of a file, and of what it takes on this machine's disk.
-func mebibytes(t *testing.T, path string) (size, taken float64) {
+// mebibytes returns a file's apparent size and its allocated size in MiB.
+func mebibytes(t *testing.T, path string) (size, allocated float64) {
 	t.Helper()
 
 	var stat syscall.Stat_t

@@ -14,15 +14,14 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// upgradeAllTime is for three nodes, each of which boots twice as slowly as one alone.
-const upgradeAllTime = 40 * time.Minute
+// upgradeAllTimeout allows for three nodes, each of which boots half as fast as a single node.
+const upgradeAllTimeout = 40 * time.Minute
 
-// TestUpgradeOfAllNodes is the command that a person gives, and volumes are made all the
-// while.
+// TestUpgradeOfAllNodes runs `antlerctl upgrade` as an operator would, while a workload creates volumes.
 func TestUpgradeOfAllNodes(t *testing.T) {
-	figures := report(t, "one command brings three nodes to the next version, with the service up and nothing lost")
+	figures := report(t, "one command upgrades three nodes, without an outage or data loss")
 
-	ctx, cancel := context.WithTimeout(context.Background(), upgradeAllTime)
+	ctx, cancel := context.WithTimeout(context.Background(), upgradeAllTimeout)
 	defer cancel()
 
 	c := newNodes(ctx, t, "build/image", lab.Options{Nodes: 3, Loader: lab.Loader})
@@ -30,27 +29,27 @@ func TestUpgradeOfAllNodes(t *testing.T) {
 	booted, err := c.Boot(ctx)
 	require.NoError(t, err)
 
-	made := c.StartVolumeWorkload(ctx, "w")
-	require.NoError(t, made.AwaitMore(ctx, 3))
+	workload := c.StartVolumeWorkload(ctx, "w")
+	require.NoError(t, workload.AwaitMore(ctx, 3))
 
 	begin := time.Now()
 
-	// Its progress is for whoever watches.
+	// Show the progress in the test's output.
 	upgrade := c.CLI(antlerctl).Command(ctx, "upgrade", root+nextImage)
 	upgrade.Stdout, upgrade.Stderr = os.Stdout, os.Stdout
 	require.NoError(t, upgrade.Run())
 
 	figures["upgrade_s"] = seconds(begin)
 
-	require.NoError(t, made.AwaitMore(ctx, 3))
+	require.NoError(t, workload.AwaitMore(ctx, 3))
 
-	acknowledged, longest := made.Stop()
+	acknowledged, longest := workload.Stop()
 	figures["acknowledged"], figures["longest_wait_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
 
 	require.NoError(t, c.AwaitHealthy(ctx))
 
 	for _, m := range c.Machines {
-		system := upgraded{t: t, c: c, m: m}.system(ctx)
+		system := testNode{t: t, c: c, m: m}.system(ctx)
 		require.Equal(t, layout.SlotB, system.GetSlot(), m.Name)
 		require.Regexp(t, "-next$", system.GetVersion(), m.Name)
 	}

@@ -30,24 +30,23 @@ const antlerctl = root + "build/bin/antlerctl"
 // shortTrial is the trial timeout of the image that never becomes healthy.
 const shortTrial = "20s"
 
-// upgradeTime is for all of TestUpgrade, which starts its node many times.
-const upgradeTime = 40 * time.Minute
+// upgradeTimeout limits all of TestUpgrade, which boots its node many times.
+const upgradeTimeout = 40 * time.Minute
 
-// TestUpgrade is one node's life with upgrades: three that lose their power halfway, one whose
-// kernel finds no first program and panics, one that starts and gets no replica, and one that
-// works.
+// TestUpgrade runs six upgrades on one node. Three are interrupted by a power cut, one panics because its kernel finds
+// no init, one boots but cannot start its replica, and one succeeds.
 func TestUpgrade(t *testing.T) {
-	figures := report(t, "a power cut during an upgrade or its trial, a system that panics and one that is never healthy leave the node with what it had; a good one stays")
+	figures := report(t, "the node keeps its old system after a power cut during an upgrade or its trial boot, a kernel panic, or a system that never becomes healthy; a good upgrade is committed")
 
-	ctx, cancel := context.WithTimeout(context.Background(), upgradeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), upgradeTimeout)
 	defer cancel()
 
 	c, m := newNode(ctx, t, lab.Loader)
-	node := upgraded{t: t, c: c, m: m}
+	node := testNode{t: t, c: c, m: m}
 
 	begin := time.Now()
 	require.NoError(t, c.PowerOn(ctx, m))
-	node.healthy(ctx)
+	node.awaitUpgradable(ctx)
 
 	figures["first_boot_to_healthy_s"] = seconds(begin)
 
@@ -59,11 +58,11 @@ func TestUpgrade(t *testing.T) {
 
 		begin = time.Now()
 		require.NoError(t, c.PowerOn(ctx, m))
-		node.healthy(ctx)
+		node.awaitUpgradable(ctx)
 
 		figures["boot_to_healthy_s"] = seconds(begin)
 
-		require.Equal(t, before.GetRoot(), node.system(ctx).GetRoot(), "it has what it had")
+		require.Equal(t, before.GetRoot(), node.system(ctx).GetRoot(), "the node must still run the old system")
 	}
 
 	for _, bad := range []struct {
@@ -71,8 +70,8 @@ func TestUpgrade(t *testing.T) {
 		// timedOut is whether the new system ran until its trial timed out, and recorded that outcome.
 		timedOut bool
 	}{
-		{panicking(ctx, t), "bad_upgrade_to_back_s", false},
-		{unhealthy(ctx, t), "unhealthy_upgrade_to_back_s", true},
+		{panickingImage(ctx, t), "bad_upgrade_to_back_s", false},
+		{unhealthyImage(ctx, t), "unhealthy_upgrade_to_back_s", true},
 	} {
 		bootID := node.system(ctx).GetBootId()
 
@@ -83,14 +82,14 @@ func TestUpgrade(t *testing.T) {
 		figures[bad.figure] = seconds(begin)
 
 		back := node.system(ctx)
-		require.NotEqual(t, bootID, back.GetBootId(), "the node has tried the new system: %v", err)
+		require.NotEqual(t, bootID, back.GetBootId(), "the node must have booted the new system: %v", err)
 		require.Equal(t, layout.SlotA, back.GetSlot())
 		require.Equal(t, before.GetVersion(), back.GetVersion())
 		require.NotEmpty(t, back.GetLastUpgrade())
 		require.Equal(t, bad.timedOut, strings.Contains(back.GetLastUpgrade(), shortTrial), back.GetLastUpgrade())
 
 		require.NoError(t, m.MountAgent(ctx))
-		node.healthy(ctx)
+		node.awaitUpgradable(ctx)
 	}
 
 	begin = time.Now()
@@ -107,18 +106,18 @@ func TestUpgrade(t *testing.T) {
 
 	state, err := m.ReadBoot(ctx, slots.StateFile)
 	require.NoError(t, err)
-	require.Equal(t, slots.State{Slot: layout.SlotB}, slots.ParseState([]byte(state)), "a power cut after it was committed starts the new one")
+	require.Equal(t, slots.State{Slot: layout.SlotB}, slots.ParseState([]byte(state)), "the new slot must stay selected after a power cut that follows the commit")
 }
 
-// upgraded is the node of the test.
-type upgraded struct {
+// testNode is the node under test.
+type testNode struct {
 	t *testing.T
 	c *lab.Cluster
 	m *lab.Machine
 }
 
-// healthy waits until the node would be upgraded.
-func (u upgraded) healthy(ctx context.Context) {
+// awaitUpgradable waits until the node is active and would accept an upgrade.
+func (u testNode) awaitUpgradable(ctx context.Context) {
 	u.t.Helper()
 
 	_, err := u.c.AwaitServing(ctx, "")
@@ -126,7 +125,7 @@ func (u upgraded) healthy(ctx context.Context) {
 	require.NoError(u.t, u.c.AwaitUpgradable(ctx, u.m.Name))
 }
 
-func (u upgraded) system(ctx context.Context) *antlerv1.GetSystemResponse {
+func (u testNode) system(ctx context.Context) *antlerv1.GetSystemResponse {
 	u.t.Helper()
 
 	system, err := u.c.System(ctx, u.m)
@@ -136,7 +135,7 @@ func (u upgraded) system(ctx context.Context) *antlerv1.GetSystemResponse {
 }
 
 // upgrade runs `antlerctl node upgrade` with the image, whose path is absolute or relative to the source tree.
-func (u upgraded) upgrade(ctx context.Context, image string) (lab.UpgradeResult, error) {
+func (u testNode) upgrade(ctx context.Context, image string) (lab.UpgradeResult, error) {
 	u.c.Logf("upgrading to %s", image)
 
 	if !filepath.IsAbs(image) {
@@ -151,13 +150,13 @@ func (u upgraded) upgrade(ctx context.Context, image string) (lab.UpgradeResult,
 	return result, err
 }
 
-func (u upgraded) cutWhileRootIsWritten(ctx context.Context) {
+func (u testNode) cutWhileRootIsWritten(ctx context.Context) {
 	u.cutOnce(ctx, func(line string) bool { return percent(line, "writing") >= 30 })
 }
 
-// cutWhileKernelIsWritten: it and the initrd come after the root was read back, and take
-// seconds.
-func (u upgraded) cutWhileKernelIsWritten(ctx context.Context) {
+// cutWhileKernelIsWritten cuts the power one second after the root has been verified. The kernel and the initrd are
+// written next, which takes several seconds.
+func (u testNode) cutWhileKernelIsWritten(ctx context.Context) {
 	u.cutOnce(ctx, func(line string) bool {
 		if percent(line, "verifying") != 100 {
 			return false
@@ -169,9 +168,9 @@ func (u upgraded) cutWhileKernelIsWritten(ctx context.Context) {
 	})
 }
 
-// cutOnTrial pulls the plug as soon as the new system is to be tried, which it is then, and
-// again while it is.
-func (u upgraded) cutOnTrial(ctx context.Context) {
+// cutOnTrial cuts the power as soon as the trial boot is scheduled. It checks that the next boot is the trial, and
+// cuts the power again during it.
+func (u testNode) cutOnTrial(ctx context.Context) {
 	u.t.Helper()
 
 	u.cutOnce(ctx, func(line string) bool {
@@ -180,7 +179,7 @@ func (u upgraded) cutOnTrial(ctx context.Context) {
 		}
 
 		for ctx.Err() == nil {
-			// The node writes to that partition meanwhile, so that a look may fail.
+			// The read may fail, because the node is writing to the partition.
 			state, err := u.m.ReadBoot(ctx, slots.StateFile)
 			if err == nil && slots.ParseState([]byte(state)).Try != "" {
 				break
@@ -201,9 +200,9 @@ func (u upgraded) cutOnTrial(ctx context.Context) {
 	u.c.PowerCut(u.m)
 }
 
-// cutOnce begins an upgrade, and pulls the plug when a line of its progress says that it is
-// time to. A line is read when the next one comes.
-func (u upgraded) cutOnce(ctx context.Context, due func(line string) bool) {
+// cutOnce starts an upgrade, and cuts the power when due returns true for a progress line. A line is complete only
+// when the next one starts.
+func (u testNode) cutOnce(ctx context.Context, due func(line string) bool) {
 	u.t.Helper()
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -224,7 +223,7 @@ func (u upgraded) cutOnce(ctx context.Context, due func(line string) bool) {
 
 	for {
 		line, err := progress.ReadString('\r')
-		require.False(u.t, errors.Is(err, io.EOF), "it ended before its power was cut: %s", line)
+		require.False(u.t, errors.Is(err, io.EOF), "the upgrade exited before the power cut: %s", line)
 		require.NoError(u.t, err)
 
 		if due(line) {
@@ -235,15 +234,15 @@ func (u upgraded) cutOnce(ctx context.Context, due func(line string) bool) {
 	}
 }
 
-// percent is how far a step is, by a line of progress; 0 by one of another step.
+// percent returns the step's percentage from a progress line, or 0 if the line is about another step.
 func percent(line, step string) (done int) {
 	_, _ = fmt.Sscanf(line, step+" %d %%", &done)
 
 	return done
 }
 
-// panicking is an image whose initrd the kernel can't unpack.
-func panicking(ctx context.Context, t *testing.T) string {
+// panickingImage returns an image whose initrd the kernel cannot unpack.
+func panickingImage(ctx context.Context, t *testing.T) string {
 	t.Helper()
 
 	path, err := filepath.Abs(filepath.Join(t.TempDir(), "bad.img"))
@@ -254,8 +253,8 @@ func panicking(ctx context.Context, t *testing.T) string {
 	return path
 }
 
-// unhealthy is an image whose kernel takes no DRBD, and that is given up soon.
-func unhealthy(ctx context.Context, t *testing.T) string {
+// unhealthyImage returns an image that cannot load DRBD and has a short trial timeout.
+func unhealthyImage(ctx context.Context, t *testing.T) string {
 	t.Helper()
 
 	path := filepath.Join(t.TempDir(), "unhealthy.img")

@@ -13,29 +13,29 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// rootAt is where the root begins on the disk, see image/disk.go.
-const rootAt = 129 << 20
+// rootOffset is the offset of the root partition on the disk. See image/disk.go.
+const rootOffset = 129 << 20
 
-// TestFlippedBit starts a node whose root differs from the one that was built in
-// one bit: it must refuse, and start again when the bit is put right.
+// TestFlippedBit boots a node with one flipped bit in its root file system. The boot must fail, and succeed again
+// after the bit is restored.
 func TestFlippedBit(t *testing.T) {
-	report(t, "a flipped bit in the root is refused")
+	report(t, "dm-verity rejects a root file system with a flipped bit")
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
 	c, m := newNode(ctx, t, "")
-	flip(t, m, rootAt+100)
+	flip(t, m, rootOffset+100)
 	require.NoError(t, m.PowerOn())
 
 	_, err := m.Console().Wait(ctx, 0, func(line string) bool { return strings.Contains(line, "verity") && strings.Contains(line, "corrupted") })
-	require.NoError(t, err, "the kernel says what is wrong")
+	require.NoError(t, err, "the kernel must report the corruption")
 
 	_, err = m.Console().Wait(ctx, 0, func(line string) bool { return strings.Contains(line, "Kernel panic") })
-	require.NoError(t, err, "it does not go on")
+	require.NoError(t, err, "the kernel must panic")
 	m.PowerCut()
 
-	flip(t, m, rootAt+100)
+	flip(t, m, rootOffset+100)
 	require.NoError(t, c.PowerOn(ctx, m))
 
 	m.PowerCut()

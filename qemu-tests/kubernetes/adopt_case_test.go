@@ -12,15 +12,15 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// adopted makes a directory as another provisioner would, has it become a volume,
-// and a pod reads it by a handle that no claim was provisioned for.
-func (k *trial) adopted() {
+// adopt creates a directory as another provisioner would, and adopts it as a volume. A pod then reads it by a handle
+// that was not provisioned for any claim.
+func (k *testCase) adopt() {
 	const from = "/exports/shop-photos-pvc-0815"
 
 	at := "/var/lib/antler/mnt" + from
 	k.run("mkdir -p %s/sub && echo precious > %s/f && dd if=/dev/zero of=%s/sub/big bs=1M count=8 conv=fsync && sync", at, at, at)
 
-	conn, err := k.cluster.Dial(k.serving)
+	conn, err := k.cluster.Dial(k.active)
 	k.must(err)
 	k.Cleanup(func() { conn.Close() })
 
@@ -29,7 +29,7 @@ func (k *trial) adopted() {
 
 	_, err = volumes.Adopt(k.ctx, request)
 	if status.Code(err) != codes.FailedPrecondition || lab.ErrorReason(err) != "VOLUME_STATE" {
-		k.fail("8 MiB don't fit into 4: %v", err)
+		k.fail("adopting 8 MiB into a 4 MiB volume must fail: %v", err)
 	}
 
 	request.SizeBytes = 32 * mib
@@ -37,33 +37,33 @@ func (k *trial) adopted() {
 	first, err := volumes.Adopt(k.ctx, request)
 	k.must(err)
 
-	again, err := volumes.Adopt(k.ctx, request)
+	second, err := volumes.Adopt(k.ctx, request)
 	k.must(err)
 
 	v := first.GetVolume()
-	if again.GetVolume().GetId() != v.GetId() || v.GetUsedBytes() < 8*mib || v.GetUsedInodes() != 3 || v.GetInodeLimit() != 5 {
-		k.fail("8 MiB in 3 inodes were adopted once: %v, and again %v", v, again.GetVolume())
+	if second.GetVolume().GetId() != v.GetId() || v.GetUsedBytes() < 8*mib || v.GetUsedInodes() != 3 || v.GetInodeLimit() != 5 {
+		k.fail("want the same volume with 8 MiB in 3 inodes from both calls, got %v and %v", v, second.GetVolume())
 	}
 
-	d := k.driver(k.pods)
+	d := k.driver(k.podNode)
 	handle := v.GetName() + ":" + v.GetId()
 	pod := d.mount(handle, "adopted")
 
-	if said := k.run("cat %s/f; stat -c %%s %s/sub/big", pod, pod); !strings.Contains(said, "precious") || !strings.Contains(said, "8388608") {
-		k.fail("the pod reads %q", said)
+	if output := k.run("cat %s/f; stat -c %%s %s/sub/big", pod, pod); !strings.Contains(output, "precious") || !strings.Contains(output, "8388608") {
+		k.fail("the pod read %q", output)
 	}
 
-	// Both quotas hold.
-	if said := k.run("dd if=/dev/zero of=%s/more bs=1M count=48 conv=fsync 2>&1; rm -f %s/more; true", pod, pod); !strings.Contains(said, "quota exceeded") {
-		k.fail("48 MiB went into a volume of 32: %s", said)
+	// Both the byte quota and the inode quota are enforced.
+	if output := k.run("dd if=/dev/zero of=%s/more bs=1M count=48 conv=fsync 2>&1; rm -f %s/more; true", pod, pod); !strings.Contains(output, "quota exceeded") {
+		k.fail("wrote 48 MiB to a 32 MiB volume: %s", output)
 	}
 
-	if said := k.run("for i in 1 2 3; do mkdir %s/dir-$i 2>&1; done; true", pod); !strings.Contains(said, "quota exceeded") {
-		k.fail("6 inodes went into a volume of 5: %s", said)
+	if output := k.run("for i in 1 2 3; do mkdir %s/dir-$i 2>&1; done; true", pod); !strings.Contains(output, "quota exceeded") {
+		k.fail("created 6 inodes in a volume limited to 5: %s", output)
 	}
 
 	d.unmount(handle, "adopted")
 	d.remove(handle)
 	k.run("rmdir /var/lib/antler/mnt/exports")
-	k.noneLeft()
+	k.checkNoMounts()
 }

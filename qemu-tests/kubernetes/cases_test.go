@@ -23,17 +23,17 @@ import (
 
 const mib = 1 << 20
 
-// lifecycle does with a volume what a claim can ask for.
-func (k *trial) lifecycle() {
-	d, other := k.driver(k.pods), k.driver(k.serving)
+// lifecycle runs every operation that a claim can request on one volume.
+func (k *testCase) lifecycle() {
+	d, other := k.driver(k.podNode), k.driver(k.active)
 	handle := d.create("claim-a", 32*mib, nil)
 	pod := d.mount(handle, "a")
 
 	k.run("echo one > %s/f && sync", pod)
 
-	// The quota holds, as EDQUOT, and growing the volume lets the pod go on.
-	if said := k.run("dd if=/dev/zero of=%s/big bs=1M count=48 conv=fsync 2>&1; true", pod); !strings.Contains(said, "quota exceeded") {
-		k.fail("48 MiB went into a volume of 32: %s", said)
+	// The quota is enforced with EDQUOT, and the write succeeds after an expansion.
+	if output := k.run("dd if=/dev/zero of=%s/big bs=1M count=48 conv=fsync 2>&1; true", pod); !strings.Contains(output, "quota exceeded") {
+		k.fail("wrote 48 MiB to a 32 MiB volume: %s", output)
 	}
 
 	_, err := d.ControllerExpandVolume(k.ctx, &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 96 * mib}})
@@ -44,37 +44,37 @@ func (k *trial) lifecycle() {
 	k.must(err)
 
 	if usage := stats.GetUsage()[0]; usage.GetTotal() != 96*mib || usage.GetUsed() < 48*mib || usage.GetUsed() > 49*mib {
-		k.fail("the volume has 96 MiB, 48 used, and its stats are %v", usage)
+		k.fail("want 96 MiB total and 48 MiB used, got %v", usage)
 	}
 
-	// One node at a time.
+	// The attachment is exclusive.
 	if err := other.stage(handle, "b"); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "n3") {
-		k.fail("a second node must be refused, and told who has the volume: %v", err)
+		k.fail("staging on a second node must fail and name the attached node: %v", err)
 	}
 
-	k.snapshots(d, handle, pod)
-	k.modified(d, handle, pod)
+	k.checkSnapshotAndClone(d, handle, pod)
+	k.checkModify(d, handle, pod)
 
 	d.unmount(handle, "a")
 
-	// It follows the pod.
+	// The volume follows the pod to another node.
 	moved := other.mount(handle, "b")
 
-	said, err := k.serving.Console().Run(k.ctx, "cat "+moved+"/f")
+	output, err := k.active.Console().Run(k.ctx, "cat "+moved+"/f")
 	k.must(err)
 
-	if !strings.Contains(said, "two") {
-		k.fail("the pod moved and reads %q", said)
+	if !strings.Contains(output, "two") {
+		k.fail("the moved pod read %q", output)
 	}
 
 	other.unmount(handle, "b")
 	d.remove(handle)
 	k.undelete(d, handle)
-	k.noneLeft()
+	k.checkNoMounts()
 }
 
-// snapshots takes a snapshot, restores and clones.
-func (k *trial) snapshots(d *driver, handle, pod string) {
+// checkSnapshotAndClone takes a snapshot, restores it, and clones the volume.
+func (k *testCase) checkSnapshotAndClone(d *driver, handle, pod string) {
 	taken, err := d.CreateSnapshot(k.ctx, &csi.CreateSnapshotRequest{Name: "monday", SourceVolumeId: handle})
 	k.must(err)
 	k.run("echo two > %s/f && sync", pod)
@@ -98,8 +98,8 @@ func (k *trial) snapshots(d *driver, handle, pod string) {
 
 		at := d.mount(second, name)
 
-		if said := k.run("cat %s/f; sha256sum < %s/big; sha256sum < %s/big", at, at, pod); !copied(said, c.want) {
-			k.fail("%s has %q, want %q and all of the large file", name, said, c.want)
+		if output := k.run("cat %s/f; sha256sum < %s/big; sha256sum < %s/big", at, at, pod); !isCopy(output, c.want) {
+			k.fail("volume %s contains %q, want %q and an identical large file", name, output, c.want)
 		}
 
 		d.unmount(second, name)
@@ -110,8 +110,8 @@ func (k *trial) snapshots(d *driver, handle, pod string) {
 	k.must(err)
 }
 
-// modified gives the volume other settings, which are also for what is in it already.
-func (k *trial) modified(d *driver, handle, pod string) {
+// checkModify changes the volume's parameters, and checks that they also apply to existing files.
+func (k *testCase) checkModify(d *driver, handle, pod string) {
 	k.run("mkdir -p %s/deep/er && echo old > %s/deep/er/f", pod, pod)
 
 	_, err := d.ControllerModifyVolume(k.ctx, &csi.ControllerModifyVolumeRequest{
@@ -122,29 +122,27 @@ func (k *trial) modified(d *driver, handle, pod string) {
 	name, _, _ := strings.Cut(handle, ":")
 
 	for tool, want := range map[string]string{"mfsgetsclass": ": antler-1", "mfsgettrashretention": ": 5 (5h)"} {
-		if said := k.run("%s %s%s/deep/er/f", tool, lab.MountPath, volume.PathOf(name)); !strings.Contains(said, want) {
-			k.fail("%s of a file that was there before says %q, want %q", tool, said, want)
+		if output := k.run("%s %s%s/deep/er/f", tool, lab.MountPath, volume.PathOf(name)); !strings.Contains(output, want) {
+			k.fail("%s of an existing file printed %q, want %q", tool, output, want)
 		}
 	}
 }
 
-// copied reports whether the small file has the content and the two sums that
-// follow it are the same.
-func copied(said, content string) bool {
-	fields := strings.Fields(said)
+// isCopy reports whether the output has the small file's content followed by two equal checksums.
+func isCopy(output, content string) bool {
+	fields := strings.Fields(output)
 
 	return len(fields) == 5 && fields[0] == content && fields[1] == fields[3]
 }
 
-// undelete brings a deleted volume back through the API, and Kubernetes finds it
-// by the handle that it knew.
-func (k *trial) undelete(d *driver, handle string) {
+// undelete restores a deleted volume through the API, and mounts it by its original handle.
+func (k *testCase) undelete(d *driver, handle string) {
 	_, err := d.ControllerGetVolume(k.ctx, &csi.ControllerGetVolumeRequest{VolumeId: handle})
 	if status.Code(err) != codes.NotFound {
-		k.fail("the deleted volume is still there: %v", err)
+		k.fail("the deleted volume still exists: %v", err)
 	}
 
-	conn, err := k.cluster.Dial(k.serving)
+	conn, err := k.cluster.Dial(k.active)
 	k.must(err)
 	k.Cleanup(func() { conn.Close() })
 
@@ -153,22 +151,21 @@ func (k *trial) undelete(d *driver, handle string) {
 	_, err = antlerv1.NewVolumeServiceClient(conn).Undelete(k.ctx, &antlerv1.VolumeServiceUndeleteRequest{Name: name})
 	k.must(err)
 
-	if said := k.run("cat %s/f", d.mount(handle, "c")); !strings.Contains(said, "two") {
-		k.fail("the volume that came back has %q", said)
+	if output := k.run("cat %s/f", d.mount(handle, "c")); !strings.Contains(output, "two") {
+		k.fail("the undeleted volume contains %q", output)
 	}
 
 	d.unmount(handle, "c")
 	d.remove(handle)
 }
 
-// antlerdRestarted restarts antlerd under a pod that writes, and then kills it.
-// The kill may cost the quorum its leader, and so the master a restart: what was
-// under way then may fail (docs/limits.md), as in any failover.
-func (k *trial) antlerdRestarted() {
-	d := k.driver(k.pods)
+// antlerdRestarted restarts antlerd under a writing pod, and then kills it. The kill may remove the Raft leader and so
+// restart the master. Operations in flight may then fail (docs/limits.md), as in any failover.
+func (k *testCase) antlerdRestarted() {
+	d := k.driver(k.podNode)
 	handle := d.create("claim-b", 512*mib, nil)
 	pod := d.mount(handle, "a")
-	workload := k.work(pod)
+	workload := k.startWorkload(pod)
 
 	k.run("systemctl restart antlerd")
 	k.must(workload.AwaitAcknowledged(k.ctx, time.Now(), 50))
@@ -182,29 +179,29 @@ func (k *trial) antlerdRestarted() {
 
 	back := time.Now()
 
-	// The new antlerd knows of the pod's mount.
-	_, err = again(k.ctx, func(ctx context.Context) (*csi.NodeGetVolumeStatsResponse, error) {
+	// The new antlerd knows about the pod's mount.
+	_, err = retry(k.ctx, func(ctx context.Context) (*csi.NodeGetVolumeStatsResponse, error) {
 		return d.NodeGetVolumeStats(ctx, &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: pod})
 	})
 	k.must(err)
 
 	k.result.Figures["driver_back_ms"] = time.Since(killed).Milliseconds()
 	k.must(workload.Stop(k.ctx))
-	k.check(workload, history.Window{From: killed, To: back})
+	k.checkWorkload(workload, history.Window{From: killed, To: back})
 
 	d.unmount(handle, "a")
 	d.remove(handle)
-	k.noneLeft()
+	k.checkNoMounts()
 }
 
-// powerCut pulls the plug of the serving node under a pod that writes.
-func (k *trial) powerCut() {
-	d := k.driver(k.pods)
+// powerCut cuts the active node's power under a writing pod.
+func (k *testCase) powerCut() {
+	d := k.driver(k.podNode)
 	handle := d.create("claim-c", 512*mib, nil)
 	pod := d.mount(handle, "a")
-	workload := k.work(pod)
+	workload := k.startWorkload(pod)
 
-	cut := k.cluster.PowerCut(k.serving)
+	cut := k.cluster.PowerCut(k.active)
 
 	k.must(workload.AwaitAcknowledged(k.ctx, cut, 50))
 
@@ -212,37 +209,37 @@ func (k *trial) powerCut() {
 	k.result.Figures["gap_ms"] = gap.Milliseconds()
 	k.cluster.Logf("the pod's longest gap: %.1f s", gap.Seconds())
 
-	// Claims are served by the next node, and it knows who uses what.
+	// The new active node provisions volumes and knows the existing attachments.
 	next := d.create("claim-during-failover", 64*mib, nil)
 	k.result.Figures["provisioned_again_after_ms"] = time.Since(cut).Milliseconds()
 	d.remove(next)
 
-	serving, err := k.cluster.AwaitServing(k.ctx, k.serving.Name)
+	serving, err := k.cluster.AwaitServing(k.ctx, k.active.Name)
 	k.must(err)
 
 	back := time.Now()
 
 	if err := k.driver(serving).stage(handle, "b"); status.Code(err) != codes.FailedPrecondition {
-		k.fail("the node that took over let a second node have the volume: %v", err)
+		k.fail("the new active node did not reject a second attachment: %v", err)
 	}
 
-	k.must(k.cluster.PowerOn(k.ctx, k.serving))
+	k.must(k.cluster.PowerOn(k.ctx, k.active))
 	k.must(workload.Stop(k.ctx))
-	k.check(workload, history.Window{From: cut, To: back})
+	k.checkWorkload(workload, history.Window{From: cut, To: back})
 
 	d.unmount(handle, "a")
 	d.remove(handle)
-	k.noneLeft()
+	k.checkNoMounts()
 }
 
-// provisioning measures how long a volume takes.
-func (k *trial) provisioning() {
+// provisioning measures the latency of CreateVolume.
+func (k *testCase) provisioning() {
 	const (
 		single = 20
 		storm  = 40
 	)
 
-	d := k.driver(k.serving)
+	d := k.driver(k.active)
 
 	var (
 		times   []time.Duration
@@ -255,9 +252,9 @@ func (k *trial) provisioning() {
 		times = append(times, time.Since(begin))
 	}
 
-	k.percentiles("one", times)
+	k.recordPercentiles("one", times)
 
-	// Each claim of the storm is asked for twice at the same time.
+	// Request each volume of the storm twice, concurrently.
 	var (
 		group sync.WaitGroup
 		mu    sync.Mutex
@@ -284,7 +281,7 @@ func (k *trial) provisioning() {
 			took = append(took, time.Since(begin))
 
 			if first, found := seen[name]; found && first != handle {
-				k.fail("%s was made twice: %s and %s", name, first, handle)
+				k.fail("%s was created twice: %s and %s", name, first, handle)
 			}
 
 			seen[name] = handle
@@ -292,7 +289,7 @@ func (k *trial) provisioning() {
 	}
 
 	group.Wait()
-	k.percentiles("storm", took)
+	k.recordPercentiles("storm", took)
 	k.result.Figures["storm_volumes"] = storm
 
 	for _, handle := range seen {
@@ -304,7 +301,7 @@ func (k *trial) provisioning() {
 	}
 }
 
-func (k *trial) percentiles(of string, times []time.Duration) {
+func (k *testCase) recordPercentiles(of string, times []time.Duration) {
 	slices.SortFunc(times, func(a, b time.Duration) int { return cmp.Compare(a, b) })
 	k.result.Figures[of+"_p50_ms"] = times[len(times)/2].Milliseconds()
 	k.result.Figures[of+"_p99_ms"] = times[len(times)*99/100].Milliseconds()

@@ -17,23 +17,23 @@ import (
 	"antler/services/volume"
 )
 
-// claims has what is promised of claims without any pod.
-func (k *trial) claims() {
+// claims tests the claim operations that need no pod.
+func (k *testCase) claims() {
 	const single = 10
 
 	var (
-		times []time.Duration
-		made  = map[string]*corev1.PersistentVolume{}
+		times   []time.Duration
+		created = map[string]*corev1.PersistentVolume{}
 	)
 
 	for i := range single {
 		name := fmt.Sprintf("one-%d", i)
 		begin := time.Now()
-		made[name] = k.claim(k.claimOf(name, "64Mi", corev1.ReadWriteMany))
+		created[name] = k.bindClaim(k.newClaim(name, "64Mi", corev1.ReadWriteMany))
 		times = append(times, time.Since(begin))
 	}
 
-	k.percentiles("bound", times)
+	k.recordPercentiles("bound", times)
 
 	begin := time.Now()
 
@@ -41,8 +41,8 @@ func (k *trial) claims() {
 
 	k.result.Figures["expanded_ms"] = time.Since(begin).Milliseconds()
 
-	k.cloned(made)
-	k.retained()
+	k.checkClone(created)
+	k.checkRetain()
 
 	begin = time.Now()
 
@@ -51,66 +51,66 @@ func (k *trial) claims() {
 
 	k.result.Figures["deleted_ms"] = time.Since(begin).Milliseconds()
 
-	k.sameVolumes(nil)
+	k.checkVolumes(nil)
 }
 
-// cloned makes a claim with another one as its source.
-func (k *trial) cloned(made map[string]*corev1.PersistentVolume) {
-	at := func(pv *corev1.PersistentVolume) string { return lab.MountPath + volume.PathOf(nameOf(pv)) }
+// checkClone creates a claim with another claim as its data source.
+func (k *testCase) checkClone(created map[string]*corev1.PersistentVolume) {
+	at := func(pv *corev1.PersistentVolume) string { return lab.MountPath + volume.PathOf(volumeName(pv)) }
 
-	k.run("echo original > %s/f && sync", at(made["one-1"]))
+	k.run("echo original > %s/f && sync", at(created["one-1"]))
 
-	claim := k.claimOf("clone", "64Mi", corev1.ReadWriteMany)
+	claim := k.newClaim("clone", "64Mi", corev1.ReadWriteMany)
 	claim.Spec.DataSource = &corev1.TypedLocalObjectReference{Kind: "PersistentVolumeClaim", Name: "one-1"}
 	begin := time.Now()
-	made["clone"] = k.claim(claim)
+	created["clone"] = k.bindClaim(claim)
 	k.result.Figures["cloned_ms"] = time.Since(begin).Milliseconds()
 
-	if said := k.run("cat %s/f", at(made["clone"])); said != "original\n" {
-		k.fail("the clone has %q", said)
+	if output := k.run("cat %s/f", at(created["clone"])); output != "original\n" {
+		k.fail("the clone contains %q", output)
 	}
 }
 
-// retained deletes a claim whose volume is to stay, and then lets that go as well.
-func (k *trial) retained() {
-	claim, class := k.claimOf("retained", "64Mi", corev1.ReadWriteMany), "moosefs-retain"
+// checkRetain deletes a claim whose volume is retained, and then deletes the volume by changing the reclaim policy.
+func (k *testCase) checkRetain() {
+	claim, class := k.newClaim("retained", "64Mi", corev1.ReadWriteMany), "moosefs-retain"
 	claim.Spec.StorageClassName = &class
-	pv := k.claim(claim)
+	pv := k.bindClaim(claim)
 
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, "retained", metav1.DeleteOptions{}))
 	k.await("the persistent volume is released", func() error { return k.plane.CheckVolumeReleased(k.ctx, pv.Name) })
 
-	// One that came and went after it shows that nothing is pending.
-	k.unclaim("after", k.claim(k.claimOf("after", "64Mi", corev1.ReadWriteMany)))
+	// Create and delete another claim, to show that no deletion is pending.
+	k.deleteClaim("after", k.bindClaim(k.newClaim("after", "64Mi", corev1.ReadWriteMany)))
 
-	if !k.exists(nameOf(pv)) {
-		k.fail("the retained volume is gone")
+	if !k.volumeExists(volumeName(pv)) {
+		k.fail("the retained volume was deleted")
 	}
 
 	k.must(k.plane.SetReclaimDelete(k.ctx, pv.Name))
-	k.await("the persistent volume is gone", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
+	k.await("the persistent volume is deleted", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
 }
 
-// stormClaims is what CLAIMS= says, or 500.
-func (k *trial) stormClaims() int {
+// stormClaims returns the value of CLAIMS=, or 500.
+func (k *testCase) stormClaims() int {
 	k.Helper()
 
-	said := os.Getenv("CLAIMS")
-	if said == "" {
+	output := os.Getenv("CLAIMS")
+	if output == "" {
 		return 500
 	}
 
-	claims, err := strconv.Atoi(said)
+	claims, err := strconv.Atoi(output)
 	if err != nil || claims < 3 {
-		k.fail("CLAIMS=%s: give a number of claims, 3 or more", said)
+		k.fail("invalid CLAIMS=%s: use a number of at least 3", output)
 		k.FailNow()
 	}
 
 	return claims
 }
 
-// claimStorm cuts the serving node's power while it provisions.
-func (k *trial) claimStorm() {
+// claimStorm cuts the active node's power while it provisions.
+func (k *testCase) claimStorm() {
 	claims := k.stormClaims()
 
 	k.must(k.plane.AwaitNoVolumes(k.ctx))
@@ -118,7 +118,7 @@ func (k *trial) claimStorm() {
 	begin := time.Now()
 
 	storm, err := k.plane.StartStorm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim {
-		return k.claimOf(name, "16Mi", corev1.ReadWriteMany)
+		return k.newClaim(name, "16Mi", corev1.ReadWriteMany)
 	})
 	k.must(err)
 	k.must(storm.AwaitCreated())
@@ -126,17 +126,17 @@ func (k *trial) claimStorm() {
 	_, err = storm.AwaitBound(k.ctx, claims/3)
 	k.must(err)
 
-	cut := k.cluster.PowerCut(k.serving)
+	cut := k.cluster.PowerCut(k.active)
 
-	// Read after it, so that it is no fewer than there were.
+	// Count after the power cut, so that the number is an upper bound.
 	bound := storm.Bound()
 	k.result.Figures["bound_at_cut"] = bound
 
 	if bound == claims {
-		k.fail("all %d claims were bound before the power cut, which so showed nothing", claims)
+		k.fail("all %d claims were bound before the power cut, so it tested nothing", claims)
 	}
 
-	next, err := k.cluster.AwaitServing(k.ctx, k.serving.Name)
+	next, err := k.cluster.AwaitServing(k.ctx, k.active.Name)
 	k.must(err)
 
 	k.result.Figures["served_again_ms"] = time.Since(cut).Milliseconds()
@@ -145,16 +145,16 @@ func (k *trial) claimStorm() {
 	k.must(err)
 
 	k.result.Figures["claims"], k.result.Figures["all_bound_ms"] = claims, time.Since(begin).Milliseconds()
-	k.percentiles("bound", took)
+	k.recordPercentiles("bound", took)
 	k.cluster.Logf("all %d claims are bound after %.0f s", claims, time.Since(begin).Seconds())
 
 	handles, err := k.plane.CheckOneVolumePerClaim(k.ctx, claims)
 	k.must(err)
 
-	k.must(k.cluster.PowerOn(k.ctx, k.serving))
+	k.must(k.cluster.PowerOn(k.ctx, k.active))
 
-	k.serving = next
-	k.sameVolumes(handles)
+	k.active = next
+	k.checkVolumes(handles)
 
 	begin = time.Now()
 
@@ -164,11 +164,11 @@ func (k *trial) claimStorm() {
 	k.result.Figures["all_deleted_ms"] = time.Since(begin).Milliseconds()
 }
 
-// sameVolumes checks that the volumes on MooseFS are those with the handles.
-func (k *trial) sameVolumes(handles map[string]bool) {
-	d := k.driver(k.serving)
+// checkVolumes checks that the volumes on MooseFS are exactly those with the given handles.
+func (k *testCase) checkVolumes(handles map[string]bool) {
+	d := k.driver(k.active)
 
-	all, err := again(k.ctx, func(ctx context.Context) (*csi.ListVolumesResponse, error) {
+	all, err := retry(k.ctx, func(ctx context.Context) (*csi.ListVolumesResponse, error) {
 		return d.ListVolumes(ctx, &csi.ListVolumesRequest{})
 	})
 	k.must(err)
@@ -179,7 +179,7 @@ func (k *trial) sameVolumes(handles map[string]bool) {
 
 	for _, entry := range all.GetEntries() {
 		if id := entry.GetVolume().GetVolumeId(); !handles[id] {
-			k.fail("volume %s is nobody's", id)
+			k.fail("volume %s belongs to no claim", id)
 		}
 	}
 }

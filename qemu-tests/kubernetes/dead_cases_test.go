@@ -14,72 +14,72 @@ import (
 	"antler/qemu-tests/lab/controlplane"
 )
 
-// movedWithin is what a pod may take to run elsewhere once its node is called dead:
-// Kubernetes's collector of pods looks every 20 s, and what an emulated kubelet needs.
-const movedWithin = 3 * time.Minute
+// rescheduleLimit is how long a pod may take to run on another node after its node is declared dead. It covers
+// Kubernetes's pod garbage collector, which runs every 20 s, and an emulated kubelet.
+const rescheduleLimit = 3 * time.Minute
 
-// deadNodePolicy is that of somebody who has turned it on, and chosen nothing else.
+// deadNodePolicy enables dead node handling, with defaults for all other settings.
 func deadNodePolicy() config.DeadNode { return config.DeadNode{Release: true, Taint: true} }
 
-// podDeadNode pulls the plug of a node under a StatefulSet's pod, for good.
-func (k *trial) podDeadNode() {
-	k.kubelets()
+// podDeadNode cuts the power of a node that runs a StatefulSet's pod, and leaves it off until the pod has moved.
+func (k *testCase) podDeadNode() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("stays", "64Mi", corev1.ReadWriteOnce))
+	pv := k.bindClaim(k.newClaim("stays", "64Mi", corev1.ReadWriteOnce))
 	sets := k.plane.Admin.AppsV1().StatefulSets(namespace)
 
 	_, err := sets.Create(k.ctx, k.statefulSet("set", "stays", "n3"), metav1.CreateOptions{})
 	k.must(err)
 	k.awaitPodOn("set-0", "n3")
 
-	// Made after fsync has returned: only then is what the pod wrote acknowledged.
+	// The pod creates this directory after fsync returns. Only then is its write acknowledged.
 	k.await("the pod has written", func() error {
-		_, err := k.pods.Console().Run(k.ctx, "test -d /var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/*/mount/synced")
+		_, err := k.podNode.Console().Run(k.ctx, "test -d /var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/*/mount/synced")
 
 		return err
 	})
 
-	cut := k.cluster.PowerCut(k.pods)
+	cut := k.cluster.PowerCut(k.podNode)
 
-	// Neither before it is surely dead nor long after.
-	k.must(controlplane.Await(k.ctx, "the pod runs on n2", func() error { return k.podOn("set-0", "n2") }))
+	// The pod must move after the node is declared dead, and not much later.
+	k.must(controlplane.Await(k.ctx, "the pod runs on n2", func() error { return k.checkPodOn("set-0", "n2") }))
 
 	moved := time.Since(cut)
 	k.result.Figures["moved_ms"] = moved.Milliseconds()
 	k.cluster.Logf("the pod runs on n2 %.0f s after the cut", moved.Seconds())
 
-	if dead := config.DefaultDeadAfter; moved < dead || moved > dead+movedWithin {
-		k.fail("the pod ran elsewhere after %s, not within %s to %s", moved, dead, dead+movedWithin)
+	if dead := config.DefaultDeadAfter; moved < dead || moved > dead+rescheduleLimit {
+		k.fail("the pod was rescheduled after %s, want %s to %s", moved, dead, dead+rescheduleLimit)
 	}
 
-	k.must(k.cluster.AwaitProblem(k.ctx, "NODE_RELEASED", k.pods.Name))
+	k.must(k.cluster.AwaitProblem(k.ctx, "NODE_RELEASED", k.podNode.Name))
 
-	// The control plane here has no collector of garbage, which would end the pod.
+	// Delete the pod explicitly, instead of relying on the garbage collector.
 	k.must(sets.Delete(k.ctx, "set", metav1.DeleteOptions{}))
 	k.must(k.plane.Admin.CoreV1().Pods(namespace).Delete(k.ctx, "set-0", metav1.DeleteOptions{}))
-	k.await("the pod is gone", func() error {
+	k.await("the pod is deleted", func() error {
 		pods, err := k.plane.Admin.CoreV1().Pods(namespace).List(k.ctx, metav1.ListOptions{})
 		if err == nil && len(pods.Items) > 0 {
-			err = fmt.Errorf("there are %d", len(pods.Items))
+			err = fmt.Errorf("%d pods remain", len(pods.Items))
 		}
 
 		return err
 	})
 
-	if said := k.once("reads", "n2", "stays", "cat /data/first"); said != "n3\n" {
-		k.fail("the other node reads %q", said)
+	if output := k.runPod("reads", "n2", "stays", "cat /data/first"); output != "n3\n" {
+		k.fail("the other node read %q", output)
 	}
 
-	k.must(k.cluster.PowerOn(k.ctx, k.pods))
-	k.kubelets()
-	k.await("the node that is back has no taint", func() error { return k.takesPods("n3") })
-	k.unclaim("stays", pv)
-	k.noneLeft()
+	k.must(k.cluster.PowerOn(k.ctx, k.podNode))
+	k.ensureKubelets()
+	k.await("the recovered node has no taint", func() error { return k.checkNodeReady("n3") })
+	k.deleteClaim("stays", pv)
+	k.checkNoMounts()
 }
 
-// statefulSet of one pod that prefers a node, and goes to another one only if it must.
-// The first run of it writes where it is.
-func (k *trial) statefulSet(name, claim, node string) *appsv1.StatefulSet {
+// statefulSet returns a StatefulSet of one pod that prefers node but can run on another. On its first run, the pod
+// writes the name of its node.
+func (k *testCase) statefulSet(name, claim, node string) *appsv1.StatefulSet {
 	one, off, grace := int32(1), false, int64(2)
 	labels := map[string]string{"set": name}
 	script := "[ -e /data/synced ] || { echo $NODE | dd of=/data/first conv=fsync && mkdir /data/synced; }\nexec sleep 3600"
@@ -114,17 +114,17 @@ func (k *trial) statefulSet(name, claim, node string) *appsv1.StatefulSet {
 	}
 }
 
-// podOn says why a pod doesn't run on a node.
-func (k *trial) podOn(name, node string) error {
+// checkPodOn returns an error unless the pod is running on the node.
+func (k *testCase) checkPodOn(name, node string) error {
 	pod, err := k.plane.Admin.CoreV1().Pods(namespace).Get(k.ctx, name, metav1.GetOptions{})
 	if err == nil && (pod.Spec.NodeName != node || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil) {
-		err = fmt.Errorf("it is %s on %q%s", pod.Status.Phase, pod.Spec.NodeName, k.eventsOf(name))
+		err = fmt.Errorf("the pod is %s on %q%s", pod.Status.Phase, pod.Spec.NodeName, k.eventsOf(name))
 	}
 
 	return err
 }
 
-func (k *trial) awaitPodOn(name, node string) {
+func (k *testCase) awaitPodOn(name, node string) {
 	k.Helper()
-	k.await("pod "+name+" runs on "+node, func() error { return k.podOn(name, node) })
+	k.await("pod "+name+" runs on "+node, func() error { return k.checkPodOn(name, node) })
 }

@@ -18,24 +18,23 @@ import (
 	"antler/qemu-tests/lab"
 )
 
-// driver is the CSI driver of one machine, over the network that is never cut.
+// driver is a client of one machine's CSI driver. It uses the access network, which is never partitioned.
 type driver struct {
-	*trial
+	*testCase
 	csi.ControllerClient
 	csi.NodeClient
 
 	machine *lab.Machine
-	// class is what a StorageClass has beyond the tests' own parameters, and a
-	// persistent volume in its attributes.
+	// class holds additional StorageClass parameters, which are also passed as the persistent volume's attributes.
 	class map[string]string
 }
 
-func (k *trial) driver(m *lab.Machine) *driver {
+func (k *testCase) driver(m *lab.Machine) *driver {
 	conn, err := k.cluster.Dial(m)
 	k.must(err)
 	k.Cleanup(func() { conn.Close() })
 
-	return &driver{trial: k, ControllerClient: csi.NewControllerClient(conn), NodeClient: csi.NewNodeClient(conn), machine: m}
+	return &driver{testCase: k, ControllerClient: csi.NewControllerClient(conn), NodeClient: csi.NewNodeClient(conn), machine: m}
 }
 
 func capability(mode csi.VolumeCapability_AccessMode_Mode) *csi.VolumeCapability {
@@ -47,29 +46,29 @@ func capability(mode csi.VolumeCapability_AccessMode_Mode) *csi.VolumeCapability
 
 const rwo = csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER
 
-// again repeats a call as Kubernetes does, while its error says that it may help.
-func again[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
+// retry repeats a call while it returns a retryable error, as Kubernetes does.
+func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 
 	for {
-		answer, err := call(ctx)
+		response, err := call(ctx)
 
 		switch status.Code(err) {
 		case codes.Unavailable, codes.Aborted, codes.DeadlineExceeded:
 		default:
-			return answer, err
+			return response, err
 		}
 
 		select {
 		case <-ctx.Done():
-			return answer, errors.Join(ctx.Err(), err)
+			return response, errors.Join(ctx.Err(), err)
 		case <-ticker.C:
 		}
 	}
 }
 
-// create makes a volume, or a copy of source.
+// create creates a volume, as a copy of source if that is not nil.
 func (d *driver) create(name string, size int64, source *csi.VolumeContentSource) string {
 	d.Helper()
 
@@ -79,12 +78,12 @@ func (d *driver) create(name string, size int64, source *csi.VolumeContentSource
 	return handle
 }
 
-// tryCreate is create for other goroutines than the test's.
+// tryCreate is like create but returns the error, so that other goroutines can call it.
 func (d *driver) tryCreate(name string, size int64, source *csi.VolumeContentSource) (string, error) {
 	parameters := map[string]string{"archiveTime": "1h"}
 	maps.Copy(parameters, d.class)
 
-	made, err := again(d.ctx, func(ctx context.Context) (*csi.CreateVolumeResponse, error) {
+	created, err := retry(d.ctx, func(ctx context.Context) (*csi.CreateVolumeResponse, error) {
 		return d.CreateVolume(ctx, &csi.CreateVolumeRequest{
 			Name: name, VolumeCapabilities: []*csi.VolumeCapability{capability(rwo)},
 			CapacityRange: &csi.CapacityRange{RequiredBytes: size}, VolumeContentSource: source,
@@ -92,38 +91,38 @@ func (d *driver) tryCreate(name string, size int64, source *csi.VolumeContentSou
 		})
 	})
 
-	return made.GetVolume().GetVolumeId(), err
+	return created.GetVolume().GetVolumeId(), err
 }
 
-// place is where a pod sees a volume, and where it is staged.
-func place(pod string) (staging, target string) {
+// podPaths returns the staging path and the target path of a pod's volume.
+func podPaths(pod string) (staging, target string) {
 	dir := filepath.Join(config.DefaultKubeletDir, "pods", pod)
 
 	return filepath.Join(dir, "staging"), filepath.Join(dir, "volume")
 }
 
 func (d *driver) stage(handle, pod string) error {
-	staging, target := place(pod)
+	staging, target := podPaths(pod)
 
-	// As kubelet does.
+	// Create the directories, as kubelet does.
 	_, err := d.machine.Console().Run(d.ctx, fmt.Sprintf("mkdir -p %s %s", staging, filepath.Dir(target)))
 	d.must(err)
 
-	_, err = again(d.ctx, func(ctx context.Context) (*csi.NodeStageVolumeResponse, error) {
+	_, err = retry(d.ctx, func(ctx context.Context) (*csi.NodeStageVolumeResponse, error) {
 		return d.NodeStageVolume(ctx, &csi.NodeStageVolumeRequest{VolumeId: handle, StagingTargetPath: staging, VolumeCapability: capability(rwo), VolumeContext: d.class})
 	})
 
 	return err
 }
 
-// mount stages and publishes a volume, and returns where the pod sees it.
+// mount stages and publishes a volume, and returns the target path.
 func (d *driver) mount(handle, pod string) string {
 	d.Helper()
 	d.must(d.stage(handle, pod))
 
-	staging, target := place(pod)
+	staging, target := podPaths(pod)
 
-	_, err := again(d.ctx, func(ctx context.Context) (*csi.NodePublishVolumeResponse, error) {
+	_, err := retry(d.ctx, func(ctx context.Context) (*csi.NodePublishVolumeResponse, error) {
 		return d.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{
 			VolumeId: handle, StagingTargetPath: staging, TargetPath: target, VolumeCapability: capability(rwo), VolumeContext: d.class,
 		})
@@ -136,14 +135,14 @@ func (d *driver) mount(handle, pod string) string {
 func (d *driver) unmount(handle, pod string) {
 	d.Helper()
 
-	staging, target := place(pod)
+	staging, target := podPaths(pod)
 
-	_, err := again(d.ctx, func(ctx context.Context) (*csi.NodeUnpublishVolumeResponse, error) {
+	_, err := retry(d.ctx, func(ctx context.Context) (*csi.NodeUnpublishVolumeResponse, error) {
 		return d.NodeUnpublishVolume(ctx, &csi.NodeUnpublishVolumeRequest{VolumeId: handle, TargetPath: target})
 	})
 	d.must(err)
 
-	_, err = again(d.ctx, func(ctx context.Context) (*csi.NodeUnstageVolumeResponse, error) {
+	_, err = retry(d.ctx, func(ctx context.Context) (*csi.NodeUnstageVolumeResponse, error) {
 		return d.NodeUnstageVolume(ctx, &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: staging})
 	})
 	d.must(err)
@@ -152,7 +151,7 @@ func (d *driver) unmount(handle, pod string) {
 func (d *driver) remove(handle string) {
 	d.Helper()
 
-	_, err := again(d.ctx, func(ctx context.Context) (*csi.DeleteVolumeResponse, error) {
+	_, err := retry(d.ctx, func(ctx context.Context) (*csi.DeleteVolumeResponse, error) {
 		return d.DeleteVolume(ctx, &csi.DeleteVolumeRequest{VolumeId: handle})
 	})
 	d.must(err)

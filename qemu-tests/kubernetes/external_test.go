@@ -32,58 +32,58 @@ import (
 )
 
 const (
-	// externalTime ends the suite, and fails it.
-	externalTime = "4h"
-	// filtered is what ginkgo says of a test that was not chosen.
+	// externalTimeout aborts and fails the suite.
+	externalTimeout = "4h"
+	// filtered is ginkgo's skip message for a test that was not selected.
 	filtered = "skipped"
 )
 
-// neverRun are tests of the suite that ask for what is not here, by patterns of their names.
-var neverRun = []struct{ pattern, why string }{
-	{`\[Disruptive\]`, "reaches for the node by ssh"},
-	{`\[Feature:Windows\]|ntfs`, "is about Windows"},
-	{`xfs|ext3|ext4`, "is about another file system than the volume's, which is MooseFS"},
-	{`block volmode`, "is about block volumes"},
+// unsupported lists name patterns of the upstream tests that cannot run here.
+var unsupported = []struct{ pattern, reason string }{
+	{`\[Disruptive\]`, "needs SSH access to the node"},
+	{`\[Feature:Windows\]|ntfs`, "needs Windows"},
+	{`xfs|ext3|ext4`, "needs a file system other than MooseFS"},
+	{`block volmode`, "needs block volumes"},
 	{`any volume data source`, "needs a populator's images from a registry"},
-	{`correct filesystem size`, "asks df for the volume's size, which it has in a mount of its own (CLASS=" + ownClass + ")"},
+	{`correct filesystem size`, "expects the volume's size from df, which needs a per-volume mount (CLASS=" + ownClass + ")"},
 }
 
-// outside are patterns of the tests that aren't run with the class.
-func outside(class string) []string {
+// skipPatterns returns the patterns of the tests to skip for the StorageClass.
+func skipPatterns(class string) []string {
 	var patterns []string
 
-	for _, never := range neverRun {
-		if class != ownClass || !strings.Contains(never.why, ownClass) {
-			patterns = append(patterns, never.pattern)
+	for _, entry := range unsupported {
+		if class != ownClass || !strings.Contains(entry.reason, ownClass) {
+			patterns = append(patterns, entry.pattern)
 		}
 	}
 
 	return patterns
 }
 
-// whySkipped names the reason: the suite's own, or that it was not chosen.
-func whySkipped(test, message string) string {
+// skipReason returns the suite's own reason for skipping a test, or the reason that the test was not selected.
+func skipReason(test, message string) string {
 	if message != filtered {
 		return message
 	}
 
-	for _, never := range neverRun {
-		if regexp.MustCompile(never.pattern).MatchString(test) {
-			return never.why
+	for _, entry := range unsupported {
+		if regexp.MustCompile(entry.pattern).MatchString(test) {
+			return entry.reason
 		}
 	}
 
-	return "was not asked for (FOCUS)"
+	return "not selected by FOCUS"
 }
 
-// TestExternalStorage runs Kubernetes's own tests of a storage driver (test/e2e/storage/external),
-// all of those that FOCUS, a regular expression, finds.
+// TestExternalStorage runs Kubernetes's storage driver tests (test/e2e/storage/external) that match the regular
+// expression FOCUS.
 func TestExternalStorage(t *testing.T) {
 	e2e := os.Getenv("ANTLER_E2E")
-	require.NotEmpty(t, e2e, "ANTLER_E2E: is not set: run `make test-kubernetes-external`")
+	require.NotEmpty(t, e2e, "ANTLER_E2E is not set: run `make test-kubernetes-external`")
 
 	report := &lab.Report{Name: "kubernetes-external"}
-	k := &trial{T: t, ctx: t.Context(), result: lab.Case{Name: "Boot", Promise: "a cluster takes pods of Kubernetes's own storage tests"}}
+	k := &testCase{T: t, ctx: t.Context(), result: lab.Case{Name: "Boot", Promise: "a cluster is ready to run the pods of Kubernetes's storage tests"}}
 
 	t.Cleanup(func() {
 		k.result.Passed = len(report.Cases) > 0
@@ -95,7 +95,7 @@ func TestExternalStorage(t *testing.T) {
 	k.suite = s
 
 	k.begin()
-	k.kubelets()
+	k.ensureKubelets()
 	k.must(s.plane.InstallSnapshotCRDs(k.ctx, os.Getenv("ANTLER_CRDS")))
 	k.must(s.plane.CreateSnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 
@@ -104,13 +104,13 @@ func TestExternalStorage(t *testing.T) {
 	}, metav1.CreateOptions{})
 	k.must(err)
 
-	k.ownMountsClass()
+	k.createOwnClass()
 
-	x := external{trial: k, bin: e2e, dir: filepath.Join(s.plane.Dir, "e2e"), class: cmp.Or(os.Getenv("CLASS"), sharedClass)}
+	x := external{testCase: k, bin: e2e, dir: filepath.Join(s.plane.Dir, "e2e"), class: cmp.Or(os.Getenv("CLASS"), sharedClass)}
 	k.must(errors.Join(os.MkdirAll(x.dir, 0o755), os.MkdirAll(root+"reports", 0o755)))
-	x.images()
+	x.loadImages()
 
-	ended := x.run()
+	runErr := x.run()
 	cases, skipped, err := readJUnit(filepath.Join(x.dir, "junit_01.xml"))
 
 	for _, c := range cases {
@@ -122,21 +122,21 @@ func TestExternalStorage(t *testing.T) {
 	}
 
 	list := root + "reports/kubernetes-external-skipped.txt"
-	written := os.WriteFile(list, []byte(tell(skipped, true)), 0o644)
-	fmt.Printf("skipped, by reason (%s names them):\n%s", list, tell(skipped, false))
-	require.NoError(t, errors.Join(ended, err, written), "%s says more", filepath.Join(x.dir, "e2e.log"))
-	require.NotEmpty(t, cases, "FOCUS: finds no test that is run")
+	writeErr := os.WriteFile(list, []byte(formatSkipped(skipped, true)), 0o644)
+	fmt.Printf("skipped, by reason (full list in %s):\n%s", list, formatSkipped(skipped, false))
+	require.NoError(t, errors.Join(runErr, err, writeErr), "see %s", filepath.Join(x.dir, "e2e.log"))
+	require.NotEmpty(t, cases, "no runnable test matches FOCUS")
 }
 
-// external is the suite.
+// external runs the upstream suite.
 type external struct {
-	*trial
+	*testCase
 
 	bin, dir, class string
 }
 
-// driver writes what the driver can do, with the class.
-func (x external) driver() (string, error) {
+// writeDriverManifest writes the driver's capabilities for the selected StorageClass, and returns the file's path.
+func (x external) writeDriverManifest() (string, error) {
 	text, err := os.ReadFile("testdata/external-driver.yaml")
 	if err != nil {
 		return "", err
@@ -148,9 +148,9 @@ func (x external) driver() (string, error) {
 	return path, errors.Join(err, os.WriteFile(path, text, 0o600))
 }
 
-// images gives the nodes those that the suite's pods are made of, by the names that it
-// has for them.
-func (x external) images() {
+// loadImages builds the images of the suite's pods, under the names that the suite uses, and imports them on the
+// nodes.
+func (x external) loadImages() {
 	x.Helper()
 
 	list, err := x.command("--list-images").Output()
@@ -160,7 +160,7 @@ func (x external) images() {
 
 	for _, name := range strings.Fields(string(list)) {
 		switch {
-		// The other two are the suite's names for something that has a shell.
+		// The suite needs only a shell from the other two images.
 		case strings.HasPrefix(name, "localhost/busybox:"), strings.HasPrefix(name, "localhost/nginx:"), strings.HasPrefix(name, "localhost/jessie-dnsutils:"):
 			entrypoints[name] = nil
 		case strings.HasPrefix(name, "localhost/agnhost:"):
@@ -178,7 +178,7 @@ func (x external) images() {
 	x.cluster.Logf("the suite's images: %v", slices.Sorted(maps.Keys(entrypoints)))
 }
 
-// importImages carries an archive into a machine, which it fetches from this host.
+// importImages makes the machine download an image archive from this host and import it.
 func (x external) importImages(m *lab.Machine, archive string) {
 	x.Helper()
 
@@ -198,7 +198,7 @@ func (x external) command(arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(x.ctx, filepath.Join(x.bin, "e2e.test"), arguments...)
 	cmd.Dir = x.dir
 	cmd.Env = append(os.Environ(), "KUBE_TEST_REPO_LIST="+images)
-	// It removes what it has made when it is interrupted.
+	// The suite deletes its objects when it is interrupted.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = time.Minute
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -206,14 +206,14 @@ func (x external) command(arguments ...string) *exec.Cmd {
 	return cmd
 }
 
-// run the suite, and tell of each test.
+// run runs the suite and logs each test's result.
 func (x external) run() error {
 	x.Helper()
 
 	kubeconfig, err := x.plane.AdminKubeconfig()
 	x.must(err)
 
-	driver, err := x.driver()
+	driver, err := x.writeDriverManifest()
 	x.must(errors.Join(err, os.WriteFile(filepath.Join(x.dir, "kubeconfig"), kubeconfig, 0o600)))
 
 	log, err := os.Create(filepath.Join(x.dir, "e2e.log"))
@@ -221,20 +221,20 @@ func (x external) run() error {
 	defer log.Close()
 
 	cmd := x.command("--kubeconfig=kubeconfig", "--kubectl-path="+filepath.Join(x.bin, "kubectl"), "--storage.testdriver="+driver,
-		"--provider=skeleton", "--report-dir=.", "--ginkgo.v", "--ginkgo.no-color", "--ginkgo.timeout="+cmp.Or(os.Getenv("EXTERNAL_TIME"), externalTime),
-		"--ginkgo.focus=External Storage.*("+os.Getenv("FOCUS")+")", "--ginkgo.skip="+strings.Join(outside(x.class), "|"))
+		"--provider=skeleton", "--report-dir=.", "--ginkgo.v", "--ginkgo.no-color", "--ginkgo.timeout="+cmp.Or(os.Getenv("EXTERNAL_TIME"), externalTimeout),
+		"--ginkgo.focus=External Storage.*("+os.Getenv("FOCUS")+")", "--ginkgo.skip="+strings.Join(skipPatterns(x.class), "|"))
 	cmd.Stderr = log
 
 	out, err := cmd.StdoutPipe()
 	x.must(err)
 	x.must(cmd.Start())
-	x.tell(io.TeeReader(out, log))
+	x.logResults(io.TeeReader(out, log))
 
 	return cmd.Wait()
 }
 
-// tell says how each test has ended.
-func (x external) tell(from io.Reader) {
+// logResults logs the result of each test in the suite's output.
+func (x external) logResults(from io.Reader) {
 	lines, name := bufio.NewScanner(from), ""
 	lines.Buffer(nil, 1<<20)
 
@@ -247,11 +247,11 @@ func (x external) tell(from io.Reader) {
 		}
 	}
 
-	// What is not read would stop the suite.
+	// Drain the rest, or the suite would block on its output.
 	_, _ = io.Copy(io.Discard, from)
 }
 
-// readJUnit returns what was run, and for each reason which tests were skipped.
+// readJUnit returns the tests that ran, and the skipped tests by reason.
 func readJUnit(path string) (cases []lab.Case, skipped map[string][]string, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -283,8 +283,8 @@ func readJUnit(path string) (cases []lab.Case, skipped map[string][]string, err 
 		}
 
 		if test.Status == "skipped" {
-			why := whySkipped(test.Name, test.Skipped.Message)
-			skipped[why] = append(skipped[why], test.Name)
+			reason := skipReason(test.Name, test.Skipped.Message)
+			skipped[reason] = append(skipped[reason], test.Name)
 
 			continue
 		}
@@ -301,14 +301,14 @@ func readJUnit(path string) (cases []lab.Case, skipped map[string][]string, err 
 	return cases, skipped, nil
 }
 
-// tell how many were skipped for each reason, the most common first, and if asked which.
-func tell(skipped map[string][]string, names bool) string {
+// formatSkipped lists the number of skipped tests per reason, most common first. With names, it also lists the tests.
+func formatSkipped(skipped map[string][]string, names bool) string {
 	var b strings.Builder
 
-	for _, why := range slices.SortedFunc(maps.Keys(skipped), func(a, b string) int { return len(skipped[b]) - len(skipped[a]) }) {
-		fmt.Fprintf(&b, "%4d %s\n", len(skipped[why]), why)
+	for _, reason := range slices.SortedFunc(maps.Keys(skipped), func(a, b string) int { return len(skipped[b]) - len(skipped[a]) }) {
+		fmt.Fprintf(&b, "%4d %s\n", len(skipped[reason]), reason)
 
-		for _, name := range skipped[why] {
+		for _, name := range skipped[reason] {
 			if names {
 				fmt.Fprintf(&b, "     %s\n", name)
 			}
@@ -318,7 +318,7 @@ func tell(skipped map[string][]string, names bool) string {
 	return b.String()
 }
 
-// firstLines of what may be pages.
+// firstLines returns the first five lines of a possibly long text.
 func firstLines(text string) string {
 	lines := strings.SplitN(strings.TrimSpace(text), "\n", 6)
 

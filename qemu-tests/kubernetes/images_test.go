@@ -21,24 +21,24 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// Images that pods are made of: both are Debian's static busybox, which the nodes'
-// own image has as well, and the lab's agent. There is no registry.
+// The pods' images. Both contain the lab's agent and Debian's static busybox, which is also in the node image. There
+// is no registry.
 const (
 	podImage   = "localhost/busybox:test"
 	pauseImage = "localhost/pause:test"
 )
 
-// applets that pods call by their names.
+// applets are the busybox applets that pods call by name.
 var applets = strings.Fields(`sh cat dd echo mkdir rm rmdir sleep sync test [ ls df mv cp ln touch true false stat id grep sed tail head cut wc sort tr
 	chmod chown sha256sum base64 find hostname env ps kill date expr printf mount umount truncate readlink mktemp basename dirname xargs uname nsenter awk`)
 
-// writeImages writes both images into an archive, as `ctr images import` takes it.
+// writeImages writes both images to an archive for `ctr images import`.
 func writeImages(to, agent string) error {
 	return archiveImages(to, agent, map[string][]string{podImage: {"/bin/sh"}, pauseImage: {"/bin/sleep", "2147483647"}})
 }
 
-// archiveImages writes images with busybox and one more program, by their names and
-// with these entrypoints.
+// archiveImages writes an archive of images that contain busybox and one more program. entrypoints maps each image
+// name to its entrypoint.
 func archiveImages(to, program string, entrypoints map[string][]string) error {
 	busybox, err := debianBusybox()
 	if err != nil {
@@ -50,7 +50,7 @@ func archiveImages(to, program string, entrypoints map[string][]string) error {
 		return err
 	}
 
-	layer, err := layerOf(busybox, filepath.Base(program), more)
+	layer, err := buildLayer(busybox, filepath.Base(program), more)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func archiveImages(to, program string, entrypoints map[string][]string) error {
 	return tarball.MultiWriteToFile(to, images)
 }
 
-func layerOf(busybox []byte, program string, content []byte) (v1.Layer, error) {
+func buildLayer(busybox []byte, program string, content []byte) (v1.Layer, error) {
 	var buffer bytes.Buffer
 
 	archive := tar.NewWriter(&buffer)
@@ -120,8 +120,7 @@ func layerOf(busybox []byte, program string, content []byte) (v1.Layer, error) {
 	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(buffer.Bytes())), nil })
 }
 
-// debianBusybox is the program in the package that the image's lock names, of
-// which the build keeps the archive.
+// debianBusybox extracts busybox from the package in the image's lock file. The build caches the package's archive.
 func debianBusybox() ([]byte, error) {
 	lock, err := os.ReadFile("../../image/packages.lock")
 	if err != nil {
@@ -139,13 +138,13 @@ func debianBusybox() ([]byte, error) {
 			return nil, fmt.Errorf("open the package: %w", err)
 		}
 
-		return fileIn(content, "busybox")
+		return extractFile(content, "busybox")
 	}
 
 	return nil, errors.New("image/packages.lock does not name busybox-static")
 }
 
-func fileIn(archive []byte, base string) ([]byte, error) {
+func extractFile(archive []byte, base string) ([]byte, error) {
 	for reader := tar.NewReader(bytes.NewReader(archive)); ; {
 		header, err := reader.Next()
 		if err != nil {

@@ -21,28 +21,27 @@ import (
 	"antler/services/kubernetes/csidriver"
 )
 
-// kubeletNodes are those on which pods run: one that may serve as well, and the
-// witness, which never does. n1 has no kubelet; whether it serves is up to the cases
-// before.
+// kubeletNodes are the nodes that run pods: n2, which may also be the active node, and the witness, which never is. n1
+// has no kubelet; whether it is active depends on the earlier cases.
 var kubeletNodes = []string{"n2", "n3"}
 
-// kubeconfigPath is where the nodes look for the way to the API server.
+// kubeconfigPath is the path of antlerd's kubeconfig on the nodes.
 const kubeconfigPath = "/var/lib/antler/kubeconfig"
 
-// dialNode is controlplane.Options.DialNode.
+// dialNode is the type of controlplane.Options.DialNode.
 type dialNode = func(ctx context.Context, node string, port int) (net.Conn, error)
 
-// kubeletPort is kubelet's own.
+// kubeletPort is the port of kubelet's API.
 const kubeletPort = 10250
 
-// startControlPlane starts it on this machine, and returns it with the files that
-// the virtual machines need of it and of kubelet.
+// startControlPlane starts the control plane on this host. It also returns the files that the virtual machines need to
+// reach the control plane and to run kubelet.
 func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane.ControlPlane, []string) {
 	t.Helper()
 
 	bin, kubelet := os.Getenv("ANTLER_CONTROLPLANE"), os.Getenv("ANTLER_KUBELET")
-	require.NotEmpty(t, bin, "ANTLER_CONTROLPLANE: is not set: run `make test-kubernetes`")
-	require.NotEmpty(t, kubelet, "ANTLER_KUBELET: is not set: run `make test-kubernetes`")
+	require.NotEmpty(t, bin, "ANTLER_CONTROLPLANE is not set: run `make test-kubernetes`")
+	require.NotEmpty(t, kubelet, "ANTLER_KUBELET is not set: run `make test-kubernetes`")
 
 	dir, err := filepath.Abs(root + "lab/kubernetes-plane")
 	require.NoError(t, err)
@@ -88,9 +87,8 @@ func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane
 	return plane, append(files, images)
 }
 
-// kubelets sees to it that kubelet runs on its nodes, and waits until they can
-// take pods with our volumes.
-func (k *trial) kubelets() {
+// ensureKubelets starts kubelet on kubeletNodes if necessary, and waits until they accept pods with Antler volumes.
+func (k *testCase) ensureKubelets() {
 	k.Helper()
 
 	var started errgroup.Group
@@ -102,12 +100,12 @@ func (k *trial) kubelets() {
 	k.must(started.Wait())
 
 	for _, name := range kubeletNodes {
-		k.await("node "+name+" takes pods with volumes", func() error { return k.takesPods(name) })
+		k.await("node "+name+" accepts pods with volumes", func() error { return k.checkNodeReady(name) })
 	}
 }
 
-// startKubelet starts it and its containerd, unless it runs.
-func (k *trial) startKubelet(m *lab.Machine, index int) error {
+// startKubelet starts kubelet and its containerd, unless kubelet is already running.
+func (k *testCase) startKubelet(m *lab.Machine, index int) error {
 	if _, err := m.Console().Run(k.ctx, "systemctl is-active -q kubelet@"+m.Name); err == nil {
 		return nil
 	}
@@ -124,12 +122,12 @@ func (k *trial) startKubelet(m *lab.Machine, index int) error {
 		}
 	}
 
-	k.cluster.Logf("%s: kubelet is started", m.Name)
+	k.cluster.Logf("%s: started kubelet", m.Name)
 
 	return nil
 }
 
-func (k *trial) takesPods(name string) error {
+func (k *testCase) checkNodeReady(name string) error {
 	node, err := k.plane.Admin.CoreV1().Nodes().Get(k.ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return err
@@ -137,12 +135,12 @@ func (k *trial) takesPods(name string) error {
 
 	for _, c := range node.Status.Conditions {
 		if c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue {
-			return fmt.Errorf("it is not ready: %s", c.Message)
+			return fmt.Errorf("the node is not ready: %s", c.Message)
 		}
 	}
 
 	if len(node.Spec.Taints) > 0 {
-		return fmt.Errorf("it is tainted: %v", node.Spec.Taints)
+		return fmt.Errorf("the node is tainted: %v", node.Spec.Taints)
 	}
 
 	csi, err := k.plane.Admin.StorageV1().CSINodes().Get(k.ctx, name, metav1.GetOptions{})
@@ -156,19 +154,18 @@ func (k *trial) takesPods(name string) error {
 		}
 	}
 
-	return fmt.Errorf("kubelet does not know the driver: it knows %v, labels %v", csi.Spec.Drivers, node.Labels)
+	return fmt.Errorf("the driver is not registered with kubelet: drivers %v, labels %v", csi.Spec.Drivers, node.Labels)
 }
 
-// patience is for one thing to happen on emulated machines. It ends a case of
-// which nothing comes any more, and judges no time.
-const patience = 4 * time.Minute
+// awaitTimeout limits one wait on emulated machines. It aborts a case that hangs, and is not a performance target.
+const awaitTimeout = 4 * time.Minute
 
-// await asks the API server until there is no error.
-func (k *trial) await(what string, ask func() error) {
+// await polls check until it returns no error.
+func (k *testCase) await(what string, check func() error) {
 	k.Helper()
 
-	ctx, cancel := context.WithTimeout(k.ctx, patience)
+	ctx, cancel := context.WithTimeout(k.ctx, awaitTimeout)
 	defer cancel()
 
-	k.must(controlplane.Await(ctx, what, ask))
+	k.must(controlplane.Await(ctx, what, check))
 }

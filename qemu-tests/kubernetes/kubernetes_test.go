@@ -1,9 +1,8 @@
 //go:build vm
 
-// Package kubernetes holds what antlerd promises to Kubernetes against the real
-// thing: a cluster of virtual machines with a real MooseFS. Some cases call the
-// driver as kubelet does; the others have a real Kubernetes, whose control plane
-// runs on the machine that tests and whose kubelets run on the nodes.
+// Package kubernetes tests antlerd's Kubernetes integration on a cluster of virtual machines with a real MooseFS. Some
+// cases call the CSI driver directly, as kubelet does. The others use a real Kubernetes, with the control plane on the
+// test host and kubelets on the nodes.
 package kubernetes
 
 import (
@@ -28,19 +27,19 @@ import (
 
 const (
 	root = "../../build/"
-	// timeout ends a case that waits for what never comes, and wholeTimeout the suite;
-	// they judge no time. A storm of 500 claims takes a quarter of an hour.
+	// timeout aborts a case that hangs, and suiteTimeout the whole suite. Neither is a performance target. A storm of
+	// 500 claims takes 15 minutes.
 	timeout      = 25 * time.Minute
-	wholeTimeout = 85 * time.Minute
-	// maxVolumes is small, so that csi-sanity reaches it soon.
+	suiteTimeout = 85 * time.Minute
+	// maxVolumes is the per-node volume limit. It is small, so that csi-sanity reaches it quickly.
 	maxVolumes = 5
-	// memoryMiB of a machine with kubelet and pods.
+	// memoryMiB is the memory of a machine that runs kubelet and pods.
 	memoryMiB = 2048
 )
 
-// TestKubernetes boots one cluster, which each case must leave healthy.
+// TestKubernetes boots one cluster, which each case must leave healthy. KUBERNETES= selects cases by name.
 func TestKubernetes(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), wholeTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), suiteTimeout)
 	defer cancel()
 
 	report := &lab.Report{Name: "kubernetes"}
@@ -51,28 +50,28 @@ func TestKubernetes(t *testing.T) {
 
 	for _, c := range []struct {
 		name, promise string
-		run           func(*trial)
+		run           func(*testCase)
 	}{
-		{"Sanity", "csi-sanity finds nothing wrong with the driver on a real MooseFS", (*trial).sanity},
-		{"Lifecycle", "quota, expansion, snapshot, restore, clone, other settings, one node at a time, delete and undelete work on published volumes", (*trial).lifecycle},
-		{"SnapshotsAtOnce", "snapshots of two volumes show both as they were at one moment, under a program that writes to one what it has written to the other", (*trial).snapshotsAtOnce},
-		{"AntlerdRestarted", "a pod's mounts and open files outlive antlerd", (*trial).antlerdRestarted},
-		{"MountPerVolume", "a volume with a mount of its own shows its quota in df, outlives antlerd, and leaves no mount and no container; nothing can be written below the node-wide one; what a mount takes of the memory", (*trial).mountPerVolume},
-		{"Adopt", "a directory that somebody else has made becomes a volume with all that is in it, and a pod reads it", (*trial).adopted},
-		{"PowerCut", "a power cut of the serving node loses nothing that a writing pod was told is done, and is no I/O error to it", (*trial).powerCut},
-		{"Provisioning", "how long volumes take, one at a time and in a storm, each made once", (*trial).provisioning},
-		{"Claims", "claims become volumes and are bound, are expanded and cloned, and go to the archive or stay", (*trial).claims},
-		{"ClaimStorm", "claims in a storm, with a power cut of the serving node in the middle: all are bound, each to one volume", (*trial).claimStorm},
-		{"PodPowerCut", "a power cut of the serving node loses nothing that a writing pod was told is done, and is no I/O error to it", (*trial).podPowerCut},
-		{"PodAntlerdRestarted", "antlerd is restarted and killed under a writing pod", (*trial).podAntlerdRestarted},
-		{"PodMoves", "a pod writes on one node; on another one it reads that, and not before the first is gone", (*trial).podMoves},
-		{"PodOwnMount", "a volume with a mount of its own moves from node to node, shows its quota in df, and goes with its claim", (*trial).podOwnMount},
-		{"PodsShare", "two nodes write to one volume at once and see each other", (*trial).podsShare},
-		{"PodGroup", "a pod that is nobody special writes as its fsGroup, and reads what root wrote before it", (*trial).podGroup},
-		{"PodQuota", "a full volume is EDQUOT in the pod, which goes on when its claim is expanded", (*trial).podQuota},
-		{"PodSnapshot", "a VolumeSnapshot of a volume in use is taken, restored and deleted", (*trial).podSnapshot},
-		{"PodDeadNode", "a StatefulSet's pod whose node has lost its power for good runs on another one, and reads what was acknowledged", (*trial).podDeadNode},
-		{"PodUndelete", "a volume whose claim was deleted comes back with its data; a directory that is no volume is used where it is", (*trial).podUndelete},
+		{"Sanity", "the driver passes csi-sanity on a real MooseFS", (*testCase).sanity},
+		{"Lifecycle", "quota, expansion, snapshot, restore, clone, modification, exclusive attachment, delete and undelete work on published volumes", (*testCase).lifecycle},
+		{"SnapshotsAtOnce", "a group snapshot of two volumes is crash-consistent under a program that writes to them in order", (*testCase).groupSnapshots},
+		{"AntlerdRestarted", "a pod's mounts and open files survive a restart of antlerd", (*testCase).antlerdRestarted},
+		{"MountPerVolume", "a per-volume mount shows its quota in df, survives a restart of antlerd, and leaves no mount or container; the directory under the node-wide mount is not writable; memory per mount is measured", (*testCase).mountPerVolume},
+		{"Adopt", "an existing directory is adopted as a volume with all its content, and a pod reads it", (*testCase).adopt},
+		{"PowerCut", "a power cut of the active node loses no acknowledged write of a pod and causes no I/O error", (*testCase).powerCut},
+		{"Provisioning", "provisioning latency is measured, sequentially and concurrently, and each volume is created once", (*testCase).provisioning},
+		{"Claims", "claims are provisioned, bound, expanded and cloned, and their volumes are archived or retained", (*testCase).claims},
+		{"ClaimStorm", "the active node loses power during a storm of claims, and every claim is bound to exactly one volume", (*testCase).claimStorm},
+		{"PodPowerCut", "a power cut of the active node loses no acknowledged write of a pod and causes no I/O error", (*testCase).podPowerCut},
+		{"PodAntlerdRestarted", "a writing pod survives a restart and a kill of antlerd", (*testCase).podAntlerdRestarted},
+		{"PodMoves", "a pod on a second node reads the first pod's data, but only after the first pod is deleted", (*testCase).podMoves},
+		{"PodOwnMount", "a volume with a per-volume mount moves between nodes, shows its quota in df, and is deleted with its claim", (*testCase).podOwnMount},
+		{"PodsShare", "two nodes write to one volume concurrently and see each other's files", (*testCase).podsShare},
+		{"PodGroup", "a non-root pod writes with its fsGroup, and reads files that root wrote earlier", (*testCase).podGroup},
+		{"PodQuota", "a pod gets EDQUOT on a full volume, and continues after its claim is expanded", (*testCase).podQuota},
+		{"PodSnapshot", "a VolumeSnapshot of a volume in use is taken, restored and deleted", (*testCase).podSnapshot},
+		{"PodDeadNode", "a StatefulSet's pod moves from a dead node to another node, which reads the acknowledged data", (*testCase).podDeadNode},
+		{"PodUndelete", "the volume of a deleted claim is undeleted with its data; a plain directory is used in place", (*testCase).podUndelete},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ran++
@@ -80,22 +79,22 @@ func TestKubernetes(t *testing.T) {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 
-			k := &trial{T: t, ctx: ctx, suite: s, result: lab.Case{Name: c.name, Promise: c.promise, Figures: map[string]any{}}}
+			k := &testCase{T: t, ctx: ctx, suite: s, result: lab.Case{Name: c.name, Promise: c.promise, Figures: map[string]any{}}}
 
-			// In the end, since a failed test doesn't come back from run.
+			// Record the result in a cleanup, because run does not return after FailNow.
 			t.Cleanup(func() {
 				k.result.Passed = !t.Failed()
 				report.Add(k.result)
 				s.cluster.Logf("%s passed: %v %v %q", c.name, k.result.Passed, k.result.Figures, k.result.Failures)
 
-				// Also of a run that is ended before all cases have had their turn.
+				// Write the report after each case, in case the run is interrupted.
 				if err := report.Write(root+"reports", io.Discard); err != nil {
 					t.Error(err)
 				}
 
 				if t.Failed() {
 					fmt.Print(s.cluster.ConsoleTails())
-					s.clear(t)
+					s.deleteLeftovers(t)
 				}
 			})
 
@@ -106,10 +105,10 @@ func TestKubernetes(t *testing.T) {
 		})
 	}
 
-	require.NotZero(t, ran, "no case was run: none is called as KUBERNETES= says")
+	require.NotZero(t, ran, "no case matches KUBERNETES=")
 }
 
-// suite is what all cases share.
+// suite is the state that all cases share.
 type suite struct {
 	cluster *lab.Cluster
 	plane   *controlplane.ControlPlane
@@ -125,7 +124,7 @@ func boot(ctx context.Context, t *testing.T) *suite {
 
 	plane, files := startControlPlane(t, root+"lab/agent", func(ctx context.Context, node string, port int) (net.Conn, error) {
 		if !slices.Contains(kubeletNodes, node) {
-			return nil, fmt.Errorf("%s is no node with a kubelet", node)
+			return nil, fmt.Errorf("node %s has no kubelet", node)
 		}
 
 		return new(net.Dialer).DialContext(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", cluster.Machine(node).Forwarded[port]))
@@ -149,7 +148,7 @@ func boot(ctx context.Context, t *testing.T) *suite {
 
 	for _, name := range []string{"n1", "n2"} {
 		if err == nil {
-			err = giveKubeconfig(ctx, cluster, name, filepath.Join(plane.Dir, "files", "antler.kubeconfig"))
+			err = setKubeconfig(ctx, cluster, name, filepath.Join(plane.Dir, "files", "antler.kubeconfig"))
 		}
 	}
 
@@ -167,8 +166,8 @@ func boot(ctx context.Context, t *testing.T) *suite {
 	return &suite{cluster: cluster, plane: plane}
 }
 
-// giveKubeconfig does what "antlerctl kubeconfig set" does.
-func giveKubeconfig(ctx context.Context, cluster *lab.Cluster, node, path string) error {
+// setKubeconfig does the same as "antlerctl kubeconfig set".
+func setKubeconfig(ctx context.Context, cluster *lab.Cluster, node, path string) error {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -182,35 +181,34 @@ func giveKubeconfig(ctx context.Context, cluster *lab.Cluster, node, path string
 
 	reply, err := antlerv1.NewNodeServiceClient(conn).SetKubeconfig(ctx, &antlerv1.SetKubeconfigRequest{Kubeconfig: raw})
 	if err == nil && reply.GetPath() != kubeconfigPath {
-		err = fmt.Errorf("%s has its kubeconfig at %s", node, reply.GetPath())
+		err = fmt.Errorf("%s stored its kubeconfig at the unexpected path %s", node, reply.GetPath())
 	}
 
 	return err
 }
 
-// trial is one promise on trial.
-type trial struct {
+// testCase is the state of one running case.
+type testCase struct {
 	*testing.T
 	*suite
 
-	ctx     context.Context
-	serving *lab.Machine
-	// pods is the machine with the pods: it never serves, since it holds no
-	// replica.
-	pods   *lab.Machine
-	result lab.Case
-	// marks are where the consoles were when it began.
+	ctx    context.Context
+	active *lab.Machine
+	// podNode is the machine that runs the pods. It holds no replica, so it is never the active node.
+	podNode *lab.Machine
+	result  lab.Case
+	// marks are the console offsets at the start of the case.
 	marks map[string]int
 }
 
-func (k *trial) begin() {
+func (k *testCase) begin() {
 	serving, err := k.cluster.AwaitServing(k.ctx, "")
 	k.must(err)
 
-	k.serving, k.pods, k.marks = serving, k.cluster.Machine("n3"), k.cluster.Marks()
+	k.active, k.podNode, k.marks = serving, k.cluster.Machine("n3"), k.cluster.Marks()
 }
 
-func (k *trial) must(err error) {
+func (k *testCase) must(err error) {
 	k.Helper()
 
 	if err != nil {
@@ -219,30 +217,30 @@ func (k *trial) must(err error) {
 	}
 }
 
-// fail puts the reason into the report as well.
-func (k *trial) fail(format string, args ...any) {
+// fail marks the test as failed and adds the reason to the report.
+func (k *testCase) fail(format string, args ...any) {
 	k.Helper()
 
 	k.result.Failures = append(k.result.Failures, fmt.Sprintf(format, args...))
 	k.Errorf(format, args...)
 }
 
-// run types a command at the console of the machine with the pods.
-func (k *trial) run(format string, args ...any) string {
+// run runs a command on the console of podNode and returns its output.
+func (k *testCase) run(format string, args ...any) string {
 	k.Helper()
 
-	output, err := k.pods.Console().Run(k.ctx, fmt.Sprintf(format, args...))
+	output, err := k.podNode.Console().Run(k.ctx, fmt.Sprintf(format, args...))
 	k.must(err)
 
 	return output
 }
 
-// work has programs of a pod write below dir. They end with the test at the
-// latest: the next one needs the machine.
-func (k *trial) work(dir string) *lab.Workload {
+// startWorkload starts a pod's workload below dir. If the test fails, the workload is killed, because the next case
+// needs the machine.
+func (k *testCase) startWorkload(dir string) *lab.Workload {
 	k.Helper()
 
-	workload, err := k.pods.StartWorkload(k.ctx, dir+"/files", k.cluster.Seed, lab.LightLoad())
+	workload, err := k.podNode.StartWorkload(k.ctx, dir+"/files", k.cluster.Seed, lab.LightLoad())
 	k.must(err)
 	k.Cleanup(func() {
 		if k.Failed() {
@@ -254,17 +252,16 @@ func (k *trial) work(dir string) *lab.Workload {
 	return workload
 }
 
-// check holds what the pod's programs were told against what is there. What was
-// under way during a fault may have failed, in the ways that are MooseFS's own, or when a
-// master died for another reason: an emulated machine that gets too little time loses its
-// lease. No program is ever told of an I/O error.
-func (k *trial) check(workload *lab.Workload, faults ...history.Window) {
+// checkWorkload compares the workload's acknowledged operations with the files that exist. An operation that was in
+// flight may fail with one of MooseFS's own errors during a fault, or when a master exited for another reason: an
+// emulated machine that is starved of CPU loses its lease. An I/O error is never allowed.
+func (k *testCase) checkWorkload(workload *lab.Workload, faults ...history.Window) {
 	k.Helper()
 
-	// What is read is to come from MooseFS, and not from this kernel's memory of what was written.
+	// Drop the page cache, so that the reads come from MooseFS.
 	k.run("sync; echo 3 > /proc/sys/vm/drop_caches")
 
-	result, err := workload.Check(k.ctx, k.pods, append(faults, k.cluster.MasterExits(k.marks)...)...)
+	result, err := workload.Check(k.ctx, k.podNode, append(faults, k.cluster.MasterExits(k.marks)...)...)
 	k.must(err)
 
 	k.result.Figures["acknowledged"] = result.Acknowledged
@@ -277,7 +274,7 @@ func (k *trial) check(workload *lab.Workload, faults ...history.Window) {
 	}
 
 	for _, op := range result.Unexpected {
-		k.fail("the pod was told %q of its %s of %s, which was under way during the fault", op.Err, op.Kind, op.Path)
+		k.fail("the pod got the unexpected error %q for its %s of %s, which was in flight during the fault", op.Err, op.Kind, op.Path)
 	}
 
 	if !result.OK() {

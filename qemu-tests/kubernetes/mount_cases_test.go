@@ -17,21 +17,21 @@ import (
 	"antler/api/constants"
 )
 
-// ownMounts are as many as a node may use volumes.
+// ownMounts is the number of per-volume mounts to test, which is the node's volume limit.
 const ownMounts = maxVolumes
 
-// sharedContainer and ownContainers are the groups of mfsmount's containers.
+// sharedContainer and ownContainers are the cgroup names of the mfsmount containers.
 const (
 	sharedContainer = "mfsmount"
 	ownContainers   = "mfsvolume-*"
 )
 
-// mountPerVolume has volumes of a class with mountMode: volume.
-func (k *trial) mountPerVolume() {
-	shared := k.driver(k.pods)
+// mountPerVolume tests volumes of a class with mountMode: volume.
+func (k *testCase) mountPerVolume() {
+	shared := k.driver(k.podNode)
 	k.result.Figures["shared_mount_pss_kib"] = k.memoryWithVolume(shared)
 
-	d := k.driver(k.pods)
+	d := k.driver(k.podNode)
 	d.class = map[string]string{"mountMode": "volume"}
 
 	handle := d.create("own-0", 64*mib, nil)
@@ -39,96 +39,95 @@ func (k *trial) mountPerVolume() {
 	pod := d.mount(handle, "own-0")
 	k.result.Figures["own_mount_ms"] = time.Since(begin).Milliseconds()
 
-	if size := k.size(pod); size != 64*mib {
-		k.fail("df of a volume of 64 MiB says %d bytes", size)
+	if size := k.dfSize(pod); size != 64*mib {
+		k.fail("df reports %d bytes for a 64 MiB volume", size)
 	}
 
 	_, err := d.ControllerExpandVolume(k.ctx, &csi.ControllerExpandVolumeRequest{VolumeId: handle, CapacityRange: &csi.CapacityRange{RequiredBytes: 512 * mib}})
 	k.must(err)
 	k.restartUnderWriter(d, handle, pod)
 
-	// A pod's file system is not taken from under it.
-	staging, _ := place("own-0")
+	// A volume cannot be unstaged while a pod uses it.
+	staging, _ := podPaths("own-0")
 
 	_, err = d.NodeUnstageVolume(k.ctx, &csi.NodeUnstageVolumeRequest{VolumeId: handle, StagingTargetPath: staging})
 	if status.Code(err) != codes.FailedPrecondition {
-		k.fail("a volume that is published was unstaged: %v", err)
+		k.fail("unstaging a published volume must fail: %v", err)
 	}
 
 	k.run("rm -rf %s/files && echo still > %s/f", pod, pod)
-	k.manyMounts(d, pod)
+	k.measureMounts(d, pod)
 
 	d.unmount(handle, "own-0")
 	d.remove(handle)
-	k.noOwnMountLeft()
-	k.noneLeft()
-	k.nothingBelow()
+	k.checkNoOwnMounts()
+	k.checkNoMounts()
+	k.checkUnderlyingDir()
 }
 
-// nothingBelow looks below the node-wide mount, at what a pod finds there that comes before
-// it: nobody may write to the local disk.
-func (k *trial) nothingBelow() {
+// checkUnderlyingDir inspects the directory under the node-wide mount, which a pod sees if it starts before MooseFS is
+// mounted. The pod must not be able to write to the local disk there.
+func (k *testCase) checkUnderlyingDir() {
 	k.Helper()
 
 	for what, command := range map[string]string{
 		"not permitted": "mkdir -p /run/below && mount --bind " + constants.StateDir + " /run/below; touch /run/below/mnt/f 2>&1; umount /run/below",
 		"tmpfs antler":  "grep ' " + constants.MountPath + " ro,' /proc/self/mountinfo",
 	} {
-		if said := k.run("%s", command); !strings.Contains(said, what) {
-			k.fail("want %q below the node-wide mount, and it says %q", what, said)
+		if output := k.run("%s", command); !strings.Contains(output, what) {
+			k.fail("want %q under the node-wide mount, got %q", what, output)
 		}
 	}
 }
 
-// size is what df says.
-func (k *trial) size(path string) uint64 {
+// dfSize returns the file system size that df reports.
+func (k *testCase) dfSize(path string) uint64 {
 	k.Helper()
 
-	said := strings.TrimSpace(k.run("df -B1 --output=size %s | tail -n 1", path))
-	size, err := strconv.ParseUint(said, 10, 64)
+	output := strings.TrimSpace(k.run("df -B1 --output=size %s | tail -n 1", path))
+	size, err := strconv.ParseUint(output, 10, 64)
 	k.must(err)
 
 	return size
 }
 
-// restartUnderWriter restarts antlerd on the node whose pod writes: the mount is
-// the same process afterwards, and the pod has got no error.
-func (k *trial) restartUnderWriter(d *driver, handle, pod string) {
+// restartUnderWriter restarts antlerd on the node of a writing pod. The mfsmount process must stay the same, and the
+// pod must get no error.
+func (k *testCase) restartUnderWriter(d *driver, handle, pod string) {
 	before := k.processes(ownContainers)
-	workload := k.work(pod)
+	workload := k.startWorkload(pod)
 
 	k.run("systemctl restart antlerd")
 	k.must(workload.AwaitAcknowledged(k.ctx, time.Now(), 50))
 
-	_, err := again(k.ctx, func(ctx context.Context) (*csi.NodeGetVolumeStatsResponse, error) {
+	_, err := retry(k.ctx, func(ctx context.Context) (*csi.NodeGetVolumeStatsResponse, error) {
 		return d.NodeGetVolumeStats(ctx, &csi.NodeGetVolumeStatsRequest{VolumeId: handle, VolumePath: pod})
 	})
 	k.must(err)
 
-	// It is the adopted container that antlerd wants by now, and not one that
-	// nobody asks for and that is stopped after a while.
-	conn, err := k.cluster.Dial(k.pods)
+	// By now antlerd must have a mount spec for the adopted container. Without one, the container would be an orphan
+	// that is stopped after a delay.
+	conn, err := k.cluster.Dial(k.podNode)
 	k.must(err)
 	k.Cleanup(func() { conn.Close() })
 
-	wanted, err := antlerv1.NewNodeServiceClient(conn).GetResources(k.ctx, &antlerv1.GetResourcesRequest{Type: "mountspec"})
+	specs, err := antlerv1.NewNodeServiceClient(conn).GetResources(k.ctx, &antlerv1.GetResourcesRequest{Type: "mountspec"})
 	k.must(err)
 
-	if len(wanted.GetResources()) != 1 {
-		k.fail("antlerd wants %d mounts of volumes after its restart, not one: %v", len(wanted.GetResources()), wanted)
+	if len(specs.GetResources()) != 1 {
+		k.fail("antlerd has %d mount specs after its restart, want 1: %v", len(specs.GetResources()), specs)
 	}
 
 	k.must(workload.Stop(k.ctx))
-	k.check(workload)
+	k.checkWorkload(workload)
 
 	if after := k.processes(ownContainers); before == "" || after != before {
-		k.fail("the volume's mount was process %q and is %q", before, after)
+		k.fail("the volume's mfsmount process changed from %q to %q", before, after)
 	}
 }
 
-// manyMounts mounts as many volumes as the node may use, each on its own, and
-// measures what a mount takes.
-func (k *trial) manyMounts(d *driver, first string) {
+// measureMounts creates per-volume mounts up to the node's volume limit, and measures the memory per mount.
+func (k *testCase) measureMounts(d *driver, first string) {
 	k.exercise(first)
 
 	handles := map[string]string{}
@@ -150,8 +149,8 @@ func (k *trial) manyMounts(d *driver, first string) {
 	}
 }
 
-// memoryWithVolume is what the node-wide mount takes with one volume in use.
-func (k *trial) memoryWithVolume(d *driver) uint64 {
+// memoryWithVolume returns the memory of the node-wide mount with one volume in use.
+func (k *testCase) memoryWithVolume(d *driver) uint64 {
 	handle := d.create("shared", 64*mib, nil)
 	k.exercise(d.mount(handle, "shared"))
 
@@ -163,35 +162,34 @@ func (k *trial) memoryWithVolume(d *driver) uint64 {
 	return used
 }
 
-// exercise writes and reads, so that a mount has its buffers and connections.
-func (k *trial) exercise(pod string) {
+// exercise writes and reads a file, so that the mount allocates its buffers and connections.
+func (k *testCase) exercise(pod string) {
 	k.Helper()
 	k.run("dd if=/dev/zero of=%s/exercise bs=1M count=32 conv=fsync && dd if=%s/exercise of=/dev/null bs=1M && rm %s/exercise", pod, pod, pod)
 }
 
-// processes are those of the containers, by their numbers.
-func (k *trial) processes(containers string) string {
+// processes returns the PIDs in the containers.
+func (k *testCase) processes(containers string) string {
 	k.Helper()
 
 	return strings.Join(strings.Fields(k.run("cat /sys/fs/cgroup/antler/%s/cgroup.procs", containers)), " ")
 }
 
-// memory is the sum of the proportional set sizes of the containers' processes, in
-// KiB: what programs share counts once.
-func (k *trial) memory(containers string) uint64 {
+// memory returns the total proportional set size of the containers' processes in KiB. Shared pages count once.
+func (k *testCase) memory(containers string) uint64 {
 	k.Helper()
 
 	var sum uint64
 
 	for pid := range strings.FieldsSeq(k.processes(containers)) {
-		said := strings.Fields(k.run("grep ^Pss: /proc/%s/smaps_rollup", pid))
-		if len(said) != 3 {
-			k.fail("process %s has no proportional set size: %q", pid, said)
+		output := strings.Fields(k.run("grep ^Pss: /proc/%s/smaps_rollup", pid))
+		if len(output) != 3 {
+			k.fail("process %s has no proportional set size: %q", pid, output)
 
 			continue
 		}
 
-		size, err := strconv.ParseUint(said[1], 10, 64)
+		size, err := strconv.ParseUint(output[1], 10, 64)
 		k.must(err)
 
 		sum += size
@@ -200,9 +198,8 @@ func (k *trial) memory(containers string) uint64 {
 	return sum
 }
 
-// noOwnMountLeft looks for what a volume's mount could leave: a mount, its mount
-// point, its container, what is remembered of it.
-func (k *trial) noOwnMountLeft() {
+// checkNoOwnMounts checks that the per-volume mounts left no mount, mount point, record, container or log.
+func (k *testCase) checkNoOwnMounts() {
 	k.Helper()
 
 	for what, command := range map[string]string{
@@ -213,7 +210,7 @@ func (k *trial) noOwnMountLeft() {
 		"logs":         "ls -d " + constants.RunDir + "/log/" + ownContainers + " 2>/dev/null; true",
 	} {
 		if left := strings.TrimSpace(k.run("%s", command)); left != "" {
-			k.fail("%s are left: %s", what, left)
+			k.fail("leftover %s: %s", what, left)
 		}
 	}
 }

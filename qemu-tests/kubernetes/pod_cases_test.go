@@ -20,22 +20,22 @@ import (
 	"antler/services/volume"
 )
 
-// podMoves has a volume for one node at a time, and two pods that want it.
-func (k *trial) podMoves() {
-	k.kubelets()
+// podMoves runs two pods on different nodes that compete for a ReadWriteOnce volume.
+func (k *testCase) podMoves() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("moves", "64Mi", corev1.ReadWriteOnce))
+	pv := k.bindClaim(k.newClaim("moves", "64Mi", corev1.ReadWriteOnce))
 	begin := time.Now()
 
-	k.makePod("first", "n3", "moves", "echo written on n3 > /data/f && sync && exec sleep 3600", nil)
-	k.running("first")
+	k.createPod("first", "n3", "moves", "echo written on n3 > /data/f && sync && exec sleep 3600", nil)
+	k.awaitRunning("first")
 
 	k.result.Figures["pod_runs_ms"] = time.Since(begin).Milliseconds()
 
-	k.pod("second", "n2", "moves", "cat /data/f")
-	k.await("the second node is told who has the volume", func() error {
-		if said := k.eventsOf("second"); !strings.Contains(said, "FailedMount") || !strings.Contains(said, "n3") {
-			return fmt.Errorf("the events are%s", said)
+	k.startPod("second", "n2", "moves", "cat /data/f")
+	k.await("the second pod's FailedMount event names the attached node", func() error {
+		if output := k.eventsOf("second"); !strings.Contains(output, "FailedMount") || !strings.Contains(output, "n3") {
+			return fmt.Errorf("the events are%s", output)
 		}
 
 		return nil
@@ -43,94 +43,94 @@ func (k *trial) podMoves() {
 
 	begin = time.Now()
 
-	k.unpod("first")
+	k.deletePods("first")
 
-	if said := k.printed("second"); said != "written on n3\n" {
-		k.fail("the pod that moved reads %q", said)
+	if output := k.awaitOutput("second"); output != "written on n3\n" {
+		k.fail("the moved pod read %q", output)
 	}
 
 	k.result.Figures["moved_ms"] = time.Since(begin).Milliseconds()
 
-	k.unpod("second")
-	k.unclaim("moves", pv)
-	k.noneLeft()
+	k.deletePods("second")
+	k.deleteClaim("moves", pv)
+	k.checkNoMounts()
 }
 
-// podOwnMount: what kubelet makes of a mount for the volume alone.
-func (k *trial) podOwnMount() {
-	k.kubelets()
-	k.ownMountsClass()
+// podOwnMount tests a per-volume mount through kubelet.
+func (k *testCase) podOwnMount() {
+	k.ensureKubelets()
+	k.createOwnClass()
 
-	pv := k.claim(controlplane.NewClaim("own", ownClass, "64Mi", corev1.ReadWriteOnce))
+	pv := k.bindClaim(controlplane.NewClaim("own", ownClass, "64Mi", corev1.ReadWriteOnce))
 
 	for _, node := range []string{"n3", "n2"} {
-		k.pod("of-"+node, node, "own", "df -P /data | awk 'NR==2 {print $2}'")
+		k.startPod("of-"+node, node, "own", "df -P /data | awk 'NR==2 {print $2}'")
 
-		if said := k.printed("of-" + node); said != "65536\n" {
-			k.fail("df on %s says %q KiB", node, said)
+		if output := k.awaitOutput("of-" + node); output != "65536\n" {
+			k.fail("df on %s reports %q KiB", node, output)
 		}
 
-		k.unpod("of-" + node)
+		k.deletePods("of-" + node)
 	}
 
-	k.unclaim("own", pv)
-	k.noOwnMountLeft()
-	k.noneLeft()
+	k.deleteClaim("own", pv)
+	k.checkNoOwnMounts()
+	k.checkNoMounts()
 }
 
-// podsShare ends only if both pods run at once and each sees the other's file.
-func (k *trial) podsShare() {
-	k.kubelets()
+// podsShare runs two pods that exit only if they run concurrently and each sees the other's file.
+func (k *testCase) podsShare() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("shared", "64Mi", corev1.ReadWriteMany))
+	pv := k.bindClaim(k.newClaim("shared", "64Mi", corev1.ReadWriteMany))
 	script := "echo from %[1]s > /data/%[1]s && sync\nuntil [ -s /data/%[2]s ] ; do sleep 0.2; done\ncat /data/%[2]s; touch /data/%[1]s-saw\n" +
 		"until [ -e /data/%[2]s-saw ] ; do sleep 0.2; done"
 
-	k.pod("left", "n2", "shared", fmt.Sprintf(script, "n2", "n3"))
-	k.pod("right", "n3", "shared", fmt.Sprintf(script, "n3", "n2"))
+	k.startPod("left", "n2", "shared", fmt.Sprintf(script, "n2", "n3"))
+	k.startPod("right", "n3", "shared", fmt.Sprintf(script, "n3", "n2"))
 
-	if left, right := k.printed("left"), k.printed("right"); left != "from n3\n" || right != "from n2\n" {
+	if left, right := k.awaitOutput("left"), k.awaitOutput("right"); left != "from n3\n" || right != "from n2\n" {
 		k.fail("n2 saw %q, n3 saw %q", left, right)
 	}
 
-	k.unpod("left", "right")
-	k.unclaim("shared", pv)
+	k.deletePods("left", "right")
+	k.deleteClaim("shared", pv)
 }
 
-// podGroup has a volume of root's, and a pod that is not root and in one more group.
-func (k *trial) podGroup() {
-	k.kubelets()
+// podGroup runs a non-root pod with an fsGroup on a volume whose files belong to root.
+func (k *testCase) podGroup() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("grouped", "64Mi", corev1.ReadWriteOnce))
-	k.once("root", "n3", "grouped", "umask 077; mkdir /data/d && echo by root > /data/d/f && sync")
+	pv := k.bindClaim(k.newClaim("grouped", "64Mi", corev1.ReadWriteOnce))
+	k.runPod("root", "n3", "grouped", "umask 077; mkdir /data/d && echo by root > /data/d/f && sync")
 
 	user, group := int64(1000), int64(2000)
 	script := "exec > /dev/termination-log 2>&1\ncat /data/d/f && echo more >> /data/d/f && echo mine > /data/d/g && sync && stat -c '%u %g' /data/d/g"
-	k.makePod("member", "n3", "grouped", script, nil, func(spec *corev1.PodSpec) {
+	k.createPod("member", "n3", "grouped", script, nil, func(spec *corev1.PodSpec) {
 		spec.SecurityContext = &corev1.PodSecurityContext{RunAsUser: &user, RunAsGroup: &user, FSGroup: &group}
 	})
 
-	if said := k.printed("member"); said != "by root\n1000 2000\n" {
-		k.fail("the pod says %q", said)
+	if output := k.awaitOutput("member"); output != "by root\n1000 2000\n" {
+		k.fail("the pod printed %q", output)
 	}
 
-	k.unpod("member")
-	k.unclaim("grouped", pv)
+	k.deletePods("member")
+	k.deleteClaim("grouped", pv)
 }
 
-// podQuota fills a volume; the same pod goes on when there is more room.
-func (k *trial) podQuota() {
-	k.kubelets()
+// podQuota fills a volume. The same pod continues after the volume is expanded.
+func (k *testCase) podQuota() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("full", "32Mi", corev1.ReadWriteOnce))
+	pv := k.bindClaim(k.newClaim("full", "32Mi", corev1.ReadWriteOnce))
 	write := "dd if=/dev/zero of=/data/big bs=1M count=48 conv=fsync"
 
-	k.pod("fills", "n3", "full", write+" && exit 7\ntouch /dev/shm/full\nuntil "+write+" 2> /dev/null; do sleep 1; done\necho went on; ls /dev/shm")
-	k.running("fills")
-	k.await("the pod is told that the quota is exceeded", func() error {
-		// The file is the pod's own, in the log that kubelet makes its message of.
-		if said := k.run("cat /var/lib/kubelet/pods/*/containers/main/* 2> /dev/null; true"); !strings.Contains(said, "quota exceeded") {
-			return fmt.Errorf("it was told %q", said)
+	k.startPod("fills", "n3", "full", write+" && exit 7\ntouch /dev/shm/full\nuntil "+write+" 2> /dev/null; do sleep 1; done\necho went on; ls /dev/shm")
+	k.awaitRunning("fills")
+	k.await("the pod gets a quota error", func() error {
+		// Read the pod's termination log, from which kubelet takes the termination message.
+		if output := k.run("cat /var/lib/kubelet/pods/*/containers/main/* 2> /dev/null; true"); !strings.Contains(output, "quota exceeded") {
+			return fmt.Errorf("the pod printed %q", output)
 		}
 
 		return nil
@@ -142,75 +142,73 @@ func (k *trial) podQuota() {
 
 	k.result.Figures["expanded_ms"] = time.Since(begin).Milliseconds()
 
-	if said := k.printed("fills"); !strings.Contains(said, "quota exceeded") || !strings.Contains(said, "went on") {
-		k.fail("the pod says %q", said)
+	if output := k.awaitOutput("fills"); !strings.Contains(output, "quota exceeded") || !strings.Contains(output, "went on") {
+		k.fail("the pod printed %q", output)
 	}
 
-	k.unpod("fills")
-	k.unclaim("full", pv)
+	k.deletePods("fills")
+	k.deleteClaim("full", pv)
 }
 
-// podUndelete deletes a claim, brings its volume back, and gives it to a claim
-// by a persistent volume that is made by hand.
-func (k *trial) podUndelete() {
-	k.kubelets()
+// podUndelete deletes a claim, undeletes its volume, and binds that to a new claim through a static persistent volume.
+func (k *testCase) podUndelete() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("deleted", "64Mi", corev1.ReadWriteMany))
-	k.once("writes", "n3", "deleted", "echo precious > /data/f && sync")
-	k.unclaim("deleted", pv)
+	pv := k.bindClaim(k.newClaim("deleted", "64Mi", corev1.ReadWriteMany))
+	k.runPod("writes", "n3", "deleted", "echo precious > /data/f && sync")
+	k.deleteClaim("deleted", pv)
 
-	if k.exists(nameOf(pv)) {
-		k.fail("the volume of the deleted claim is still there")
+	if k.volumeExists(volumeName(pv)) {
+		k.fail("the volume of the deleted claim still exists")
 	}
 
-	conn, err := k.cluster.Dial(k.serving)
+	conn, err := k.cluster.Dial(k.active)
 	k.must(err)
 	k.Cleanup(func() { conn.Close() })
 
-	_, err = antlerv1.NewVolumeServiceClient(conn).Undelete(k.ctx, &antlerv1.VolumeServiceUndeleteRequest{Name: nameOf(pv)})
+	_, err = antlerv1.NewVolumeServiceClient(conn).Undelete(k.ctx, &antlerv1.VolumeServiceUndeleteRequest{Name: volumeName(pv)})
 	k.must(err)
 
-	if said := k.byHand("undeleted", pv.Spec.CSI.VolumeHandle, nil, "cat /data/f"); said != "precious\n" {
-		k.fail("the volume that came back has %q", said)
+	if output := k.runOnStaticVolume("undeleted", pv.Spec.CSI.VolumeHandle, nil, "cat /data/f"); output != "precious\n" {
+		k.fail("the undeleted volume contains %q", output)
 	}
 
-	k.driver(k.serving).remove(pv.Spec.CSI.VolumeHandle)
+	k.driver(k.active).remove(pv.Spec.CSI.VolumeHandle)
 
-	// A directory that is no volume, where it is.
+	// Use a plain directory in place.
 	at := lab.MountPath + "/exports/data"
 	k.run("mkdir -p %s && echo exported > %s/f && sync", at, at)
 
-	if said := k.byHand("exported", "exported", map[string]string{"path": "/exports/data"}, "cat /data/f && echo more > /data/g && sync"); said != "exported\n" {
-		k.fail("the directory has %q", said)
+	if output := k.runOnStaticVolume("exported", "exported", map[string]string{"path": "/exports/data"}, "cat /data/f && echo more > /data/g && sync"); output != "exported\n" {
+		k.fail("the directory contains %q", output)
 	}
 
-	// The same without a claim and without CSI.
+	// Use the same directory as a hostPath, without a claim or CSI.
 	hostPath, anyPath := &corev1.HostPathVolumeSource{Path: at}, corev1.HostPathUnset
 	hostPath.Type = &anyPath
 
-	k.makePod("host-path", "n2", "", "exec > /dev/termination-log 2>&1\ncat /data/f", nil, func(spec *corev1.PodSpec) {
+	k.createPod("host-path", "n2", "", "exec > /dev/termination-log 2>&1\ncat /data/f", nil, func(spec *corev1.PodSpec) {
 		spec.Volumes[0].VolumeSource = corev1.VolumeSource{HostPath: hostPath}
 	})
 
-	if said := k.printed("host-path"); said != "exported\n" {
-		k.fail("the directory has %q by its path on the node", said)
+	if output := k.awaitOutput("host-path"); output != "exported\n" {
+		k.fail("the directory contains %q as a hostPath", output)
 	}
 
-	k.unpod("host-path")
+	k.deletePods("host-path")
 
-	if said := k.run("cat %s/f %s/g; rm -r %s/exports", at, at, lab.MountPath); !strings.Contains(said, "more") {
-		k.fail("the directory has %q after its persistent volume was deleted", said)
+	if output := k.run("cat %s/f %s/g; rm -r %s/exports", at, at, lab.MountPath); !strings.Contains(output, "more") {
+		k.fail("the directory contains %q after its persistent volume was deleted", output)
 	}
 
 	k.must(k.plane.AwaitNoVolumes(k.ctx))
 }
 
-// byHand makes a persistent volume that nobody provisioned, and returns what a pod says that
-// has it.
-func (k *trial) byHand(name, handle string, attributes map[string]string, script string) string {
+// runOnStaticVolume creates a static persistent volume, runs a script in a pod that mounts it, and returns the output.
+func (k *testCase) runOnStaticVolume(name, handle string, attributes map[string]string, script string) string {
 	k.Helper()
 
-	claim, none := k.claimOf(name, "64Mi", corev1.ReadWriteMany), ""
+	claim, none := k.newClaim(name, "64Mi", corev1.ReadWriteMany), ""
 	claim.Spec.StorageClassName, claim.Spec.VolumeName = &none, name
 
 	volumes := k.plane.Admin.CoreV1().PersistentVolumes()
@@ -225,37 +223,35 @@ func (k *trial) byHand(name, handle string, attributes map[string]string, script
 		},
 	}, metav1.CreateOptions{})
 	k.must(err)
-	k.claim(claim)
+	k.bindClaim(claim)
 
-	said := k.once("reads-"+name, "n2", name, script)
+	output := k.runPod("reads-"+name, "n2", name, script)
 
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, name, metav1.DeleteOptions{}))
 	k.must(volumes.Delete(k.ctx, name, metav1.DeleteOptions{}))
 
-	return said
+	return output
 }
 
-// writer starts a pod whose programs write to a volume, and follows what they are
-// told.
-func (k *trial) writer(name, claim string, pv *corev1.PersistentVolume) *lab.Workload {
+// startWriter starts a pod that runs the workload on a volume, and follows the workload's results.
+func (k *testCase) startWriter(name, claim string, pv *corev1.PersistentVolume) *lab.Workload {
 	k.Helper()
 
-	workload := k.pods.FollowWorkload(lab.MountPath + volume.PathOf(nameOf(pv)) + "/files")
+	workload := k.podNode.FollowWorkload(lab.MountPath + volume.PathOf(volumeName(pv)) + "/files")
 
-	// The port to the host is one of the machine's devices.
+	// The pod needs access to the machine's device for the port to the host.
 	privileged := true
 
-	k.makePod(name, k.pods.Name, claim, fmt.Sprintf("mkdir -p /data/files && exec /agent work /data/files %d 2 1s", k.cluster.Seed),
+	k.createPod(name, k.podNode.Name, claim, fmt.Sprintf("mkdir -p /data/files && exec /agent work /data/files %d 2 1s", k.cluster.Seed),
 		&corev1.SecurityContext{Privileged: &privileged})
-	k.running(name)
+	k.awaitRunning(name)
 	k.must(workload.AwaitAcknowledged(k.ctx, time.Time{}, 50))
 
 	return workload
 }
 
-// endWriter checks that the pod was never started anew, ends it, and holds what it
-// was told against what is there.
-func (k *trial) endWriter(name string, workload *lab.Workload, faults ...history.Window) {
+// stopWriter checks that the pod was never restarted, deletes it, and verifies its acknowledged operations.
+func (k *testCase) stopWriter(name string, workload *lab.Workload, faults ...history.Window) {
 	k.Helper()
 
 	pod, err := k.plane.Admin.CoreV1().Pods(namespace).Get(k.ctx, name, metav1.GetOptions{})
@@ -265,18 +261,18 @@ func (k *trial) endWriter(name string, workload *lab.Workload, faults ...history
 		k.fail("the pod is %s and was restarted %d times", pod.Status.Phase, pod.Status.ContainerStatuses[0].RestartCount)
 	}
 
-	k.unpod(name)
+	k.deletePods(name)
 	k.must(workload.AwaitStopped(k.ctx))
-	k.check(workload, faults...)
+	k.checkWorkload(workload, faults...)
 }
 
-// podAntlerdRestarted is antlerdRestarted with a real pod. A new pod shows that
-// kubelet has found the driver again.
-func (k *trial) podAntlerdRestarted() {
-	k.kubelets()
+// podAntlerdRestarted is antlerdRestarted with a real pod. A new pod shows that kubelet has registered the driver
+// again.
+func (k *testCase) podAntlerdRestarted() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("restart", "512Mi", corev1.ReadWriteMany))
-	workload := k.writer("writer", "restart", pv)
+	pv := k.bindClaim(k.newClaim("restart", "512Mi", corev1.ReadWriteMany))
+	workload := k.startWriter("writer", "restart", pv)
 
 	k.run("systemctl restart antlerd")
 	k.must(workload.AwaitAcknowledged(k.ctx, time.Now(), 50))
@@ -290,24 +286,24 @@ func (k *trial) podAntlerdRestarted() {
 
 	back := time.Now()
 
-	k.once("after", k.pods.Name, "restart", "ls /data")
+	k.runPod("after", k.podNode.Name, "restart", "ls /data")
 
-	k.endWriter("writer", workload, history.Window{From: killed, To: back})
-	k.unclaim("restart", pv)
-	k.noneLeft()
+	k.stopWriter("writer", workload, history.Window{From: killed, To: back})
+	k.deleteClaim("restart", pv)
+	k.checkNoMounts()
 }
 
-// podPowerCut pulls the plug of the serving node under a pod that writes.
-func (k *trial) podPowerCut() {
-	k.kubelets()
+// podPowerCut cuts the active node's power under a writing pod.
+func (k *testCase) podPowerCut() {
+	k.ensureKubelets()
 
-	pv := k.claim(k.claimOf("cut", "512Mi", corev1.ReadWriteMany))
-	workload := k.writer("writer", "cut", pv)
+	pv := k.bindClaim(k.newClaim("cut", "512Mi", corev1.ReadWriteMany))
+	workload := k.startWriter("writer", "cut", pv)
 
-	cut := k.cluster.PowerCut(k.serving)
+	cut := k.cluster.PowerCut(k.active)
 
-	// It is asked for while nobody serves.
-	meanwhile := k.claim(k.claimOf("meanwhile", "64Mi", corev1.ReadWriteMany))
+	// This claim is created while there is no active node.
+	meanwhile := k.bindClaim(k.newClaim("meanwhile", "64Mi", corev1.ReadWriteMany))
 	k.result.Figures["claimed_meanwhile_ms"] = time.Since(cut).Milliseconds()
 
 	k.must(workload.AwaitAcknowledged(k.ctx, cut, 50))
@@ -317,36 +313,35 @@ func (k *trial) podPowerCut() {
 	k.result.Figures["longest_op_ms"] = history.LongestOp(workload.Ops()).Milliseconds()
 	k.cluster.Logf("the pod's longest gap: %.1f s", gap.Seconds())
 
-	next, err := k.cluster.AwaitServing(k.ctx, k.serving.Name)
+	next, err := k.cluster.AwaitServing(k.ctx, k.active.Name)
 	k.must(err)
 
 	back := time.Now()
 
-	k.must(k.cluster.PowerOn(k.ctx, k.serving))
+	k.must(k.cluster.PowerOn(k.ctx, k.active))
 
-	k.endWriter("writer", workload, history.Window{From: cut, To: back})
+	k.stopWriter("writer", workload, history.Window{From: cut, To: back})
 
-	k.serving = next
-	k.unclaim("cut", pv)
-	k.unclaim("meanwhile", meanwhile)
-	k.noneLeft()
+	k.active = next
+	k.deleteClaim("cut", pv)
+	k.deleteClaim("meanwhile", meanwhile)
+	k.checkNoMounts()
 }
 
-// nameOf is the name of a persistent volume's volume.
-func nameOf(pv *corev1.PersistentVolume) string {
+// volumeName returns the name of the Antler volume behind a persistent volume.
+func volumeName(pv *corev1.PersistentVolume) string {
 	name, _, _ := strings.Cut(pv.Spec.CSI.VolumeHandle, ":")
 
 	return name
 }
 
-// exists reports whether there is a volume of the name, which is not in the
-// archive.
-func (k *trial) exists(name string) bool {
+// volumeExists reports whether a volume with the name exists outside the archive.
+func (k *testCase) volumeExists(name string) bool {
 	k.Helper()
 
-	d := k.driver(k.serving)
+	d := k.driver(k.active)
 
-	all, err := again(k.ctx, func(ctx context.Context) (*csi.ListVolumesResponse, error) {
+	all, err := retry(k.ctx, func(ctx context.Context) (*csi.ListVolumesResponse, error) {
 		return d.ListVolumes(ctx, &csi.ListVolumesRequest{})
 	})
 	k.must(err)

@@ -22,14 +22,13 @@ import (
 const namespace = controlplane.Namespace
 
 const (
-	// sharedClass is the StorageClass that deploy/kubernetes has, and ownClass is like it, with a mount for
-	// each volume.
+	// sharedClass is the StorageClass in deploy/kubernetes. ownClass is a copy of it with per-volume mounts.
 	sharedClass = "moosefs"
 	ownClass    = "moosefs-own"
 )
 
-// ownMountsClass makes ownClass.
-func (k *trial) ownMountsClass() {
+// createOwnClass creates ownClass.
+func (k *testCase) createOwnClass() {
 	k.Helper()
 
 	classes := k.plane.Admin.StorageV1().StorageClasses()
@@ -44,25 +43,25 @@ func (k *trial) ownMountsClass() {
 	k.must(err)
 }
 
-func (k *trial) claimOf(name, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
+func (k *testCase) newClaim(name, size string, mode corev1.PersistentVolumeAccessMode) *corev1.PersistentVolumeClaim {
 	return controlplane.NewClaim(name, sharedClass, size, mode)
 }
 
-// claim makes a claim and returns its persistent volume once it is bound.
-func (k *trial) claim(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+// bindClaim creates a claim, waits until it is bound, and returns its persistent volume.
+func (k *testCase) bindClaim(bindClaim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
 	k.Helper()
 
 	claims := k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace)
 
-	_, err := claims.Create(k.ctx, claim, metav1.CreateOptions{})
+	_, err := claims.Create(k.ctx, bindClaim, metav1.CreateOptions{})
 	k.must(err)
 
 	var volume string
 
-	k.await("claim "+claim.Name+" is bound", func() error {
-		now, err := claims.Get(k.ctx, claim.Name, metav1.GetOptions{})
+	k.await("claim "+bindClaim.Name+" is bound", func() error {
+		now, err := claims.Get(k.ctx, bindClaim.Name, metav1.GetOptions{})
 		if err == nil && now.Status.Phase != corev1.ClaimBound {
-			err = fmt.Errorf("it is %s%s", now.Status.Phase, k.eventsOf(claim.Name))
+			err = fmt.Errorf("the claim is %s%s", now.Status.Phase, k.eventsOf(bindClaim.Name))
 		}
 
 		volume = now.Spec.VolumeName
@@ -76,8 +75,8 @@ func (k *trial) claim(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVol
 	return pv
 }
 
-// eventsOf returns what Kubernetes has said about an object.
-func (k *trial) eventsOf(name string) string {
+// eventsOf returns the Kubernetes events of an object as text.
+func (k *testCase) eventsOf(name string) string {
 	events, err := k.plane.EventsOf(k.ctx, name)
 	if err != nil {
 		return err.Error()
@@ -92,15 +91,15 @@ func (k *trial) eventsOf(name string) string {
 	return b.String()
 }
 
-// unclaim deletes a claim and waits until its persistent volume is gone as well.
-func (k *trial) unclaim(name string, pv *corev1.PersistentVolume) {
+// deleteClaim deletes a claim and waits until its persistent volume is deleted too.
+func (k *testCase) deleteClaim(name string, pv *corev1.PersistentVolume) {
 	k.Helper()
 	k.must(k.plane.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, name, metav1.DeleteOptions{}))
-	k.await("persistent volume "+pv.Name+" is gone", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
+	k.await("persistent volume "+pv.Name+" is deleted", func() error { return k.plane.CheckVolumeGone(k.ctx, pv.Name) })
 }
 
-// resize asks for a claim's new size.
-func (k *trial) resize(name, size string) {
+// resize requests a new size for a claim, and waits until the claim has it.
+func (k *testCase) resize(name, size string) {
 	k.Helper()
 
 	change := fmt.Sprintf(`{"spec":{"resources":{"requests":{"storage":%q}}}}`, size)
@@ -114,24 +113,24 @@ func (k *trial) resize(name, size string) {
 	k.await("claim "+name+" has "+size, func() error {
 		now, err := claims.Get(k.ctx, name, metav1.GetOptions{})
 		if err == nil && !want.Equal(*now.Status.Capacity.Storage()) {
-			err = fmt.Errorf("it has %s%s", now.Status.Capacity.Storage(), k.eventsOf(name))
+			err = fmt.Errorf("the capacity is %s%s", now.Status.Capacity.Storage(), k.eventsOf(name))
 		}
 
 		return err
 	})
 }
 
-// pod starts a pod on a node that has a claim's volume at /data and runs a script.
-// What the script prints is what printed returns.
-func (k *trial) pod(name, node, claim, script string) {
+// startPod starts a pod on a node, with the claim's volume at /data, and runs a script in it. awaitOutput returns the
+// script's output.
+func (k *testCase) startPod(name, node, claim, script string) {
 	k.Helper()
-	k.makePod(name, node, claim, "exec > /dev/termination-log 2>&1\n"+script, nil)
+	k.createPod(name, node, claim, "exec > /dev/termination-log 2>&1\n"+script, nil)
 }
 
-func (k *trial) makePod(name, node, claim, script string, security *corev1.SecurityContext, changes ...func(*corev1.PodSpec)) {
+func (k *testCase) createPod(name, node, claim, script string, security *corev1.SecurityContext, changes ...func(*corev1.PodSpec)) {
 	k.Helper()
 
-	// A writer ends after its current operation; nothing else listens to signals.
+	// A writer exits after its current operation. The other pods ignore signals.
 	off, grace := false, int64(2)
 	if security != nil {
 		grace = int64(timeout.Seconds())
@@ -142,7 +141,7 @@ func (k *trial) makePod(name, node, claim, script string, security *corev1.Secur
 		Spec: corev1.PodSpec{
 			NodeSelector: map[string]string{corev1.LabelHostname: node}, HostNetwork: true, RestartPolicy: corev1.RestartPolicyNever,
 			AutomountServiceAccountToken: &off, EnableServiceLinks: &off, TerminationGracePeriodSeconds: &grace,
-			// The node has no name servers, and containerd would take over its list.
+			// The node has no name servers, and containerd would copy its list.
 			DNSPolicy: corev1.DNSNone, DNSConfig: &corev1.PodDNSConfig{Nameservers: []string{"127.0.0.1"}},
 			Containers: []corev1.Container{{
 				Name: "main", Image: podImage, ImagePullPolicy: corev1.PullNever, Command: []string{"/bin/sh", "-c", script},
@@ -162,50 +161,49 @@ func (k *trial) makePod(name, node, claim, script string, security *corev1.Secur
 	k.must(err)
 }
 
-// running waits until a pod's container runs.
-func (k *trial) running(name string) {
+// awaitRunning waits until a pod is running.
+func (k *testCase) awaitRunning(name string) {
 	k.Helper()
 	k.await("pod "+name+" runs", func() error {
 		pod, err := k.plane.Admin.CoreV1().Pods(namespace).Get(k.ctx, name, metav1.GetOptions{})
 		if err == nil && pod.Status.Phase != corev1.PodRunning {
-			err = fmt.Errorf("it is %s%s", pod.Status.Phase, k.eventsOf(name))
+			err = fmt.Errorf("the pod is %s%s", pod.Status.Phase, k.eventsOf(name))
 		}
 
 		return err
 	})
 }
 
-// printed waits until a pod has ended and returns what it printed. A script that
-// failed fails the test.
-func (k *trial) printed(name string) string {
+// awaitOutput waits until a pod has exited and returns its output. The test fails if the script failed.
+func (k *testCase) awaitOutput(name string) string {
 	k.Helper()
 
-	var ended *corev1.ContainerStateTerminated
+	var terminated *corev1.ContainerStateTerminated
 
-	k.await("pod "+name+" ends", func() error {
+	k.await("pod "+name+" exits", func() error {
 		pod, err := k.plane.Admin.CoreV1().Pods(namespace).Get(k.ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
 
 		for _, c := range pod.Status.ContainerStatuses {
-			if ended = c.State.Terminated; ended != nil {
+			if terminated = c.State.Terminated; terminated != nil {
 				return nil
 			}
 		}
 
-		return fmt.Errorf("it is %s%s", pod.Status.Phase, k.eventsOf(name))
+		return fmt.Errorf("the pod is %s%s", pod.Status.Phase, k.eventsOf(name))
 	})
 
-	if ended.ExitCode != 0 {
-		k.fail("pod %s ended with %d (%s): %s", name, ended.ExitCode, ended.Reason, ended.Message)
+	if terminated.ExitCode != 0 {
+		k.fail("pod %s exited with code %d (%s): %s", name, terminated.ExitCode, terminated.Reason, terminated.Message)
 	}
 
-	return ended.Message
+	return terminated.Message
 }
 
-// unpod deletes pods and waits until they are gone, and their mounts with them.
-func (k *trial) unpod(names ...string) {
+// deletePods deletes pods and waits until they and their mounts are gone.
+func (k *testCase) deletePods(names ...string) {
 	k.Helper()
 
 	for _, name := range names {
@@ -213,7 +211,7 @@ func (k *trial) unpod(names ...string) {
 	}
 
 	for _, name := range names {
-		k.await("pod "+name+" is gone", func() error {
+		k.await("pod "+name+" is deleted", func() error {
 			pod, err := k.plane.Admin.CoreV1().Pods(namespace).Get(k.ctx, name, metav1.GetOptions{})
 			if apierrors.IsNotFound(err) {
 				return nil
@@ -223,33 +221,33 @@ func (k *trial) unpod(names ...string) {
 				return err
 			}
 
-			return fmt.Errorf("it is %s%s", pod.Status.Phase, k.eventsOf(name))
+			return fmt.Errorf("the pod is %s%s", pod.Status.Phase, k.eventsOf(name))
 		})
 	}
 }
 
-// once runs a pod to its end, deletes it and returns what it printed.
-func (k *trial) once(name, node, claim, script string) string {
+// runPod runs a pod to completion, deletes it and returns its output.
+func (k *testCase) runPod(name, node, claim, script string) string {
 	k.Helper()
 
 	begin := time.Now()
 
-	k.pod(name, node, claim, script)
-	said := k.printed(name)
-	k.cluster.Logf("pod %s on %s: ended after %.0f s: %q", name, node, time.Since(begin).Seconds(), said)
-	k.unpod(name)
+	k.startPod(name, node, claim, script)
+	output := k.awaitOutput(name)
+	k.cluster.Logf("pod %s on %s: exited after %.0f s: %q", name, node, time.Since(begin).Seconds(), output)
+	k.deletePods(name)
 
-	return said
+	return output
 }
 
-// clearTime is for the objects that a failed case has left.
-const clearTime = 2 * time.Minute
+// cleanupTimeout limits deleteLeftovers.
+const cleanupTimeout = 2 * time.Minute
 
-// clear deletes them, so that the next case begins with nothing.
-func (s *suite) clear(t *testing.T) {
+// deleteLeftovers deletes the pods and claims of a failed case, so that the next case starts clean.
+func (s *suite) deleteLeftovers(t *testing.T) {
 	t.Helper()
 
-	ctx, cancel := context.WithTimeout(context.Background(), clearTime)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 
 	core := s.plane.Admin.CoreV1()
@@ -259,6 +257,6 @@ func (s *suite) clear(t *testing.T) {
 		core.PersistentVolumeClaims(namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
 		s.plane.AwaitNoVolumes(ctx))
 	if err != nil {
-		t.Logf("clear away what is left: %v", err)
+		t.Logf("delete leftover objects: %v", err)
 	}
 }

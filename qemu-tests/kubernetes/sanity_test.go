@@ -10,9 +10,8 @@ import (
 	"antler/services/kubernetes/csidriver"
 )
 
-// sanity runs csi-sanity on a node that doesn't serve, over the socket that
-// kubelet uses.
-func (k *trial) sanity() {
+// sanity runs csi-sanity on a node that is not active, over the socket that kubelet uses.
+func (k *testCase) sanity() {
 	const report = "/run/csi-sanity.report"
 
 	socket := csidriver.SocketPath(config.DefaultKubeletDir)
@@ -32,7 +31,7 @@ func (k *trial) sanity() {
 		switch state {
 		case "passed":
 		case "pending":
-			// csi-test itself has switched it off.
+			// The test is disabled upstream in csi-test.
 			k.cluster.Logf("pending in csi-test: %s", name)
 		default:
 			k.fail("%s: %s: %s", state, name, problem)
@@ -47,13 +46,13 @@ func (k *trial) sanity() {
 		k.fail("only %d tests ran and passed: %s", states["passed"], k.run("tail -n 30 /run/csi-sanity.log"))
 	}
 
-	k.noneLeft()
+	k.checkNoMounts()
 }
 
-// noneLeft checks that nothing is mounted and nothing is left behind.
-func (k *trial) noneLeft() {
+// checkNoMounts checks that no FUSE mount remains below kubelet's directory.
+func (k *testCase) checkNoMounts() {
 	left := k.run("grep ' %s/' /proc/self/mountinfo; true", config.DefaultKubeletDir)
 	if strings.Contains(left, " - fuse") {
-		k.fail("mounts are left below %s: %s", config.DefaultKubeletDir, left)
+		k.fail("leftover mounts below %s: %s", config.DefaultKubeletDir, left)
 	}
 }

@@ -1,7 +1,7 @@
 //go:build vm
 
-// Package talos boots the extension on real Talos, and holds it to what it promises
-// there. All tests share one cluster and go on from where the one before ended.
+// Package talos tests the extension on real Talos. All tests share one cluster, and each continues from the state that
+// the previous one left.
 package talos
 
 import (
@@ -24,23 +24,23 @@ import (
 	"antler/services/platform/talos"
 )
 
-// suite is the one cluster and what was found with it.
+// suite holds the shared cluster and the results.
 var suite struct {
 	cluster *lab.Cluster
 	report  lab.Report
 	// programs is the directory that scripts/build-talos printed.
 	programs string
-	// volumes were made by the tests before, and acknowledged.
+	// volumes are the acknowledged volumes of the earlier tests.
 	volumes []string
-	// faults of kernels so far.
+	// faults is the number of kernel faults reported so far.
 	faults int
-	// broken is the test that left a cluster from which the others can't go on.
+	// broken is the name of the failed test that left the cluster unusable.
 	broken string
 }
 
 const (
 	root = "../../build/"
-	// timeout ends a test that waits for what never comes; it judges no time.
+	// timeout aborts a test that hangs. It is not a performance target.
 	timeout = 20 * time.Minute
 )
 
@@ -56,7 +56,7 @@ func run(m *testing.M) int {
 
 	suite.programs = os.Getenv("ANTLER_TALOS")
 	if suite.programs == "" {
-		fmt.Println("ANTLER_TALOS: is not set: run `make test-talos`")
+		fmt.Println("ANTLER_TALOS is not set: run `make test-talos`")
 
 		return 1
 	}
@@ -72,7 +72,7 @@ func run(m *testing.M) int {
 		Dir: root + "lab/talos", Image: image, Agent: root + "lab/agent", Nodes: nodes(), Seed: 1, Progress: os.Stdout,
 	})
 	if err != nil {
-		fmt.Println("make the machines:", err)
+		fmt.Println("create the machines:", err)
 
 		return 1
 	}
@@ -92,7 +92,7 @@ func run(m *testing.M) int {
 	return code
 }
 
-// nodes of the cluster: ANTLER_NODES=1 is for trying things out.
+// nodes returns the cluster size. ANTLER_NODES=1 is for quick experiments, and runs only the TestNode* tests.
 func nodes() int {
 	if os.Getenv("ANTLER_NODES") == "1" {
 		return 1
@@ -101,16 +101,16 @@ func nodes() int {
 	return 3
 }
 
-// begin a test that shows the promise.
+// begin starts a test and adds it to the report with the given promise.
 func begin(t *testing.T, promise string) (context.Context, *lab.Cluster, map[string]any) {
 	t.Helper()
 
 	if suite.broken != "" {
-		t.Fatalf("%s left no cluster to go on with", suite.broken)
+		t.Fatalf("cannot continue: %s failed and left the cluster unusable", suite.broken)
 	}
 
-	if nodes() == 1 && !strings.HasPrefix(t.Name(), "TestANode") {
-		t.Skip("takes three nodes")
+	if nodes() == 1 && !strings.HasPrefix(t.Name(), "TestNode") {
+		t.Skip("needs three nodes")
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -120,13 +120,13 @@ func begin(t *testing.T, promise string) (context.Context, *lab.Cluster, map[str
 		cancel()
 
 		if faults := suite.cluster.KernelFaults(); len(faults) > suite.faults {
-			t.Errorf("a kernel died, or nearly, in this test or before:\n%s", strings.Join(faults, "\n"))
+			t.Errorf("kernel fault in this test or earlier:\n%s", strings.Join(faults, "\n"))
 			suite.faults = len(faults)
 		}
 
 		suite.report.Add(lab.Case{Name: strings.TrimPrefix(t.Name(), "Test"), Promise: promise, Passed: !t.Failed(), Figures: figures})
 
-		// Also of a run that is ended before all tests have had their turn.
+		// Write the report after each test, in case the run is interrupted.
 		if err := suite.report.Write(root+"reports", io.Discard); err != nil {
 			t.Error(err)
 		}
@@ -141,7 +141,7 @@ func begin(t *testing.T, promise string) (context.Context, *lab.Cluster, map[str
 	return ctx, suite.cluster, figures
 }
 
-// talosctl against the machine; a failure ends the test.
+// talosctl runs talosctl against the machine, and fails the test on an error.
 func talosctl(ctx context.Context, t *testing.T, m *lab.Machine, args ...string) string {
 	t.Helper()
 
@@ -157,13 +157,12 @@ func seconds(since time.Time) float64 {
 	return time.Since(since).Round(100 * time.Millisecond).Seconds()
 }
 
-// stopLimit is twice what Talos gives a service to stop: what Talos itself does about one that
-// has ended counts as well, and three emulated nodes share two processors.
+// stopLimit is twice Talos's stop timeout for a service. The measured time includes Talos's own handling of the exited
+// service, and three emulated nodes share two processors.
 const stopLimit = 2 * 10 * time.Second
 
-// shutDown has Talos shut the machine down, and returns how long its service took to
-// stop, in seconds, and whether antlerd had ended by then. No Kubernetes is reached from
-// here, so there is nothing to be drained.
+// shutDown shuts the machine down through Talos. It returns how many seconds the service took to stop, and whether
+// antlerd exited in time. No Kubernetes is reachable here, so the drain is skipped.
 func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, inTime bool) {
 	t.Helper()
 
@@ -171,10 +170,10 @@ func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, 
 
 	talosctl(ctx, t, m, "shutdown", "--force", "--wait=false")
 
-	begun, err := m.Console().Wait(ctx, from, says("service[ext-antler](Stopping)"))
+	begun, err := m.Console().Wait(ctx, from, containing("service[ext-antler](Stopping)"))
 	require.NoError(t, err)
 
-	ended, err := m.Console().Wait(ctx, from, says("service[ext-antler](Finished)"))
+	ended, err := m.Console().Wait(ctx, from, containing("service[ext-antler](Finished)"))
 	require.NoError(t, err)
 	require.NoError(t, m.AwaitOff(ctx))
 
@@ -187,9 +186,9 @@ func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, 
 	return ended.At.Sub(begun.At).Round(100 * time.Millisecond).Seconds(), inTime
 }
 
-// reconfigured gives the machine a configuration by talosctl, waits for the antlerd that has
-// it, and returns how long that took, in seconds.
-func reconfigured(ctx context.Context, t *testing.T, m *lab.Machine, args ...string) float64 {
+// reconfigure applies a configuration with talosctl, waits until antlerd has started with it, and returns the elapsed
+// seconds.
+func reconfigure(ctx context.Context, t *testing.T, m *lab.Machine, args ...string) float64 {
 	t.Helper()
 
 	from, begun := m.Console().Len(), time.Now()
@@ -197,20 +196,20 @@ func reconfigured(ctx context.Context, t *testing.T, m *lab.Machine, args ...str
 	awaitTalos(ctx, t, m)
 	talosctl(ctx, t, m, args...)
 
-	_, err := m.Console().Wait(ctx, from, started)
+	_, err := m.Console().Wait(ctx, from, isStartedEvent)
 	require.NoError(t, err)
 
 	return seconds(begun)
 }
 
-// started matches the first event of an antlerd.
-func started(line string) bool {
+// isStartedEvent matches the first event that antlerd emits.
+func isStartedEvent(line string) bool {
 	event, found := lab.ParseEvent(line)
 
 	return found && event.Kind == "node.started"
 }
 
-// awaitTalos waits until Talos's API answers on a machine that boots.
+// awaitTalos waits until the Talos API of a booting machine responds.
 func awaitTalos(ctx context.Context, t *testing.T, m *lab.Machine) {
 	t.Helper()
 
@@ -231,7 +230,7 @@ func awaitTalos(ctx context.Context, t *testing.T, m *lab.Machine) {
 // unconfigured is the start of the error that the service logs on a node without a configuration.
 var unconfigured, _, _ = strings.Cut(talos.ErrUnconfigured.Error(), ":")
 
-// unconfigure takes the service's document out of the machine configuration; antlerd runs on.
+// unconfigure removes the service's document from the machine configuration. antlerd keeps running.
 func unconfigure(ctx context.Context, t *testing.T, m *lab.Machine) {
 	t.Helper()
 
@@ -239,12 +238,12 @@ func unconfigure(ctx context.Context, t *testing.T, m *lab.Machine) {
 
 	talosctl(ctx, t, m, "patch", "mc", "--patch", "{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: antler, $patch: delete}")
 
-	_, err := m.Console().Wait(ctx, from, says(unconfigured))
+	_, err := m.Console().Wait(ctx, from, containing(unconfigured))
 	require.NoError(t, err)
 }
 
-// masterOf is the process that mfsmaster is.
-func masterOf(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine) int32 {
+// masterPID returns the PID of mfsmaster.
+func masterPID(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine) int32 {
 	t.Helper()
 
 	conn, err := c.Dial(m)
@@ -252,7 +251,7 @@ func masterOf(ctx context.Context, t *testing.T, c *lab.Cluster, m *lab.Machine)
 
 	defer conn.Close()
 
-	// An antlerd that has just started looks first what runs.
+	// Retry, because a newly started antlerd first has to discover the running containers.
 	for ; ; time.Sleep(time.Second) {
 		response, err := antlerv1.NewNodeServiceClient(conn).ListServices(ctx, &antlerv1.ListServicesRequest{})
 		require.NoError(t, err)

@@ -14,10 +14,10 @@ import (
 	"antler/services/platform/talos"
 )
 
-// TestANodeRunsTheService boots the machines from blank disks, each configured by
-// what `antlerctl gen config --talos` writes.
-func TestANodeRunsTheService(t *testing.T) {
-	ctx, c, figures := begin(t, "Talos starts antlerd from the extension, and says that it runs")
+// TestNodeRunsService boots the machines from blank disks, each with the configuration that `antlerctl gen config
+// --talos` writes.
+func TestNodeRunsService(t *testing.T) {
+	ctx, c, figures := begin(t, "Talos starts antlerd from the extension, and reports the service as running")
 	begun := time.Now()
 
 	require.NoError(t, c.PowerOn(ctx, c.Machines...))
@@ -25,21 +25,21 @@ func TestANodeRunsTheService(t *testing.T) {
 	figures["antlerd_runs_s"] = seconds(begun)
 
 	for _, m := range c.Machines {
-		_, err := m.Console().Wait(ctx, 0, says("service[ext-antler](Running)"))
+		_, err := m.Console().Wait(ctx, 0, containing("service[ext-antler](Running)"))
 		require.NoError(t, err, "on %s", m.Name)
 	}
 }
 
-// says matches the lines of a console with the text.
-func says(text string) func(string) bool {
+// containing returns a matcher for console lines that contain the text.
+func containing(text string) func(string) bool {
 	return func(line string) bool { return strings.Contains(line, text) }
 }
 
-func TestANodeServes(t *testing.T) {
-	ctx, c, figures := begin(t, "Talos nodes become a cluster that serves, and make a volume")
+func TestNodeBecomesActive(t *testing.T) {
+	ctx, c, figures := begin(t, "Talos nodes form a cluster with an active node, and create a volume")
 	begun := time.Now()
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
 	figures["serving_s"] = seconds(begun)
@@ -48,53 +48,53 @@ func TestANodeServes(t *testing.T) {
 
 	figures["healthy_s"] = seconds(begun)
 
-	_, err = c.CreateVolume(ctx, serving, "first", 1<<30)
+	_, err = c.CreateVolume(ctx, active, "first", 1<<30)
 	require.NoError(t, err)
 
 	suite.volumes = append(suite.volumes, "first")
 }
 
-// TestTheFloatingAddressIsNotTheNodes: it is the lowest that the serving node has, which is what
-// Talos takes where it isn't told otherwise.
-func TestTheFloatingAddressIsNotTheNodes(t *testing.T) {
-	ctx, c, _ := begin(t, "the serving node has its own address in Kubernetes and in etcd, and not the floating one")
+// TestFloatingAddressIsNotUsedAsNodeIP checks that Talos ignores the floating address. It is the active node's lowest
+// address, which Talos selects by default.
+func TestFloatingAddressIsNotUsedAsNodeIP(t *testing.T) {
+	ctx, c, _ := begin(t, "the active node uses its own address in Kubernetes and etcd, not the floating address")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	own := "10.77.0.1" + strings.TrimPrefix(serving.Name, "n")
+	own := "10.77.0.1" + strings.TrimPrefix(active.Name, "n")
 
 	for _, kind := range []string{"nodeips", "etcdspecs"} {
-		has := talosctl(ctx, t, serving, "get", kind, "-o", "yaml")
-		require.Contains(t, has, own, kind)
-		require.NotContains(t, has, lab.FloatingAddress, kind)
+		output := talosctl(ctx, t, active, "get", kind, "-o", "yaml")
+		require.Contains(t, output, own, kind)
+		require.NotContains(t, output, lab.FloatingAddress, kind)
 	}
 }
 
-// TestTheFenceHandlerRunsOnTheImmutableRoot: with the other replica gone, DRBD
-// completes no write until the kernel has executed the handler and it has said that the
-// quorum knows. So a volume that is made is the proof; the kernel names the program.
+// TestFenceHandlerRunsOnImmutableRoot cuts the standby's power. DRBD then completes no write until the kernel has run
+// the fence-peer handler and the handler has confirmed that the quorum recorded the outdated peer. Creating a volume
+// therefore proves that the handler ran, and the kernel log names the program.
 //
-// The other node boots without a configuration afterwards, and is given one then.
-func TestTheFenceHandlerRunsOnTheImmutableRoot(t *testing.T) {
-	ctx, c, _ := begin(t, "the kernel executes the fence handler on the immutable root, and writes go on; a node without a configuration says so, and takes the first it is given")
+// The standby then boots without a configuration, and receives one afterwards.
+func TestFenceHandlerRunsOnImmutableRoot(t *testing.T) {
+	ctx, c, _ := begin(t, "the kernel runs the fence handler on the immutable root, and writes resume; an unconfigured node reports that, and accepts its first configuration")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	other := c.Machine(map[string]string{"n1": "n2", "n2": "n1"}[serving.Name])
+	other := c.Machine(map[string]string{"n1": "n2", "n2": "n1"}[active.Name])
 
 	unconfigure(ctx, t, other)
 
-	from := serving.Console().Len()
+	from := active.Console().Len()
 	c.PowerCut(other)
 
-	_, err = c.CreateVolume(ctx, serving, "second", 1<<30)
+	_, err = c.CreateVolume(ctx, active, "second", 1<<30)
 	require.NoError(t, err)
 
 	suite.volumes = append(suite.volumes, "second")
 
-	_, err = serving.Console().Wait(ctx, from, says("helper command: "+talos.Helper+" fence-peer meta exit code 4"))
+	_, err = active.Console().Wait(ctx, from, containing("helper command: "+talos.Helper+" fence-peer meta exit code 4"))
 	require.NoError(t, err)
 
 	from = other.Console().Len()
@@ -102,35 +102,35 @@ func TestTheFenceHandlerRunsOnTheImmutableRoot(t *testing.T) {
 	require.NoError(t, other.PowerOn())
 
 	for _, line := range []string{unconfigured, "service[ext-antler](Finished)"} {
-		_, err = other.Console().Wait(ctx, from, says(line))
+		_, err = other.Console().Wait(ctx, from, containing(line))
 		require.NoError(t, err)
 	}
 
 	patch, err := c.RenewTalos(other)
 	require.NoError(t, err)
-	reconfigured(ctx, t, other, "patch", "mc", "--patch", "@"+patch)
+	reconfigure(ctx, t, other, "patch", "mc", "--patch", "@"+patch)
 	require.NoError(t, c.AwaitSettled(ctx))
 }
 
-func TestAPowerCutOfTheServingNodeLosesNothing(t *testing.T) {
-	ctx, c, figures := begin(t, "the serving node's power is cut: the other replica serves, with every acknowledged volume, and the node comes back")
+func TestPowerCutOfActiveNodeLosesNoData(t *testing.T) {
+	ctx, c, figures := begin(t, "after a power cut of the active node, the standby takes over with every acknowledged volume, and the node rejoins")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	made := c.StartVolumeWorkload(ctx, "w1")
+	workload := c.StartVolumeWorkload(ctx, "w1")
 
-	require.NoError(t, made.AwaitMore(ctx, 5))
+	require.NoError(t, workload.AwaitMore(ctx, 5))
 
-	cut := c.PowerCut(serving)
-	next, err := c.AwaitServing(ctx, serving.Name)
+	cut := c.PowerCut(active)
+	next, err := c.AwaitServing(ctx, active.Name)
 	require.NoError(t, err)
 
 	figures["serving_again_s"] = seconds(cut)
 
-	require.NoError(t, made.AwaitMore(ctx, 5))
+	require.NoError(t, workload.AwaitMore(ctx, 5))
 
-	acknowledged, longest := made.Stop()
+	acknowledged, longest := workload.Stop()
 	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
 	lost, err := c.MissingVolumes(ctx, next, append(acknowledged, suite.volumes...))
 	require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestAPowerCutOfTheServingNodeLosesNothing(t *testing.T) {
 
 	begun := time.Now()
 
-	require.NoError(t, c.PowerOn(ctx, serving))
+	require.NoError(t, c.PowerOn(ctx, active))
 
 	figures["second_boot_s"] = seconds(begun)
 
@@ -149,8 +149,8 @@ func TestAPowerCutOfTheServingNodeLosesNothing(t *testing.T) {
 	figures["healed_s"] = seconds(begun)
 }
 
-func TestANodeIsShownByTalosctl(t *testing.T) {
-	ctx, c, _ := begin(t, "talosctl shows the extension and what it is made of, its service and its log, and DRBD among the modules")
+func TestNodeIsShownByTalosctl(t *testing.T) {
+	ctx, c, _ := begin(t, "talosctl shows the extension, its SBOM, its service, its log and the DRBD module")
 
 	for _, m := range c.Machines {
 		require.Regexp(t, `(?m)ext-antler +Running`, talosctl(ctx, t, m, "services"), "on %s", m.Name)
@@ -162,108 +162,107 @@ func TestANodeIsShownByTalosctl(t *testing.T) {
 	require.Regexp(t, `(?m) drbd +`, talosctl(ctx, t, c.Machines[0], "get", "loadedkernelmodules"))
 }
 
-// TestAChangedConfigurationRestartsAntlerdAlone: the master, its clients and its
-// acknowledgements don't notice.
-func TestAChangedConfigurationRestartsAntlerdAlone(t *testing.T) {
-	ctx, c, figures := begin(t, "talosctl patch mc restarts antlerd on the serving node, and the master goes on; so does apply-config on another one")
+// TestReconfigurationRestartsOnlyAntlerd checks that a configuration change does not affect the master, its clients or
+// acknowledged writes.
+func TestReconfigurationRestartsOnlyAntlerd(t *testing.T) {
+	ctx, c, figures := begin(t, "talosctl patch mc on the active node and apply-config on another node restart antlerd, and the master keeps running")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	before := masterOf(ctx, t, c, serving)
-	made := c.StartVolumeWorkload(ctx, "w2")
+	before := masterPID(ctx, t, c, active)
+	workload := c.StartVolumeWorkload(ctx, "w2")
 
-	require.NoError(t, made.AwaitMore(ctx, 3))
+	require.NoError(t, workload.AwaitMore(ctx, 3))
 
-	patch, err := c.RenewTalos(serving)
+	patch, err := c.RenewTalos(active)
 	require.NoError(t, err)
 
-	figures["restarted_s"] = reconfigured(ctx, t, serving, "patch", "mc", "--patch", "@"+patch)
+	figures["restarted_s"] = reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+patch)
 
-	other := c.Machine(c.Others(serving)[0])
+	other := c.Machine(c.Others(active)[0])
 	patch, err = c.RenewTalos(other)
 	require.NoError(t, err)
 
-	figures["applied_s"] = reconfigured(ctx, t, other, "apply-config", "--mode", "no-reboot",
+	figures["applied_s"] = reconfigure(ctx, t, other, "apply-config", "--mode", "no-reboot",
 		"--file", c.ConfigFile(other.Name+".talos"), "--config-patch", "@"+patch)
 
-	require.NoError(t, made.AwaitMore(ctx, 3))
+	require.NoError(t, workload.AwaitMore(ctx, 3))
 
-	acknowledged, longest := made.Stop()
+	acknowledged, longest := workload.Stop()
 	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
 
 	require.NoError(t, c.AwaitSettled(ctx))
 
 	after, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
-	require.Equal(t, serving.Name, after.Name, "nobody took over")
-	require.Equal(t, before, masterOf(ctx, t, c, serving), "the same process serves")
+	require.Equal(t, active.Name, after.Name, "the active node must not change")
+	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
 
-	lost, err := c.MissingVolumes(ctx, serving, acknowledged)
+	lost, err := c.MissingVolumes(ctx, active, acknowledged)
 	require.NoError(t, err)
 	require.Empty(t, lost)
 }
 
-// refusedQuiet is for how long nothing may happen after a configuration was refused: a service
-// that ends because of it is started again after some 15 s.
-const refusedQuiet = 20 * time.Second
+// quietPeriod is how long nothing may happen after a configuration is rejected. A service that exited because of it
+// would be restarted after about 15 s.
+const quietPeriod = 20 * time.Second
 
-func TestARefusedConfigurationChangesNothing(t *testing.T) {
-	ctx, c, _ := begin(t, "another node's configuration is refused on the serving node with the reason, antlerd and the master go on, and the right one is taken")
+func TestRejectedConfigurationChangesNothing(t *testing.T) {
+	ctx, c, _ := begin(t, "the active node rejects another node's configuration with a reason, antlerd and the master keep running, and the correct configuration is accepted")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	before := masterOf(ctx, t, c, serving)
-	right, err := c.RenewTalos(serving)
+	before := masterPID(ctx, t, c, active)
+	valid, err := c.RenewTalos(active)
 	require.NoError(t, err)
 
-	other := c.Others(serving)[0]
-	from := serving.Console().Len()
+	other := c.Others(active)[0]
+	from := active.Console().Len()
 
-	talosctl(ctx, t, serving, "patch", "mc", "--patch", "@"+c.ConfigFile(other+".talos-service"))
+	talosctl(ctx, t, active, "patch", "mc", "--patch", "@"+c.ConfigFile(other+".talos-service"))
 
 	// The error starts with the path of the rejected key.
 	const reason = "node.name: "
 
-	_, err = serving.Console().Wait(ctx, from, says(reason))
+	_, err = active.Console().Wait(ctx, from, containing(reason))
 	require.NoError(t, err)
-	require.Contains(t, talosctl(ctx, t, serving, "logs", "ext-antler"), reason)
+	require.Contains(t, talosctl(ctx, t, active, "logs", "ext-antler"), reason)
 
-	quiet, cancel := context.WithTimeout(ctx, refusedQuiet)
+	quiet, cancel := context.WithTimeout(ctx, quietPeriod)
 	defer cancel()
 
-	from = serving.Console().Len()
-	line, err := serving.Console().Wait(quiet, from, func(line string) bool {
-		return started(line) || strings.Contains(line, "service[ext-antler]") || strings.Contains(line, reason)
+	from = active.Console().Len()
+	line, err := active.Console().Wait(quiet, from, func(line string) bool {
+		return isStartedEvent(line) || strings.Contains(line, "service[ext-antler]") || strings.Contains(line, reason)
 	})
 	require.ErrorIs(t, err, context.DeadlineExceeded, line.Text)
 
-	_, err = c.CreateVolume(ctx, serving, "third", 1<<30)
+	_, err = c.CreateVolume(ctx, active, "third", 1<<30)
 	require.NoError(t, err)
 
 	suite.volumes = append(suite.volumes, "third")
 
-	reconfigured(ctx, t, serving, "patch", "mc", "--patch", "@"+right)
+	reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+valid)
 	require.NoError(t, c.AwaitSettled(ctx))
-	require.Equal(t, before, masterOf(ctx, t, c, serving), "the same process serves")
+	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
 }
 
-// TestAnUpgradeNodeByNode: each node is shut down by Talos, as its upgrade does, and
-// boots the next version. The serving node comes last, and is not asked to hand over
-// first: Talos's word that the node goes down must be enough.
-func TestAnUpgradeNodeByNode(t *testing.T) {
-	ctx, c, figures := begin(t, "node by node gets a newer extension, with the service up and nothing lost")
+// TestRollingUpgrade shuts each node down through Talos, as a Talos upgrade does, and boots the next version. The
+// active node is last and gets no explicit switchover: Talos's shutdown notification must be enough.
+func TestRollingUpgrade(t *testing.T) {
+	ctx, c, figures := begin(t, "a rolling upgrade to a newer extension causes no outage and no data loss")
 
-	serving, err := c.AwaitServing(ctx, "")
+	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
 
-	made := c.StartVolumeWorkload(ctx, "w3")
+	workload := c.StartVolumeWorkload(ctx, "w3")
 
-	for _, name := range append(c.Others(serving), serving.Name) {
+	for _, name := range append(c.Others(active), active.Name) {
 		m := c.Machine(name)
 
-		require.NoError(t, made.AwaitMore(ctx, 3))
+		require.NoError(t, workload.AwaitMore(ctx, 3))
 
 		figures[name+"_stop_s"], figures[name+"_ended_in_time"] = shutDown(ctx, t, m)
 
@@ -279,14 +278,14 @@ func TestAnUpgradeNodeByNode(t *testing.T) {
 		require.Regexp(t, `antler .*-next`, talosctl(ctx, t, m, "get", "extensions"))
 	}
 
-	require.NoError(t, made.AwaitMore(ctx, 3))
+	require.NoError(t, workload.AwaitMore(ctx, 3))
 
-	acknowledged, longest := made.Stop()
+	acknowledged, longest := workload.Stop()
 	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
 
-	require.False(t, lab.GapTooLong(longest, 8*time.Second), "nobody was answered for %s", longest)
+	require.False(t, lab.GapTooLong(longest, 8*time.Second), "no request was acknowledged for %s", longest)
 
-	next, err := c.AwaitServing(ctx, serving.Name)
+	next, err := c.AwaitServing(ctx, active.Name)
 	require.NoError(t, err)
 
 	status, err := c.Status(ctx)

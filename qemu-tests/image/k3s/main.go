@@ -1,6 +1,5 @@
-// Command k3s stands in for k3s in the test of how the image starts it: the real one is
-// not to be had where the tests run. It says what it was given, and stays until it is told
-// to end.
+// Command k3s stands in for k3s in the test of how the image starts it, because the real k3s is not available where
+// the tests run. It prints its arguments and settings, and runs until it receives SIGTERM.
 package main
 
 import (
@@ -29,14 +28,14 @@ func main() {
 		fmt.Print("stand-in: setting ", line)
 	}
 
-	// Pods would write to the node's own disk below a mount that is not there.
+	// Without the mount, pods would write to the node's local disk.
 	var mount unix.Statfs_t
 
 	err = unix.Statfs(constants.MountPath, &mount)
 	fmt.Printf("stand-in: the mount is FUSE: %t, error: %v\n", mount.Type == unix.FUSE_SUPER_MAGIC, err)
 
-	told := make(chan os.Signal, 1)
-	signal.Notify(told, syscall.SIGTERM)
-	<-told
-	fmt.Println("stand-in: told to end")
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	<-signals
+	fmt.Println("stand-in: received SIGTERM")
 }

@@ -1,6 +1,5 @@
-// Package controlplane pins the programs of Kubernetes that tests start: etcd,
-// kube-apiserver, kube-controller-manager and kube-scheduler on the machine that
-// tests, and kubelet in virtual ones; Kubernetes's own tests of a storage driver; and the
-// definitions of VolumeSnapshots, which are files of external-snapshotter's module. It is a
-// module of its own, because Kubernetes asks for other versions of what both depend on.
+// Package controlplane pins the Kubernetes components that the tests use: etcd, kube-apiserver,
+// kube-controller-manager and kube-scheduler on the test host; kubelet in the virtual machines; Kubernetes's storage
+// driver tests; and the VolumeSnapshot CRDs, which are files in external-snapshotter's module. It is a separate module
+// because Kubernetes requires other versions of the dependencies that it shares with Antler.
 package controlplane

@@ -1,11 +1,10 @@
-// Command csi-sanity runs the CSI project's own tests of a driver inside a
-// guest, and writes the outcome of each, a line to a test:
+// Command csi-sanity runs the CSI project's driver tests inside a guest, and writes one line per test to a report:
 //
 //	csi-sanity SOCKET DIR REPORT
 //
-// SOCKET is the driver's, DIR below kubelet's directory is where volumes are
-// staged and published. A line of REPORT is passed, failed, skipped or pending,
-// the test's name, and what went wrong, with tabs between them.
+// SOCKET is the driver's socket. Volumes are staged and published in DIR, which is below kubelet's directory. Each
+// line of REPORT has three tab-separated fields: the state (passed, failed, skipped or pending), the test's name, and
+// the failure message.
 package main
 
 import (
@@ -19,7 +18,7 @@ import (
 	"github.com/onsi/ginkgo/v2/types"
 )
 
-// outcome is what ginkgo needs of a testing.T.
+// outcome is the part of testing.T that ginkgo needs.
 type outcome struct{ failed bool }
 
 // Fail implements ginkgo.GinkgoTestingT.

@@ -20,7 +20,7 @@ import (
 	"antler/services/volume"
 )
 
-func (k *trial) boundOneByOne() {
+func (k *testCase) bindSequentially() {
 	const claims = 20
 
 	var took []time.Duration
@@ -29,9 +29,9 @@ func (k *trial) boundOneByOne() {
 		name := fmt.Sprintf("one-%d", i)
 		begin := time.Now()
 
-		k.make(k.claimOf(name, "moosefs"))
+		k.createClaim(k.newClaim(name, "moosefs"))
 
-		_, pv := k.bind(name)
+		_, pv := k.awaitBound(name)
 		took = append(took, time.Since(begin))
 
 		v, err := k.volumeOf(pv)
@@ -43,44 +43,44 @@ func (k *trial) boundOneByOne() {
 	k.result.Figures["bound_p50_ms"], k.result.Figures["bound_p99_ms"] = percentile(took, 0.5), percentile(took, 0.99)
 
 	for i := range claims {
-		k.remove(fmt.Sprintf("one-%d", i))
+		k.deleteClaim(fmt.Sprintf("one-%d", i))
 	}
 }
 
-func (k *trial) deleted() {
-	k.make(k.claimOf("deleted", "moosefs"))
+func (k *testCase) deleteAndArchive() {
+	k.createClaim(k.newClaim("deleted", "moosefs"))
 
-	_, pv := k.bind("deleted")
-	k.remove("deleted")
+	_, pv := k.awaitBound("deleted")
+	k.deleteClaim("deleted")
 	k.awaitNoVolume(pv.Name)
 
 	_, err := k.volumeOf(pv)
 	require.ErrorIs(k, err, volume.ErrNotFound)
 
 	back, err := k.n1.store.Undelete(k.ctx, pv.Name, "")
-	require.NoError(k, err, "it was in the archive")
+	require.NoError(k, err, "the volume must be in the archive")
 	require.Equal(k, pv.Spec.CSI.VolumeHandle, csidriver.Handle{Name: back.Name, ID: back.ID}.String())
 
 	_, err = k.n1.store.DeleteDetached(k.ctx, back.Name, back.ID, time.Hour)
 	require.NoError(k, err)
 }
 
-func (k *trial) retained() {
-	k.make(k.claimOf("retained", "moosefs-retain"))
+func (k *testCase) retain() {
+	k.createClaim(k.newClaim("retained", "moosefs-retain"))
 
-	_, pv := k.bind("retained")
-	k.remove("retained")
+	_, pv := k.awaitBound("retained")
+	k.deleteClaim("retained")
 	await(k.ctx, k.T, "the persistent volume is released", func() error { return k.CheckVolumeReleased(k.ctx, pv.Name) })
 
-	// A second claim that came and went after it shows that nothing is pending.
-	k.make(k.claimOf("after", "moosefs"))
+	// Create and delete a second claim, to show that no deletion is pending.
+	k.createClaim(k.newClaim("after", "moosefs"))
 
-	_, other := k.bind("after")
-	k.remove("after")
+	_, other := k.awaitBound("after")
+	k.deleteClaim("after")
 	k.awaitNoVolume(other.Name)
 
 	_, err := k.volumeOf(pv)
-	require.NoError(k, err, "it stays")
+	require.NoError(k, err, "the volume must be retained")
 
 	require.NoError(k, k.SetReclaimDelete(k.ctx, pv.Name))
 	k.awaitNoVolume(pv.Name)
@@ -89,40 +89,40 @@ func (k *trial) retained() {
 	require.ErrorIs(k, err, volume.ErrNotFound)
 }
 
-func (k *trial) wrongParameters() {
-	class := k.class("wrong", func(c *storagev1.StorageClass) {
+func (k *testCase) invalidParameters() {
+	class := k.createClass("wrong", func(c *storagev1.StorageClass) {
 		c.Parameters = map[string]string{"copies": "12", "size": "1"}
 	})
 
-	k.make(k.claimOf("wrong", class))
+	k.createClaim(k.newClaim("wrong", class))
 	k.awaitEvent("wrong", "ProvisioningFailed", "parameters.copies", "12", "parameters.size")
 
 	block := corev1.PersistentVolumeBlock
-	claim := k.claimOf("block", "moosefs")
+	claim := k.newClaim("block", "moosefs")
 	claim.Spec.VolumeMode = &block
-	k.make(claim)
+	k.createClaim(claim)
 	k.awaitEvent("block", "ProvisioningFailed", "Filesystem")
 
-	// Each attempt writes to the claim; that must not be a reason for the next.
+	// Each attempt updates the claim. That update must not trigger another attempt.
 	failed := k.n1.counts.Failed.Load()
 	k.result.Figures["failed_attempts"] = failed
 	require.Less(k, failed, uint64(20))
 
-	k.remove("wrong")
-	k.remove("block")
+	k.deleteClaim("wrong")
+	k.deleteClaim("block")
 }
 
-func (k *trial) expanded() {
-	k.make(k.claimOf("grows", "moosefs"))
-	k.bind("grows")
+func (k *testCase) expand() {
+	k.createClaim(k.newClaim("grows", "moosefs"))
+	k.awaitBound("grows")
 
 	begin := time.Now()
 
-	require.NoError(k, k.patch("grows", `{"spec":{"resources":{"requests":{"storage":"3Gi"}}}}`))
-	await(k.ctx, k.T, "the claim has what it asks for", func() error {
-		claim := k.get("grows")
+	require.NoError(k, k.patchClaim("grows", `{"spec":{"resources":{"requests":{"storage":"3Gi"}}}}`))
+	await(k.ctx, k.T, "the claim has the requested size", func() error {
+		claim := k.getClaim("grows")
 		if want := resource.MustParse("3Gi"); !want.Equal(*claim.Status.Capacity.Storage()) || len(claim.Status.Conditions) > 0 {
-			return fmt.Errorf("it has %s, conditions %v", claim.Status.Capacity.Storage(), claim.Status.Conditions)
+			return fmt.Errorf("the capacity is %s, conditions %v", claim.Status.Capacity.Storage(), claim.Status.Conditions)
 		}
 
 		return nil
@@ -130,7 +130,7 @@ func (k *trial) expanded() {
 
 	k.result.Figures["expanded_ms"] = time.Since(begin).Milliseconds()
 
-	claim, pv := k.bind("grows")
+	claim, pv := k.awaitBound("grows")
 	require.Empty(k, claim.Status.AllocatedResourceStatuses)
 	require.EqualValues(k, 3<<30, pv.Spec.Capacity.Storage().Value())
 
@@ -138,22 +138,22 @@ func (k *trial) expanded() {
 	require.NoError(k, err)
 	require.EqualValues(k, 3<<30, v.Size)
 
-	dir, err := os.Open(k.at(pv))
+	dir, err := os.Open(k.dataDir(pv))
 	require.NoError(k, err)
 
 	defer dir.Close()
 
-	quota, err := plainTools{}.Quotas(k.ctx, []*os.File{dir})
+	quota, err := fakeTools{}.Quotas(k.ctx, []*os.File{dir})
 	require.NoError(k, err)
 	require.EqualValues(k, 3<<30, quota[0].Limit)
 
-	require.Error(k, k.patch("grows", `{"spec":{"resources":{"requests":{"storage":"1Gi"}}}}`), "it can't shrink")
+	require.Error(k, k.patchClaim("grows", `{"spec":{"resources":{"requests":{"storage":"1Gi"}}}}`), "a claim must not shrink")
 	k.awaitEvent("grows", "VolumeResizeSuccessful")
-	k.remove("grows")
+	k.deleteClaim("grows")
 }
 
-func (k *trial) firstConsumer() {
-	class := k.class("late", func(c *storagev1.StorageClass) {
+func (k *testCase) firstConsumer() {
+	class := k.createClass("late", func(c *storagev1.StorageClass) {
 		mode := storagev1.VolumeBindingWaitForFirstConsumer
 		c.VolumeBindingMode = &mode
 	})
@@ -163,100 +163,99 @@ func (k *trial) firstConsumer() {
 		require.NoError(k, err)
 	}
 
-	k.make(k.claimOf("late", class))
+	k.createClaim(k.newClaim("late", class))
 	choose := func(node string) {
-		require.NoError(k, k.patch("late", `{"metadata":{"annotations":{"volume.kubernetes.io/selected-node":"`+node+`"}}}`))
+		require.NoError(k, k.patchClaim("late", `{"metadata":{"annotations":{"volume.kubernetes.io/selected-node":"`+node+`"}}}`))
 	}
 
-	// As the scheduler does it, which isn't there.
+	// Select the node as the scheduler would for a pod. This case creates none.
 	choose("x1")
 	k.awaitEvent("late", "ProvisioningFailed", "x1", csidriver.TopologyKey)
-	require.NotContains(k, k.get("late").Annotations, "volume.kubernetes.io/selected-node")
-	require.Empty(k, k.get("late").Spec.VolumeName)
+	require.NotContains(k, k.getClaim("late").Annotations, "volume.kubernetes.io/selected-node")
+	require.Empty(k, k.getClaim("late").Spec.VolumeName)
 
 	choose("n1")
 
-	_, pv := k.bind("late")
+	_, pv := k.awaitBound("late")
 	terms := pv.Spec.NodeAffinity.Required.NodeSelectorTerms
 	require.Equal(k, []string{clusterID}, terms[0].MatchExpressions[0].Values)
-	k.remove("late")
+	k.deleteClaim("late")
 }
 
-func (k *trial) cloned() {
-	k.make(k.claimOf("original", "moosefs"))
+func (k *testCase) clone() {
+	k.createClaim(k.newClaim("original", "moosefs"))
 
-	_, from := k.bind("original")
-	require.NoError(k, os.WriteFile(filepath.Join(k.at(from), "f"), []byte("content"), 0o600))
+	_, from := k.awaitBound("original")
+	require.NoError(k, os.WriteFile(filepath.Join(k.dataDir(from), "f"), []byte("content"), 0o600))
 
-	claim := k.claimOf("copy", "moosefs")
+	claim := k.newClaim("copy", "moosefs")
 	claim.Spec.DataSource = &corev1.TypedLocalObjectReference{Kind: "PersistentVolumeClaim", Name: "original"}
-	k.make(claim)
+	k.createClaim(claim)
 
-	_, to := k.bind("copy")
-	content, err := os.ReadFile(filepath.Join(k.at(to), "f"))
+	_, to := k.awaitBound("copy")
+	content, err := os.ReadFile(filepath.Join(k.dataDir(to), "f"))
 	require.NoError(k, err)
 	require.Equal(k, "content", string(content))
 
-	small := k.claimOf("small", "moosefs")
+	small := k.newClaim("small", "moosefs")
 	small.Spec.DataSource, small.Spec.Resources.Requests = claim.Spec.DataSource, controlplane.StorageRequest("512Mi")
-	k.make(small)
+	k.createClaim(small)
 	k.awaitEvent("small", "ProvisioningFailed", strconv.Itoa(1<<30), strconv.Itoa(512<<20))
 
 	for _, name := range []string{"small", "copy", "original"} {
-		k.remove(name)
+		k.deleteClaim(name)
 	}
 }
 
-// lateKubeconfig has a second node that serves other volumes: its state is what
-// is looked at.
-func (k *trial) lateKubeconfig() {
+// lateKubeconfig starts a second node with separate volumes, and checks the connection state that it reports.
+func (k *testCase) lateKubeconfig() {
 	path := filepath.Join(k.TempDir(), "kubeconfig")
-	n := serve(k.T, k.TempDir(), path, "n9", 1)
+	n := startNode(k.T, k.TempDir(), path, "n9", 1)
 
-	says := func(want string) {
-		await(k.ctx, k.T, "it says "+want, func() error {
-			if c := n.work.Connection(); c.Working || c.Err == nil || !containsText(c.Err, want) {
-				return fmt.Errorf("it says %w", c.Err)
+	awaitError := func(want string) {
+		await(k.ctx, k.T, "the connection error contains "+want, func() error {
+			if c := n.instance.Connection(); c.Working || c.Err == nil || !containsText(c.Err, want) {
+				return fmt.Errorf("connection error: %w", c.Err)
 			}
 
 			return nil
 		})
 	}
 
-	says("antlerctl kubeconfig set")
+	awaitError("antlerctl kubeconfig set")
 	require.NoError(k, os.WriteFile(path, []byte("nonsense"), 0o600))
-	says("error loading config file") // client-go's message
+	awaitError("error loading config file") // client-go's message
 
 	wrong, err := k.Kubeconfig("nobody", "a-wrong-token", controlplane.Host)
 	require.NoError(k, err)
 	require.NoError(k, os.WriteFile(path, wrong, 0o600))
-	says("Unauthorized")
+	awaitError("Unauthorized")
 
-	right, err := os.ReadFile(k.kubeconfig)
+	valid, err := os.ReadFile(k.kubeconfig)
 	require.NoError(k, err)
 
-	// It must not work on the claims of the other cases.
+	// The second node must not provision the claims of the other cases.
 	n.lease.Store(false)
-	require.NoError(k, os.WriteFile(path, right, 0o600))
-	await(k.ctx, k.T, "it works", func() error {
-		if c := n.work.Connection(); !c.Working || c.Err != nil {
-			return fmt.Errorf("it says %w", c.Err)
+	require.NoError(k, os.WriteFile(path, valid, 0o600))
+	await(k.ctx, k.T, "the connection works", func() error {
+		if c := n.instance.Connection(); !c.Working || c.Err != nil {
+			return fmt.Errorf("connection error: %w", c.Err)
 		}
 
 		return nil
 	})
-	n.end()
+	n.shutdown()
 }
 
-// apiServerRestarted says what antlerd says meanwhile, and that a claim made
-// right after it is served.
-func (k *trial) apiServerRestarted() {
+// apiServerRestarted checks that antlerd reports the outage, and that it provisions a claim created right after the
+// restart.
+func (k *testCase) apiServerRestarted() {
 	k.StopAPI()
 
 	begin := time.Now()
 
-	await(k.ctx, k.T, "it says that nobody answers", func() error {
-		if c := k.n1.work.Connection(); c.Err == nil {
+	await(k.ctx, k.T, "the provisioner reports a connection error", func() error {
+		if c := k.n1.instance.Connection(); c.Err == nil {
 			return errNotYet
 		}
 
@@ -268,17 +267,17 @@ func (k *trial) apiServerRestarted() {
 	k.result.Figures["away_ms"] = time.Since(begin).Milliseconds()
 	begin = time.Now()
 
-	k.make(k.claimOf("after-restart", "moosefs"))
-	k.bind("after-restart")
+	k.createClaim(k.newClaim("after-restart", "moosefs"))
+	k.awaitBound("after-restart")
 
 	k.result.Figures["bound_ms"] = time.Since(begin).Milliseconds()
 
-	await(k.ctx, k.T, "it says that all is well", func() error {
-		if c := k.n1.work.Connection(); c.Err != nil || !c.Working {
-			return fmt.Errorf("it says %w", c.Err)
+	await(k.ctx, k.T, "the connection works", func() error {
+		if c := k.n1.instance.Connection(); c.Err != nil || !c.Working {
+			return fmt.Errorf("connection error: %w", c.Err)
 		}
 
 		return nil
 	})
-	k.remove("after-restart")
+	k.deleteClaim("after-restart")
 }

@@ -24,20 +24,20 @@ import (
 
 var errNotYet = errors.New("not yet")
 
-func (k *trial) claimOf(name, class string) *corev1.PersistentVolumeClaim {
+func (k *testCase) newClaim(name, class string) *corev1.PersistentVolumeClaim {
 	return controlplane.NewClaim(name, class, "1Gi", corev1.ReadWriteMany)
 }
 
-func (k *trial) make(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+func (k *testCase) createClaim(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
 	k.Helper()
 
-	made, err := k.Admin.CoreV1().PersistentVolumeClaims(namespace).Create(k.ctx, claim, metav1.CreateOptions{})
+	created, err := k.Admin.CoreV1().PersistentVolumeClaims(namespace).Create(k.ctx, claim, metav1.CreateOptions{})
 	require.NoError(k, err)
 
-	return made
+	return created
 }
 
-func (k *trial) get(name string) *corev1.PersistentVolumeClaim {
+func (k *testCase) getClaim(name string) *corev1.PersistentVolumeClaim {
 	k.Helper()
 
 	claim, err := k.Admin.CoreV1().PersistentVolumeClaims(namespace).Get(k.ctx, name, metav1.GetOptions{})
@@ -46,18 +46,18 @@ func (k *trial) get(name string) *corev1.PersistentVolumeClaim {
 	return claim
 }
 
-// bind waits until a claim is bound and returns it with its persistent volume.
-func (k *trial) bind(name string) (*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) {
+// awaitBound waits until a claim is bound and returns it with its persistent volume.
+func (k *testCase) awaitBound(name string) (*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) {
 	k.Helper()
 	await(k.ctx, k.T, "claim "+name+" is bound", func() error {
-		if claim := k.get(name); claim.Status.Phase != corev1.ClaimBound || len(claim.Finalizers) != 1 {
-			return fmt.Errorf("it is %s, with finalizers %v", claim.Status.Phase, claim.Finalizers)
+		if claim := k.getClaim(name); claim.Status.Phase != corev1.ClaimBound || len(claim.Finalizers) != 1 {
+			return fmt.Errorf("the claim is %s, with finalizers %v", claim.Status.Phase, claim.Finalizers)
 		}
 
 		return nil
 	})
 
-	claim := k.get(name)
+	claim := k.getClaim(name)
 
 	pv, err := k.Admin.CoreV1().PersistentVolumes().Get(k.ctx, claim.Spec.VolumeName, metav1.GetOptions{})
 	require.NoError(k, err)
@@ -65,26 +65,26 @@ func (k *trial) bind(name string) (*corev1.PersistentVolumeClaim, *corev1.Persis
 	return claim, pv
 }
 
-func (k *trial) remove(name string) {
+func (k *testCase) deleteClaim(name string) {
 	k.Helper()
 	require.NoError(k, k.Admin.CoreV1().PersistentVolumeClaims(namespace).Delete(k.ctx, name, metav1.DeleteOptions{}))
-	await(k.ctx, k.T, "claim "+name+" is gone", func() error {
+	await(k.ctx, k.T, "claim "+name+" is deleted", func() error {
 		claim, err := k.Admin.CoreV1().PersistentVolumeClaims(namespace).Get(k.ctx, name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			return nil
 		}
 
-		return errors.Join(err, fmt.Errorf("it has the finalizers %v", claim.Finalizers))
+		return errors.Join(err, fmt.Errorf("the claim has finalizers %v", claim.Finalizers))
 	})
 }
 
-func (k *trial) awaitNoVolume(name string) {
+func (k *testCase) awaitNoVolume(name string) {
 	k.Helper()
-	await(k.ctx, k.T, "persistent volume "+name+" is gone", func() error { return k.CheckVolumeGone(k.ctx, name) })
+	await(k.ctx, k.T, "persistent volume "+name+" is deleted", func() error { return k.CheckVolumeGone(k.ctx, name) })
 }
 
-// volumeOf is the volume that a persistent volume is of.
-func (k *trial) volumeOf(pv *corev1.PersistentVolume) (volume.Volume, error) {
+// volumeOf returns the Antler volume behind a persistent volume.
+func (k *testCase) volumeOf(pv *corev1.PersistentVolume) (volume.Volume, error) {
 	k.Helper()
 
 	h, err := csidriver.ParseHandle(pv.Spec.CSI.VolumeHandle)
@@ -93,8 +93,8 @@ func (k *trial) volumeOf(pv *corev1.PersistentVolume) (volume.Volume, error) {
 	return k.n1.store.Get(k.ctx, h.Name)
 }
 
-// at is where the data of a persistent volume are.
-func (k *trial) at(pv *corev1.PersistentVolume) string {
+// dataDir returns the directory with a persistent volume's data.
+func (k *testCase) dataDir(pv *corev1.PersistentVolume) string {
 	k.Helper()
 
 	v, err := k.volumeOf(pv)
@@ -103,8 +103,8 @@ func (k *trial) at(pv *corev1.PersistentVolume) string {
 	return filepath.Join(k.volumes, v.Path)
 }
 
-// class makes a StorageClass.
-func (k *trial) class(name string, change func(*storagev1.StorageClass)) string {
+// createClass creates a StorageClass.
+func (k *testCase) createClass(name string, change func(*storagev1.StorageClass)) string {
 	k.Helper()
 
 	expand := true
@@ -117,16 +117,16 @@ func (k *trial) class(name string, change func(*storagev1.StorageClass)) string 
 	return name
 }
 
-func (k *trial) patch(name, content string) error {
+func (k *testCase) patchClaim(name, content string) error {
 	_, err := k.Admin.CoreV1().PersistentVolumeClaims(namespace).Patch(k.ctx, name, types.MergePatchType, []byte(content), metav1.PatchOptions{})
 
 	return err
 }
 
-// awaitEvent waits for an event on a claim.
-func (k *trial) awaitEvent(claim, reason string, texts ...string) {
+// awaitEvent waits for an event on a claim that has the reason and contains all texts.
+func (k *testCase) awaitEvent(claim, reason string, texts ...string) {
 	k.Helper()
-	await(k.ctx, k.T, "an event tells of claim "+claim, func() error {
+	await(k.ctx, k.T, "the event is recorded for claim "+claim, func() error {
 		events, err := k.EventsOf(k.ctx, claim)
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ func (k *trial) awaitEvent(claim, reason string, texts ...string) {
 	})
 }
 
-// percentile of durations, in milliseconds.
+// percentile returns a percentile of the durations in milliseconds. part is between 0 and 1.
 func percentile(all []time.Duration, part float64) int64 {
 	sorted := slices.Sorted(slices.Values(all))
 

@@ -16,9 +16,8 @@ import (
 	"antler/services/kubernetes/csidriver"
 )
 
-// deadNode has a node of Kubernetes by another name than antlerd's, which is ready
-// until the test says otherwise.
-func (k *trial) deadNode() {
+// deadNode uses a Kubernetes node whose name differs from its Antler name. The test controls its Ready condition.
+func (k *testCase) deadNode() {
 	nodes := k.Admin.CoreV1().Nodes()
 
 	node, err := nodes.Create(k.ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{
@@ -37,7 +36,7 @@ func (k *trial) deadNode() {
 	report := func(ready corev1.ConditionStatus) {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready, LastHeartbeatTime: metav1.Now(), LastTransitionTime: metav1.Now()}}
 
-		patched, err := nodes.Patch(k.ctx, "rack-2", types.MergePatchType, conditions(node), metav1.PatchOptions{}, "status")
+		patched, err := nodes.Patch(k.ctx, "rack-2", types.MergePatchType, conditionsPatch(node), metav1.PatchOptions{}, "status")
 		require.NoError(k, err)
 
 		node = patched
@@ -52,17 +51,17 @@ func (k *trial) deadNode() {
 	report(corev1.ConditionTrue)
 	k.n1.dead.Store("n2")
 
-	// It has looked at the node between two times that it asked.
-	before := k.n1.asked.Load()
+	// Between two calls of deadNodes, the provisioner has checked the node.
+	before := k.n1.deadQueries.Load()
 
-	await(k.ctx, k.T, "the provisioner has looked", func() error {
-		if k.n1.asked.Load() < before+2 {
-			return errNotLooked
+	await(k.ctx, k.T, "the provisioner has checked the node", func() error {
+		if k.n1.deadQueries.Load() < before+2 {
+			return errNotChecked
 		}
 
 		return nil
 	})
-	require.False(k, tainted(), "its kubelet is alive, as far as Kubernetes knows")
+	require.False(k, tainted(), "a node that Kubernetes reports as ready must not be tainted")
 
 	report(corev1.ConditionFalse)
 	await(k.ctx, k.T, "the dead node is tainted", func() error {
@@ -74,7 +73,7 @@ func (k *trial) deadNode() {
 	})
 
 	k.n1.dead.Store("")
-	await(k.ctx, k.T, "the node that is back has no taint", func() error {
+	await(k.ctx, k.T, "the recovered node has no taint", func() error {
 		if tainted() {
 			return errTainted
 		}
@@ -84,13 +83,13 @@ func (k *trial) deadNode() {
 }
 
 var (
-	errNotLooked  = errors.New("it has not")
-	errNotTainted = errors.New("it has no taint")
-	errTainted    = errors.New("it has the taint")
+	errNotChecked = errors.New("the node has not been checked")
+	errNotTainted = errors.New("the node is not tainted")
+	errTainted    = errors.New("the node is tainted")
 )
 
-// conditions of a node as a patch of its status.
-func conditions(node *corev1.Node) []byte {
+// conditionsPatch returns a status patch that sets the node's condition.
+func conditionsPatch(node *corev1.Node) []byte {
 	c := node.Status.Conditions[0]
 
 	return fmt.Appendf(nil, `{"status":{"conditions":[{"type":%q,"status":%q,"lastHeartbeatTime":%q,"lastTransitionTime":%q}]}}`,

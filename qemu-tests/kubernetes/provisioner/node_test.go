@@ -22,23 +22,23 @@ import (
 
 const clusterID = "7a1b1c1e-0000-4000-8000-000000000001"
 
-// node is one that may serve: the driver, the volumes and the provisioner as
-// antlerd has them, and a lease that the test gives and takes.
+// node is a node that can be active. It has the driver, volume store and provisioner as in antlerd, and a lease that
+// the test grants and revokes.
 type node struct {
 	lease atomic.Bool
-	// dead is the node that the quorum has recorded as dead, "" for none.
-	dead   atomic.Value
-	counts provisioner.Counts
-	store  *volume.Store
-	work   provisioner.Instance
-	// asked is how many times the provisioner has asked for it.
-	asked atomic.Int64
-	stop  context.CancelFunc
+	// dead is the name of the node that the quorum has recorded as dead, or "".
+	dead     atomic.Value
+	counts   provisioner.Counts
+	store    *volume.Store
+	instance provisioner.Instance
+	// deadQueries counts the provisioner's calls of deadNodes.
+	deadQueries atomic.Int64
+	stop        context.CancelFunc
 }
 
-var errNoLease = errors.New("it has no lease with the quorum")
+var errNoLease = errors.New("the node does not hold the lease")
 
-func (n *node) serving() error {
+func (n *node) checkLease() error {
 	if !n.lease.Load() {
 		return errNoLease
 	}
@@ -47,7 +47,7 @@ func (n *node) serving() error {
 }
 
 func (n *node) deadNodes() []string {
-	n.asked.Add(1)
+	n.deadQueries.Add(1)
 
 	if name, _ := n.dead.Load().(string); name != "" {
 		return []string{name}
@@ -56,34 +56,34 @@ func (n *node) deadNodes() []string {
 	return nil
 }
 
-// serve makes a node serve the volumes below root.
-func serve(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
+// startNode starts an active node for the volumes below root.
+func startNode(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
 	t.Helper()
 
 	n := &node{}
 	n.lease.Store(true)
 	n.store = volume.New(volume.Options{
-		Mount: root, Cluster: clusterID, Tools: plainTools{}, Defaults: volume.Defaults{Copies: 2, TrashTime: time.Hour},
-		Verify: func(*os.File) error { return nil }, Now: time.Now, NewID: uuid.NewString, MayChange: n.serving,
+		Mount: root, Cluster: clusterID, Tools: fakeTools{}, Defaults: volume.Defaults{Copies: 2, TrashTime: time.Hour},
+		Verify: func(*os.File) error { return nil }, Now: time.Now, NewID: uuid.NewString, MayChange: n.checkLease,
 	})
 	require.NoError(t, n.store.Prepare(t.Context()))
 
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
-	n.work = provisioner.Start(ctx, &provisioner.Runner{
-		Driver:     &csidriver.ControllerServer{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, CheckLease: n.serving, DefaultCopies: 2},
-		CheckLease: n.serving, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
+	n.instance = provisioner.Start(ctx, &provisioner.Runner{
+		Driver:     &csidriver.ControllerServer{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, CheckLease: n.checkLease, DefaultCopies: 2},
+		CheckLease: n.checkLease, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
 		Counts: &n.counts, Backoff: provisioner.DefaultBackoff(), Interval: 500 * time.Millisecond, Now: time.Now,
 		Logger: zaptest.NewLogger(t), DeadNodes: n.deadNodes, Emit: func(events.Kind, string) {},
 	})
 
-	t.Cleanup(n.end)
+	t.Cleanup(n.shutdown)
 
 	return n
 }
 
-// end stops the provisioner and waits for it.
-func (n *node) end() {
+// shutdown stops the provisioner and waits for it to exit.
+func (n *node) shutdown() {
 	n.stop()
-	<-n.work.Done()
+	<-n.instance.Done()
 }

@@ -15,19 +15,18 @@ import (
 
 const snapshotGroup = "snapshot.storage.k8s.io"
 
-// snapshotted begins with a cluster that has no VolumeSnapshots: the provisioner
-// notices when they come.
-func (k *trial) snapshotted() {
+// snapshot starts without the VolumeSnapshot CRDs. The provisioner must notice when they are installed.
+func (k *testCase) snapshot() {
 	crds := os.Getenv("ANTLER_CRDS")
-	require.NotEmpty(k, crds, "ANTLER_CRDS: is not set: run `make test-provisioner`")
+	require.NotEmpty(k, crds, "ANTLER_CRDS is not set: run `make test-provisioner`")
 	require.NoError(k, k.InstallSnapshotCRDs(k.ctx, crds))
 	require.NoError(k, k.CreateSnapshotClass(k.ctx, "moosefs", csidriver.DriverName, "Delete"))
 	require.NoError(k, k.CreateSnapshotClass(k.ctx, "others", "else.csi", "Delete"))
 
-	k.make(k.claimOf("source", "moosefs"))
+	k.createClaim(k.newClaim("source", "moosefs"))
 
-	_, pv := k.bind("source")
-	file := filepath.Join(k.at(pv), "f")
+	_, pv := k.awaitBound("source")
+	file := filepath.Join(k.dataDir(pv), "f")
 	require.NoError(k, os.WriteFile(file, []byte("one"), 0o600))
 
 	begin := time.Now()
@@ -44,16 +43,16 @@ func (k *trial) snapshotted() {
 	require.NoError(k, os.WriteFile(file, []byte("two"), 0o600))
 
 	group := snapshotGroup
-	claim := k.claimOf("restored", "moosefs")
+	claim := k.newClaim("restored", "moosefs")
 	claim.Spec.DataSource = &corev1.TypedLocalObjectReference{APIGroup: &group, Kind: "VolumeSnapshot", Name: "s"}
-	k.make(claim)
+	k.createClaim(claim)
 
-	_, to := k.bind("restored")
-	restored, err := os.ReadFile(filepath.Join(k.at(to), "f"))
+	_, to := k.awaitBound("restored")
+	restored, err := os.ReadFile(filepath.Join(k.dataDir(to), "f"))
 	require.NoError(k, err)
 	require.Equal(k, "one", string(restored))
 
-	// Another one follows it, so that what is left of the first would be seen.
+	// Request a second snapshot, so that any leftovers of the first would show.
 	require.NoError(k, k.CreateSnapshot(k.ctx, "wrong", "moosefs", "no-such-claim"))
 	k.awaitEvent("wrong", "SnapshotFailed", "no-such-claim")
 	require.NoError(k, k.Admin.RESTClient().Delete().AbsPath("/apis", snapshotGroup, "v1/namespaces", namespace, "volumesnapshots/wrong").Do(k.ctx).Error())
@@ -63,23 +62,23 @@ func (k *trial) snapshotted() {
 	require.NoError(k, err)
 	require.Empty(k, left)
 
-	k.remove("restored")
-	k.remove("source")
+	k.deleteClaim("restored")
+	k.deleteClaim("source")
 }
 
-// retained is a snapshot that outlives all that Kubernetes knows of it, and is made known again.
-func (k *trial) snapshotRetained() {
+// snapshotRetained keeps a snapshot after its Kubernetes objects are deleted, and then imports it again.
+func (k *testCase) snapshotRetained() {
 	require.NoError(k, k.CreateSnapshotClass(k.ctx, "keep", csidriver.DriverName, "Retain"))
-	k.make(k.claimOf("source", "moosefs"))
+	k.createClaim(k.newClaim("source", "moosefs"))
 
-	_, pv := k.bind("source")
-	require.NoError(k, os.WriteFile(filepath.Join(k.at(pv), "f"), []byte("one"), 0o600))
+	_, pv := k.awaitBound("source")
+	require.NoError(k, os.WriteFile(filepath.Join(k.dataDir(pv), "f"), []byte("one"), 0o600))
 	require.NoError(k, k.CreateSnapshot(k.ctx, "kept", "keep", "source"))
 
 	content, err := k.AwaitSnapshot(k.ctx, "kept")
 	require.NoError(k, err)
 	require.NoError(k, k.RemoveRetained(k.ctx, "kept"))
-	k.remove("source")
+	k.deleteClaim("source")
 
 	require.NoError(k, k.CreateStaticSnapshot(k.ctx, "again", csidriver.DriverName, content.Status.SnapshotHandle))
 
@@ -87,12 +86,12 @@ func (k *trial) snapshotRetained() {
 	require.NoError(k, err)
 
 	group := snapshotGroup
-	claim := k.claimOf("restored", "moosefs")
+	claim := k.newClaim("restored", "moosefs")
 	claim.Spec.DataSource = &corev1.TypedLocalObjectReference{APIGroup: &group, Kind: "VolumeSnapshot", Name: "again"}
-	k.make(claim)
+	k.createClaim(claim)
 
-	_, to := k.bind("restored")
-	restored, err := os.ReadFile(filepath.Join(k.at(to), "f"))
+	_, to := k.awaitBound("restored")
+	restored, err := os.ReadFile(filepath.Join(k.dataDir(to), "f"))
 	require.NoError(k, err)
 	require.Equal(k, "one", string(restored))
 
@@ -103,5 +102,5 @@ func (k *trial) snapshotRetained() {
 	require.NoError(k, err)
 	require.Empty(k, left)
 
-	k.remove("restored")
+	k.deleteClaim("restored")
 }

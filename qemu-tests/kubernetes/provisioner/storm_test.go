@@ -11,9 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// storm creates many claims at once. In the middle the serving node loses its
-// lease, without being told to stop; the next one begins a moment later.
-func (k *trial) storm() {
+// storm creates many claims at once. Partway through, the active node loses its lease without being stopped, and the
+// next node starts shortly afterwards.
+func (k *testCase) storm() {
 	const (
 		claims = 500
 		gap    = time.Second
@@ -23,12 +23,12 @@ func (k *trial) storm() {
 
 	begin, before := time.Now(), k.n1.counts.Provisioned.Load()
 
-	storm, err := k.StartStorm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim { return k.claimOf(name, "moosefs") })
+	storm, err := k.StartStorm(k.ctx, claims, func(name string) *corev1.PersistentVolumeClaim { return k.newClaim(name, "moosefs") })
 	require.NoError(k, err)
 
-	await(k.ctx, k.T, "a third is provisioned", func() error {
+	await(k.ctx, k.T, "a third of the claims are provisioned", func() error {
 		if done := k.n1.counts.Provisioned.Load() - before; done < claims/3 {
-			return fmt.Errorf("%d are", done)
+			return fmt.Errorf("%d are provisioned", done)
 		}
 
 		return nil
@@ -37,19 +37,19 @@ func (k *trial) storm() {
 	k.n1.lease.Store(false)
 	require.NoError(k, storm.AwaitCreated())
 
-	// What was on its way when the lease ended arrives in this time.
+	// Let the requests finish that were in flight when the lease was revoked.
 	time.Sleep(gap)
 
 	byFirst := k.n1.counts.Provisioned.Load() - before
 
-	n2 := serve(k.T, k.volumes, k.kubeconfig, "n2", 2)
+	n2 := startNode(k.T, k.volumes, k.kubeconfig, "n2", 2)
 	took, err := storm.AwaitBound(k.ctx, claims)
 	require.NoError(k, err)
 
 	k.result.Figures["all_bound_ms"] = time.Since(begin).Milliseconds()
 
-	k.n1.end()
-	require.Equal(k, byFirst, k.n1.counts.Provisioned.Load()-before, "n1 has no lease and goes on")
+	k.n1.shutdown()
+	require.Equal(k, byFirst, k.n1.counts.Provisioned.Load()-before, "n1 kept provisioning without the lease")
 
 	require.LessOrEqual(k, byFirst+n2.counts.Provisioned.Load(), uint64(claims))
 
@@ -57,12 +57,12 @@ func (k *trial) storm() {
 	k.result.Figures["by_first"], k.result.Figures["by_second"] = byFirst, n2.counts.Provisioned.Load()
 	k.result.Figures["bound_p50_ms"], k.result.Figures["bound_p99_ms"] = percentile(took, 0.5), percentile(took, 0.99)
 
-	k.noDuplicates(n2, claims)
-	k.clearAway(n2)
+	k.checkNoDuplicates(n2, claims)
+	k.deleteAllClaims(n2)
 }
 
-// noDuplicates holds claims, persistent volumes and volumes against each other.
-func (k *trial) noDuplicates(n *node, claims int) {
+// checkNoDuplicates checks that claims, persistent volumes and volumes correspond one to one.
+func (k *testCase) checkNoDuplicates(n *node, claims int) {
 	handles, err := k.CheckOneVolumePerClaim(k.ctx, claims)
 	require.NoError(k, err)
 
@@ -77,8 +77,8 @@ func (k *trial) noDuplicates(n *node, claims int) {
 	k.result.Figures["volumes"] = len(volumes)
 }
 
-// clearAway deletes all claims at once.
-func (k *trial) clearAway(n *node) {
+// deleteAllClaims deletes all claims at once.
+func (k *testCase) deleteAllClaims(n *node) {
 	begin := time.Now()
 
 	require.NoError(k, k.Admin.CoreV1().PersistentVolumeClaims(namespace).DeleteCollection(k.ctx, metav1.DeleteOptions{}, metav1.ListOptions{}))

@@ -1,8 +1,7 @@
 //go:build controlplane
 
-// Package provisioner holds what antlerd's provisioner promises against a real
-// Kubernetes control plane on loopback addresses. The volumes are on a directory that stands for MooseFS;
-// there is no kubelet.
+// Package provisioner tests antlerd's provisioner against a real Kubernetes control plane on loopback addresses. A
+// local directory stands in for MooseFS, and there is no kubelet.
 package provisioner
 
 import (
@@ -22,22 +21,22 @@ const (
 	root      = "../../../build/"
 	base      = "../../../deploy/kubernetes/base"
 	namespace = controlplane.Namespace
-	// timeout ends a test that waits for what never comes; it judges no time.
+	// timeout aborts a test that hangs. It is not a performance target.
 	timeout = 5 * time.Minute
 )
 
-// suite is what all cases share.
+// suite is the state that all cases share.
 type suite struct {
 	*controlplane.ControlPlane
 
-	// volumes is the directory that stands for MooseFS, kubeconfig what the
-	// provisioner has: the rights in deploy/kubernetes, and no others.
+	// volumes is the directory that stands in for MooseFS. kubeconfig is the provisioner's, and grants only the
+	// permissions in deploy/kubernetes.
 	volumes, kubeconfig string
 	n1                  *node
 }
 
-// trial is one case.
-type trial struct {
+// testCase is the state of one running case.
+type testCase struct {
 	*testing.T
 	*suite
 
@@ -51,34 +50,34 @@ func TestProvisioner(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, report.Write(root+"reports", os.Stdout)) })
 
 	s := start(t)
-	s.n1 = serve(t, s.volumes, s.kubeconfig, "n1", 1)
+	s.n1 = startNode(t, s.volumes, s.kubeconfig, "n1", 1)
 
 	for _, c := range []struct {
 		name, promise string
-		run           func(*trial)
+		run           func(*testCase)
 	}{
-		{"Bound", "a claim becomes a volume and is bound, one at a time", (*trial).boundOneByOne},
-		{"Delete", "a deleted claim's volume goes to the archive, and its persistent volume goes", (*trial).deleted},
-		{"Retain", "a retained volume stays until somebody says that it may go", (*trial).retained},
-		{"WrongParameters", "what is wrong with a class stands in an event on the claim, which can be deleted", (*trial).wrongParameters},
-		{"Expand", "a claim that asks for more gets it, without a pod or a node", (*trial).expanded},
-		{"AttributesClass", "a bound claim gets what another VolumeAttributesClass says, and what can't be carried out is said", (*trial).attributesChanged},
-		{"FirstConsumer", "with WaitForFirstConsumer the volume waits for a node of this cluster", (*trial).firstConsumer},
-		{"Clone", "a claim with another one as its source begins as a copy of it", (*trial).cloned},
-		{"Snapshot", "a VolumeSnapshot is taken, restored by a claim, and deleted", (*trial).snapshotted},
-		{"SnapshotRetained", "a retained snapshot is made known again by hand, and restored", (*trial).snapshotRetained},
-		{"DeadNode", "a node that is dead gets the out-of-service taint once Kubernetes takes it for not ready, and loses it when it is back", (*trial).deadNode},
-		{"Kubeconfig", "a kubeconfig that is missing or wrong is said and is used as soon as it is right", (*trial).lateKubeconfig},
-		{"APIServer", "while the API server is away that is said, and after it claims are served again", (*trial).apiServerRestarted},
-		{"Storm", "500 claims and a failover in the middle of them: each is bound, and none got two volumes", (*trial).storm},
+		{"Bound", "claims are provisioned and bound sequentially", (*testCase).bindSequentially},
+		{"Delete", "a deleted claim's volume is archived, and its persistent volume is deleted", (*testCase).deleteAndArchive},
+		{"Retain", "a retained volume is kept until its reclaim policy changes to Delete", (*testCase).retain},
+		{"WrongParameters", "invalid StorageClass parameters are reported in an event on the claim, which can still be deleted", (*testCase).invalidParameters},
+		{"Expand", "a claim is expanded without a pod or a node", (*testCase).expand},
+		{"AttributesClass", "a new VolumeAttributesClass is applied to a bound claim, and an infeasible one is reported", (*testCase).modifyAttributes},
+		{"FirstConsumer", "with WaitForFirstConsumer the volume waits for a node of this cluster", (*testCase).firstConsumer},
+		{"Clone", "a claim with another claim as its data source starts as a copy of it", (*testCase).clone},
+		{"Snapshot", "a VolumeSnapshot is taken, restored by a claim, and deleted", (*testCase).snapshot},
+		{"SnapshotRetained", "a retained snapshot is imported as a static snapshot, and restored", (*testCase).snapshotRetained},
+		{"DeadNode", "a dead node gets the out-of-service taint once Kubernetes reports it as not ready, and loses it when it recovers", (*testCase).deadNode},
+		{"Kubeconfig", "a missing or invalid kubeconfig is reported, and a corrected one is used immediately", (*testCase).lateKubeconfig},
+		{"APIServer", "an unreachable API server is reported, and provisioning resumes when it is back", (*testCase).apiServerRestarted},
+		{"Storm", "with a failover during a storm of 500 claims, every claim is bound to exactly one volume", (*testCase).storm},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 
-			k := &trial{T: t, ctx: ctx, suite: s, result: lab.Case{Name: c.name, Promise: c.promise, Figures: map[string]any{}}}
+			k := &testCase{T: t, ctx: ctx, suite: s, result: lab.Case{Name: c.name, Promise: c.promise, Figures: map[string]any{}}}
 
-			// In the end, since a failed test doesn't come back from run.
+			// Record the result in a cleanup, because run does not return after FailNow.
 			t.Cleanup(func() {
 				k.result.Passed = !t.Failed()
 				report.Add(k.result)
@@ -89,12 +88,12 @@ func TestProvisioner(t *testing.T) {
 	}
 }
 
-// start a control plane, and give the provisioner its kubeconfig.
+// start starts a control plane and writes the provisioner's kubeconfig.
 func start(t *testing.T) *suite {
 	t.Helper()
 
 	bin := os.Getenv("ANTLER_CONTROLPLANE")
-	require.NotEmpty(t, bin, "ANTLER_CONTROLPLANE: is not set: run `make test-provisioner`")
+	require.NotEmpty(t, bin, "ANTLER_CONTROLPLANE is not set: run `make test-provisioner`")
 
 	plane, err := controlplane.Start(t.Context(), controlplane.Options{Bin: bin, Dir: t.TempDir()})
 	require.NoError(t, err)
@@ -118,8 +117,8 @@ func start(t *testing.T) *suite {
 	return s
 }
 
-// await asks until there is no error, and fails with the last one.
-func await(ctx context.Context, t *testing.T, what string, ask func() error) {
+// await polls check until it returns no error. On timeout, it fails the test with the last error.
+func await(ctx context.Context, t *testing.T, what string, check func() error) {
 	t.Helper()
-	require.NoError(t, controlplane.Await(ctx, what, ask))
+	require.NoError(t, controlplane.Await(ctx, what, check))
 }

@@ -16,9 +16,9 @@ import (
 	"antler/services/volume"
 )
 
-// plainTools stand for MooseFS's own programs on a file system that isn't
-// MooseFS: what they set is written next to the directory's own mark.
-type plainTools struct{}
+// fakeTools replaces the MooseFS tools on a local file system. It stores quotas in extended attributes, next to the
+// directory's volume marker.
+type fakeTools struct{}
 
 const (
 	quotaAttribute  = "user.test.quota"
@@ -26,10 +26,10 @@ const (
 )
 
 // EnsureClass implements volume.Tools.
-func (plainTools) EnsureClass(context.Context, *os.File, string, int) error { return nil }
+func (fakeTools) EnsureClass(context.Context, *os.File, string, int) error { return nil }
 
 // SetClass implements volume.Tools.
-func (plainTools) SetClass(_ context.Context, _ *os.File, class string, _ bool) error {
+func (fakeTools) SetClass(_ context.Context, _ *os.File, class string, _ bool) error {
 	if !slices.Contains([]string{"2CP", "3CP"}, class) {
 		return volume.ErrInvalid
 	}
@@ -38,10 +38,10 @@ func (plainTools) SetClass(_ context.Context, _ *os.File, class string, _ bool) 
 }
 
 // SetTrashTime implements volume.Tools.
-func (plainTools) SetTrashTime(context.Context, *os.File, time.Duration, bool) error { return nil }
+func (fakeTools) SetTrashTime(context.Context, *os.File, time.Duration, bool) error { return nil }
 
 // SetQuota implements volume.Tools.
-func (plainTools) SetQuota(_ context.Context, dir *os.File, bytes, inodes uint64) error {
+func (fakeTools) SetQuota(_ context.Context, dir *os.File, bytes, inodes uint64) error {
 	err := unix.Fsetxattr(int(dir.Fd()), quotaAttribute, strconv.AppendUint(nil, bytes, 10), 0)
 	if err != nil || inodes == 0 {
 		return err
@@ -51,7 +51,7 @@ func (plainTools) SetQuota(_ context.Context, dir *os.File, bytes, inodes uint64
 }
 
 // Quotas implements volume.Tools.
-func (plainTools) Quotas(_ context.Context, dirs []*os.File) ([]volume.Quota, error) {
+func (fakeTools) Quotas(_ context.Context, dirs []*os.File) ([]volume.Quota, error) {
 	out := make([]volume.Quota, len(dirs))
 
 	for i, dir := range dirs {
@@ -63,7 +63,7 @@ func (plainTools) Quotas(_ context.Context, dirs []*os.File) ([]volume.Quota, er
 		out[i].UsedInodes = uint64(len(names))
 
 		for name, limit := range map[string]*uint64{quotaAttribute: &out[i].Limit, inodesAttribute: &out[i].InodeLimit} {
-			*limit, err = numberAt(dir, name)
+			*limit, err = uintAttribute(dir, name)
 			if err != nil {
 				return nil, err
 			}
@@ -73,8 +73,8 @@ func (plainTools) Quotas(_ context.Context, dirs []*os.File) ([]volume.Quota, er
 	return out, nil
 }
 
-// numberAt is an attribute of a directory, 0 if it isn't there.
-func numberAt(dir *os.File, name string) (uint64, error) {
+// uintAttribute returns a numeric extended attribute of a directory, or 0 if it is not set.
+func uintAttribute(dir *os.File, name string) (uint64, error) {
 	value := make([]byte, 32)
 
 	n, err := unix.Fgetxattr(int(dir.Fd()), name, value)
@@ -90,6 +90,6 @@ func numberAt(dir *os.File, name string) (uint64, error) {
 }
 
 // Snapshot implements volume.Tools.
-func (plainTools) Snapshot(_ context.Context, from, to *os.File, name string) error {
+func (fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) error {
 	return os.CopyFS(filepath.Join(to.Name(), name), os.DirFS(filepath.Join(from.Name(), name)))
 }

@@ -1,4 +1,4 @@
-# What the driver can do, for Kubernetes's own tests of it
+# The driver's capabilities, for Kubernetes's storage tests
 # (k8s.io/kubernetes/test/e2e/storage/external).
 StorageClass:
   FromExistingClassName: moosefs
@@ -29,10 +29,10 @@ DriverInfo:
     controllerExpansion: true
     onlineExpansion: true
     offlineExpansion: true
-    # A directory, without blocks.
+    # A volume is a directory, not a block device.
     block: false
     nodeExpansion: false
-    # antlerd publishes no CSIStorageCapacity: each node reaches all of the space.
+    # antlerd publishes no CSIStorageCapacity: every node can use the whole capacity.
     capacity: false
     groupSnapshot: false
   StressTestOptions: {NumPods: 2, NumRestarts: 2}

@@ -1,2 +1,2 @@
-# Where the suite looks for its images: they are imported, and there is no registry.
+# The registry in the suite's image names. The images are imported, so no registry runs.
 promoterE2eRegistry: localhost

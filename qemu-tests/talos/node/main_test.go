@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestANodeThatIsNotFinishedHasNoKey(t *testing.T) {
-	n := node{out: t.TempDir()}
-	stage := filepath.Join(n.out, "root")
+func TestUnfinishedBuildHasNoCacheKey(t *testing.T) {
+	b := builder{out: t.TempDir()}
+	stage := filepath.Join(b.out, "root")
 
-	require.ErrorIs(t, n.finish(stage, "7.2.0", "key"), os.ErrNotExist)
-	require.NoFileExists(t, filepath.Join(n.out, keyFile))
+	require.ErrorIs(t, b.finish(stage, "7.2.0", "key"), os.ErrNotExist)
+	require.NoFileExists(t, filepath.Join(b.out, keyFile))
 
 	require.NoError(t, os.MkdirAll(filepath.Join(stage, "usr/lib/modules/7.2.0"), 0o755))
-	require.NoError(t, n.finish(stage, "7.2.0", "key"))
-	require.FileExists(t, filepath.Join(n.out, keyFile))
-	require.DirExists(t, filepath.Join(n.out, "modules/7.2.0"))
+	require.NoError(t, b.finish(stage, "7.2.0", "key"))
+	require.FileExists(t, filepath.Join(b.out, keyFile))
+	require.DirExists(t, filepath.Join(b.out, "modules/7.2.0"))
 	require.NoDirExists(t, stage)
 }
 
-func TestAnArchiveThatIsCutShortIsAnError(t *testing.T) {
+func TestArchiveFailsIfCpioFails(t *testing.T) {
 	programs, dir, to := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "archive")
 	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
 

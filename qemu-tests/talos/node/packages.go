@@ -2,11 +2,11 @@ package main
 
 import "antler/image/debian"
 
-// suite is where the kernel and the programs come from: Talos asks for a kernel of
-// 6.15 or newer, and no release has one.
+// suite is the Debian suite of the kernel and the programs. Talos requires kernel 6.15 or newer, which no Debian
+// release has.
 const suite = "sid"
 
-// packages are what Talos takes from its own builds of the same projects.
+// packages replace Talos's own builds of the same projects.
 var packages = []string{
 	"base-files", "libc-bin", "libc6", "linux-image-arm64",
 	"containerd", "runc", "udev", "kmod", "xfsprogs", "e2fsprogs", "dosfstools", "lvm2", "util-linux", "iptables", "nftables",

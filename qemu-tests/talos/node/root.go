@@ -11,8 +11,8 @@ import (
 	"antler/image/kernel"
 )
 
-// pruned are paths and patterns below Debian's root that no node needs: what is
-// left is in memory as long as the machine runs.
+// pruned are the paths and patterns in Debian's root that no node needs. Everything else stays in memory while the
+// machine runs.
 var pruned = []string{
 	"usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info", "usr/share/lintian", "usr/share/bash-completion",
 	"usr/share/perl5", "usr/share/i18n", "usr/share/zoneinfo", "usr/share/bug", "usr/share/common-licenses", "usr/share/zsh",
@@ -26,13 +26,13 @@ var pruned = []string{
 	"usr/lib/modules/*/kernel/net/[abmw]*",
 }
 
-// kept are among them: what is in a machine of QEMU, and what the node loads.
+// kept are the exceptions to pruned: modules for QEMU's machine, and modules that the node loads.
 var kept = []string{
 	"usr/lib/modules/*/kernel/drivers/md", "usr/lib/modules/*/kernel/net/bridge", "usr/lib/modules/*/kernel/fs/configfs",
 	"usr/lib/modules/*/kernel/fs/jbd2", "usr/lib/modules/*/kernel/fs/nls", "usr/lib/modules/*/kernel/fs/overlayfs",
 }
 
-// dirs that machined mounts on or writes to: Talos's Dockerfile makes the same.
+// dirs are the directories that machined mounts on or writes to. Talos's Dockerfile creates the same ones.
 var dirs = []string{
 	"boot/EFI", "dev", "proc", "run", "sys", "system", "tmp", "var", "mnt", "opt/containerd/bin", "opt/containerd/lib", "opt/cni/bin", ".extra", "root",
 	"etc/cni/net.d", "etc/cri/conf.d/hosts", "etc/iscsi", "etc/kubernetes/manifests", "etc/nvme", "etc/pki", "etc/selinux/targeted/contexts/files",
@@ -40,28 +40,28 @@ var dirs = []string{
 	"usr/local/etc/containers", "usr/local/lib/containers", "usr/local/lib/kubelet/credentialproviders", "usr/local/share", "usr/share/spdx",
 }
 
-// empty files that machined binds its own onto: Talos's Dockerfile makes the same.
-var empty = []string{
+// emptyFiles are the targets of machined's bind mounts. Talos's Dockerfile creates the same ones.
+var emptyFiles = []string{
 	"etc/extensions.yaml", "etc/hostname", "etc/hosts", "etc/machine-id", "etc/resolv.conf",
 	"etc/cri/conf.d/cri.toml", "etc/cri/conf.d/01-registries.part", "etc/cri/conf.d/20-customization.part", "etc/cri/conf.d/base-spec.json",
 	"etc/ssl/certs/ca-certificates.crt", "etc/selinux/targeted/contexts/files/file_contexts", "etc/iscsi/initiatorname.iscsi",
 	"etc/nvme/hostid", "etc/nvme/hostnqn",
 }
 
-// talosFiles come from Talos's module, by the names that scripts/build-talos gives them.
+// talosFiles maps files from Talos's module, as named by scripts/build-talos, to their paths in the root.
 var talosFiles = map[string]string{
 	"containerd.toml": "etc/containerd/config.toml", "cri-containerd.toml": "etc/cri/containerd.toml", "cri-plugin.part": "etc/cri/conf.d/00-base.part",
 	"99-default.link": "usr/lib/systemd/network/99-default.link", "lvm.conf": "etc/lvm/lvm.conf", "UTC": "usr/share/zoneinfo/Etc/UTC",
 	"os-release": "usr/lib/os-release",
 }
 
-// links are where machined looks for programs that Debian keeps elsewhere.
+// links are symlinks at the paths where machined expects programs that Debian installs elsewhere.
 var links = map[string]string{
 	"usr/bin/systemd-udevd": "udevadm", "usr/bin/poweroff": "init", "usr/bin/shutdown": "init", "etc/localtime": "/usr/share/zoneinfo/Etc/UTC",
 }
 
-// root makes Talos's root filesystem of Debian's packages and Talos's programs.
-func (n node) root(ctx context.Context, from, to string) error {
+// root builds Talos's root file system from Debian's packages and Talos's programs.
+func (b builder) root(ctx context.Context, from, to string) error {
 	if err := debian.Run(ctx, "cp", "-a", "--reflink=auto", from, to); err != nil {
 		return err
 	}
@@ -76,14 +76,14 @@ func (n node) root(ctx context.Context, from, to string) error {
 			return err
 		}
 	}
-	for _, file := range empty {
+	for _, file := range emptyFiles {
 		path := filepath.Join(to, file)
 		if err := errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644)); err != nil {
 			return err
 		}
 	}
 	for from, file := range talosFiles {
-		if err := copyFile(filepath.Join(n.programs, from), filepath.Join(to, file), 0o644); err != nil {
+		if err := copyFile(filepath.Join(b.programs, from), filepath.Join(to, file), 0o644); err != nil {
 			return err
 		}
 	}
@@ -93,15 +93,14 @@ func (n node) root(ctx context.Context, from, to string) error {
 			return err
 		}
 	}
-	if err := copyFile(filepath.Join(n.programs, "machined"), filepath.Join(to, "usr/bin/init"), 0o755); err != nil {
+	if err := copyFile(filepath.Join(b.programs, "machined"), filepath.Join(to, "usr/bin/init"), 0o755); err != nil {
 		return err
 	}
-	// Talos loads only modules that are not compressed.
+	// Talos loads only uncompressed modules.
 	return kernel.PrepareModules(ctx, to)
 }
 
-// mergeSbin makes one directory of the two that Debian has: Talos has one, and
-// machined looks for programs in no other.
+// mergeSbin merges usr/sbin into usr/bin. Talos has only that directory, and machined searches no other.
 func mergeSbin(root string) error {
 	sbin := filepath.Join(root, "usr/sbin")
 	programs, err := os.ReadDir(sbin)
@@ -111,7 +110,7 @@ func mergeSbin(root string) error {
 	for _, program := range programs {
 		to := filepath.Join(root, "usr/bin", program.Name())
 		if _, err := os.Lstat(to); err == nil && program.Type() == os.ModeSymlink {
-			continue // the program is in usr/bin; else what is there is a link to it
+			continue // this is a link to the program in usr/bin; otherwise any entry there is a link to this one
 		}
 		if err := os.Rename(filepath.Join(sbin, program.Name()), to); err != nil {
 			return err
@@ -132,11 +131,11 @@ func prune(root string) error {
 			return err
 		}
 		for j, match := range matches {
-			aside := filepath.Join(keep, fmt.Sprintf("%d-%d", i, j))
-			if err := os.Rename(match, aside); err != nil {
+			saved := filepath.Join(keep, fmt.Sprintf("%d-%d", i, j))
+			if err := os.Rename(match, saved); err != nil {
 				return err
 			}
-			moved[aside] = match
+			moved[saved] = match
 		}
 	}
 	for _, pattern := range pruned {
@@ -150,8 +149,8 @@ func prune(root string) error {
 			}
 		}
 	}
-	for aside, path := range moved {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.Rename(aside, path)); err != nil {
+	for saved, path := range moved {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.Rename(saved, path)); err != nil {
 			return err
 		}
 	}

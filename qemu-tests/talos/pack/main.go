@@ -1,7 +1,6 @@
-// Command pack adds our extension to an initramfs of Talos by the packages that
-// Talos's own imager is made of: it extracts the image for an architecture from the
-// OCI layout, validates it, and appends it. It is a module of its own, because Talos
-// asks for other versions of what both depend on.
+// Command pack adds the Antler extension to a Talos initramfs, using the packages of Talos's own imager. It extracts
+// the image for one architecture from the OCI layout, validates it, and appends it. It is a separate module because
+// Talos requires other versions of the dependencies that it shares with Antler.
 package main
 
 import (
@@ -18,14 +17,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/imager/quirks"
 )
 
-// version of Talos that the extension is packed for: that of the module.
+// version is the Talos version that the extension is packed for. It matches the module's version.
 const version = "v1.13.0"
 
 func main() {
 	oci := flag.String("extension", "build/extension/oci", "OCI layout with the extension")
 	arch := flag.String("arch", "arm64", "architecture")
-	from := flag.String("from", "build/talos/initramfs.zst", "initramfs to add it to, which stays as it is")
-	to := flag.String("o", "build/talos/initramfs-antler.zst", "initramfs with the extension")
+	from := flag.String("from", "build/talos/initramfs.zst", "input initramfs, which is not modified")
+	to := flag.String("o", "build/talos/initramfs-antler.zst", "output initramfs with the extension")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -36,8 +35,8 @@ func main() {
 	}
 }
 
-// pack writes to, which is from with the extension.
-func pack(ctx context.Context, oci, arch, from, to string, say func(string, ...any)) error {
+// pack copies the initramfs at from to the path to, and appends the extension.
+func pack(ctx context.Context, oci, arch, from, to string, logf func(string, ...any)) error {
 	tree, err := os.MkdirTemp(filepath.Dir(to), "pack-")
 	if err != nil {
 		return err
@@ -48,7 +47,7 @@ func pack(ctx context.Context, oci, arch, from, to string, say func(string, ...a
 		return err
 	}
 	asset := profile.ContainerAsset{OCIPath: oci}
-	if err := asset.Extract(ctx, layer, arch, say, nil); err != nil {
+	if err := asset.Extract(ctx, layer, arch, logf, nil); err != nil {
 		return fmt.Errorf("extract the extension for %s from %s: %w", arch, oci, err)
 	}
 	initramfs, err := os.ReadFile(from)
@@ -60,7 +59,7 @@ func pack(ctx context.Context, oci, arch, from, to string, say func(string, ...a
 	}
 	builder := extensions.Builder{
 		InitramfsPath: to, Arch: arch, ExtensionTreePath: tree, ExtensionValidateContents: true,
-		Printf: say, Quirks: quirks.New(version),
+		Printf: logf, Quirks: quirks.New(version),
 	}
 	return builder.Build(ctx)
 }

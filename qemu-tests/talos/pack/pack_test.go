@@ -12,8 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTalosPacksTheExtension looks what a node would find in an initramfs with the
-// extension.
+// TestTalosPacksTheExtension checks the contents of an initramfs with the extension.
 func TestTalosPacksTheExtension(t *testing.T) {
 	oci := filepath.Join(os.Getenv("ANTLER_EXTENSION"), "oci")
 	if _, err := os.Stat(oci); err != nil {
@@ -21,9 +20,9 @@ func TestTalosPacksTheExtension(t *testing.T) {
 	}
 	for _, arch := range []string{"arm64", "amd64"} {
 		t.Run(arch, func(t *testing.T) {
-			initramfs := packed(t, oci, arch)
-			files := archives(t, run(t, "zstd", "-dc", initramfs))
-			require.Contains(t, files, "hello", "what was there before stays")
+			initramfs := packInitramfs(t, oci, arch)
+			files := readArchives(t, run(t, "zstd", "-dc", initramfs))
+			require.Contains(t, files, "hello", "existing files must be kept")
 			require.Contains(t, string(files["extensions.yaml"]), "name: antler")
 
 			image := filepath.Join(t.TempDir(), "antler.sqsh")
@@ -40,8 +39,8 @@ func TestTalosPacksTheExtension(t *testing.T) {
 	}
 }
 
-// packed returns the path of an initramfs with the extension in it.
-func packed(t *testing.T, oci, arch string) string {
+// packInitramfs builds an initramfs with the extension and returns its path.
+func packInitramfs(t *testing.T, oci, arch string) string {
 	t.Helper()
 	dir := t.TempDir()
 	before := filepath.Join(dir, "before")
@@ -55,17 +54,16 @@ func packed(t *testing.T, oci, arch string) string {
 
 func run(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
-	var problems bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Stderr = &problems
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	require.NoError(t, err, "%s: %s", name, problems.String())
+	require.NoError(t, err, "%s: %s", name, stderr.String())
 	return out
 }
 
-// archives reads the files of cpio archives ("newc") that follow one another, as
-// the kernel does.
-func archives(t *testing.T, data []byte) map[string][]byte {
+// readArchives returns the files of concatenated cpio archives in "newc" format, as the kernel reads them.
+func readArchives(t *testing.T, data []byte) map[string][]byte {
 	t.Helper()
 	const headerSize = 110
 	files := map[string][]byte{}
@@ -89,7 +87,7 @@ func archives(t *testing.T, data []byte) map[string][]byte {
 	return files
 }
 
-// field is one of the thirteen hexadecimal numbers after the magic.
+// field returns one of the thirteen hexadecimal header fields after the magic.
 func field(t *testing.T, header []byte, n int) int {
 	t.Helper()
 	value, err := strconv.ParseInt(string(header[6+8*n:14+8*n]), 16, 64)

@@ -1,5 +1,5 @@
-// Command init goes in front of Talos's own init: it loads, in the order of their
-// names, the modules that Talos's kernel has built in, and becomes Talos's init.
+// Command init runs before Talos's own init. It loads the modules that are built into Talos's kernel, in name order,
+// and then executes Talos's init.
 package main
 
 import (
@@ -24,12 +24,12 @@ func main() {
 		}
 	}
 	if err := unix.Exec(talosInit, []string{"/init"}, os.Environ()); err != nil {
-		fmt.Fprintf(os.Stderr, "init: become %s: %v\n", talosInit, err)
+		fmt.Fprintf(os.Stderr, "init: exec %s: %v\n", talosInit, err)
 		os.Exit(1)
 	}
 }
 
-// load a module. One whose device isn't there is no error.
+// load loads a module. A missing device is not an error.
 func load(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
