@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -11,12 +9,10 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/controller"
 	"github.com/cosi-project/runtime/pkg/controller/runtime"
-	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"antler/api/config"
 	"antler/api/constants"
-	"antler/api/events"
 	"antler/api/resources"
 	"antler/services/address"
 	"antler/services/authority"
@@ -76,50 +72,6 @@ func (d *antlerd) nodeControllers() []controller.Controller {
 		&containers.Controller{Runtime: d.tasks, LogDir: d.platform.containerPaths.LogDir()},
 		&containers.LogController{Dir: d.platform.containerPaths.LogDir()},
 	}
-}
-
-const (
-	watchdogFeed = 3 * time.Second
-	// fenceReportTimeout bounds the reporting of a self-fence. It is a small part of the fence deadline.
-	fenceReportTimeout = 50 * time.Millisecond
-)
-
-func (d *antlerd) fenceController() *node.FenceController {
-	d.watchdog = node.NewWatchdog(constants.WatchdogDevice, d.timing.WatchdogTimeout)
-
-	// The previous antlerd may have left the watchdog armed. Otherwise WatchdogController arms it once the feeder is
-	// running: a node's first start waits for kernel modules before that, which can take longer than the watchdog
-	// timeout.
-	if !node.WatchdogIdle(node.WatchdogState) {
-		_ = d.armWatchdog()
-	}
-
-	d.fencer = &node.FenceController{
-		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,
-		Deadline: d.timing.FenceDeadline, EventDelay: fenceReportTimeout, FeedInterval: watchdogFeed,
-		Reset: node.Reset, Events: d.events, Now: time.Now, CanAnswer: process.CanAnswer, Feed: d.watchdog.Feed,
-	}
-
-	return d.fencer
-}
-
-// selfFence resets this node, provided that another node can take over.
-func (d *antlerd) selfFence(why string) error {
-	if !d.authority.PeerCanTakeOver() {
-		return nil
-	}
-
-	return d.fencer.Fence(why, d.logger)
-}
-
-// armWatchdog arms the watchdog, and only then offers the guard: the guarantee to self-fence in time depends on it.
-func (d *antlerd) armWatchdog() error {
-	err := d.watchdog.Arm()
-	if err == nil && d.servesKubelet() {
-		d.authority.OfferGuard(d.config.Cluster.Kubernetes.DeadNode.GuardTimeout())
-	}
-
-	return err
 }
 
 // metadataControllers returns the controllers of a node that can become active.
@@ -219,54 +171,6 @@ func (d *antlerd) storageControllers() []controller.Controller {
 	}
 }
 
-// endSessions removes the MooseFS sessions of a node that is powered off or was reset. A node that is no longer in the
-// configuration has no known address; MooseFS expires its sessions after a day.
-func (d *antlerd) endSessions(ctx context.Context, node string) (ended, connected int, err error) {
-	member, known := d.config.Cluster.Member(node)
-	if !known {
-		return 0, 0, nil
-	}
-
-	address, err := config.MasterAddress(d.config.Cluster)
-	if err != nil {
-		return 0, 0, err
-	}
-
-	master, closeMaster := moosefs.Client{Address: address}.Persistent()
-	defer closeMaster()
-
-	return moosefs.EndSessions(ctx, master, member.Address)
-}
-
-// volumeStore returns the node's volume store, and creates it on first use.
-func (d *antlerd) volumeStore() *volume.Store {
-	if d.volumes == nil {
-		d.volumes = volume.New(volume.Options{
-			Mount: constants.AdminMountPath, Cluster: d.config.Cluster.ID,
-			Defaults: volume.Defaults{
-				Copies:    d.config.Cluster.Storage.Copies,
-				TrashTime: time.Duration(d.config.Cluster.Storage.TrashTime) * time.Second,
-			},
-			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
-			MayChange: d.mayChange, Quiesce: d.quiesce,
-			Emit: func(kind events.Kind, message string) { d.events.Emit(kind, 0, message) },
-		})
-	}
-
-	return d.volumes
-}
-
-// errNoLease prevents changes to volumes while another node may already be active.
-var errNoLease = errors.New("this node holds no lease")
-
-func (d *antlerd) mayChange() error {
-	if !d.authority.LeaseValid() {
-		return errNoLease
-	}
-
-	return nil
-}
-
 func floatingAddresses(cluster config.Cluster) []netip.Addr {
 	var out []netip.Addr
 
@@ -290,22 +194,6 @@ func nodeAddresses(cluster config.Cluster) []netip.Addr {
 func (d *antlerd) metadataPaths() files.Paths {
 	return metadata.HostPaths(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
 }
-
-// hostMetadata gives the API access to the metadata files on this node.
-type hostMetadata struct {
-	files.Paths
-
-	exporter *metadata.ReplicaExporter
-	*metadata.Rebuilder
-}
-
-// SaveAside implements server.Metadata.
-func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) {
-	return m.exporter.Save(ctx)
-}
-
-// Save implements server.Metadata.
-func (hostMetadata) Save(ctx context.Context) error { return metadata.NewLocalMaster().Save(ctx) }
 
 // replica returns the DRBD resource that holds the metadata.
 func (d *antlerd) replica() drbd.Driver {

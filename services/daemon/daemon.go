@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"runtime/debug"
-	"strconv"
 	"time"
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
@@ -19,9 +17,7 @@ import (
 	"github.com/siderolabs/go-procfs/procfs"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 
-	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/constants"
 	"antler/api/events"
@@ -43,7 +39,6 @@ import (
 	"antler/services/replication/handler"
 	"antler/services/server"
 	"antler/services/timing"
-	"antler/services/traffic"
 	"antler/services/volume"
 )
 
@@ -155,29 +150,6 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	return err
 }
 
-// patienceParameter is the kernel parameter that sets the timeout multiplier. It must be equal on all nodes.
-const patienceParameter = "antler.patience"
-
-// timingFor returns the node's timeouts, scaled by the kernel command line.
-func timingFor(cmdline *procfs.Cmdline) (timing.Timing, error) {
-	given := cmdline.Get(patienceParameter).First()
-	if given == nil {
-		return timing.Default(), nil
-	}
-
-	n, err := strconv.Atoi(*given)
-	if err != nil {
-		return timing.Timing{}, fmt.Errorf("kernel parameter %s=%s: use a number from 1 to %d", patienceParameter, *given, timing.MaxMultiplier)
-	}
-
-	times, err := timing.Default().Scaled(n)
-	if err != nil {
-		return times, fmt.Errorf("kernel parameter %s: %w", patienceParameter, err)
-	}
-
-	return times, nil
-}
-
 func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, error) {
 	times, err := timingFor(procfs.ProcCmdline())
 	if err != nil {
@@ -266,71 +238,4 @@ func NewLogger() (*zap.Logger, error) {
 	}
 
 	return logger, nil
-}
-
-func (d *antlerd) newServer() (*server.Server, error) {
-	logs := d.platform.containerPaths.LogDir()
-
-	options := server.Options{
-		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
-		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.exporter, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
-		Volumes: d.volumeStore(), EndSessions: d.endSessions,
-		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
-			return containers.TailLog(ctx, logs, service, lines, follow, each)
-		},
-		Systems: appliance.System{Upgrader: appliance.NewUpgrader(), Leave: d.authority.BeginShutdown}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
-		Interrupt: func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
-		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
-			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))
-		}, d.registerCSI},
-		Now: time.Now,
-	}
-
-	if d.journal != nil {
-		options.Journal = d.journal.Tail
-	}
-
-	return server.New(options)
-}
-
-// listen opens the API's listeners.
-func (d *antlerd) listen(ctx context.Context) ([]net.Listener, error) {
-	tcp, err := server.ListenTCP(ctx, constants.APIPort)
-	if err != nil {
-		return nil, err
-	}
-
-	local, err := server.ListenUnix(ctx, constants.APISocket)
-	if err != nil {
-		return nil, err
-	}
-
-	listeners := []net.Listener{tcp, local}
-
-	// Only virtual machines have vsock.
-	guest, err := server.ListenVsock(constants.APIPort)
-	if err == nil {
-		return append(listeners, guest), nil
-	}
-
-	if !errors.Is(err, errors.ErrUnsupported) {
-		d.logger.Warn("listen on vsock", zap.Error(err))
-	}
-
-	return listeners, nil
-}
-
-// serveMetrics serves Prometheus metrics on one of the node's addresses. A failure, such as a port in use, is logged
-// and does not stop the daemon.
-func (d *antlerd) serveMetrics(ctx context.Context, at netip.Addr) error {
-	listener, err := server.ListenMetrics(ctx, at)
-	if err == nil {
-		err = d.server.ServeMetrics(ctx, listener)
-	}
-
-	if err != nil {
-		d.logger.Warn("serve metrics", zap.Stringer("address", at), zap.Error(err))
-	}
-
-	return nil
 }
