@@ -17,6 +17,7 @@ const (
 	ModuleMissing    Reason = "MODULE_MISSING"
 	StateFailed      Reason = "STATE_FAILED"
 	ServiceDown      Reason = "SERVICE_DOWN"
+	ServicesStarting Reason = "SERVICES_STARTING"
 	ClocksDiffer     Reason = "CLOCKS_DIFFER"
 	CertificateEnds  Reason = "CERTIFICATE_ENDS"
 	AddressFailed    Reason = "ADDRESS_FAILED"

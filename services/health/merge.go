@@ -2,8 +2,10 @@ package health
 
 import (
 	"slices"
+	"strings"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/reasons"
 )
 
 // Merge adds to the local status what only the other nodes know, and returns the result. If the local node has no quorum,
@@ -22,7 +24,10 @@ func Merge(local *antlerv1.ClusterStatus, peers []*antlerv1.ClusterStatus) *antl
 		}
 	}
 
-	problemList(merged.Problems).sort()
+	problems := withoutConsequences(merged.Problems, merged.Nodes)
+	problems.sort()
+
+	merged.Problems = problems
 	merged.Health = healthOf(merged)
 
 	return merged
@@ -47,9 +52,57 @@ func mergePeer(into, peer *antlerv1.ClusterStatus) {
 	}
 
 	for _, problem := range peer.Problems {
-		known := slices.ContainsFunc(into.Problems, func(p *antlerv1.Problem) bool { return p.Summary == problem.Summary })
-		if !known && (problem.Node == name || active && problem.Node == "") {
-			into.Problems = append(into.Problems, problem)
+		// If no node has a quorum, that is one problem.
+		sharedQuorumLoss := hasReason(problem, reasons.NoQuorum) && !into.Authority.Quorum
+
+		if (problem.Node == name || active && problem.Node == "") && !sharedQuorumLoss {
+			into.Problems = mergeProblem(into.Problems, problem)
 		}
+	}
+
+	// The active node omits disconnected chunkservers if it knows the cause. That cause may not have reached this node yet.
+	if active && int(peer.Space.GetChunkservers()) < len(runningChunkservers(into.Nodes)) {
+		reported := func(p *antlerv1.Problem) bool {
+			return hasReason(p, reasons.ChunkserversMissing, reasons.ChunkserversReturning)
+		}
+		if !slices.ContainsFunc(into.Problems, reported) {
+			into.Problems = append(into.Problems, chunkserversMissingProblem(peer.Space))
+		}
+	}
+}
+
+// mergeProblem adds a peer's problem to the list. If the list already has that problem, the more severe one is kept.
+func mergeProblem(problems []*antlerv1.Problem, problem *antlerv1.Problem) []*antlerv1.Problem {
+	i := slices.IndexFunc(problems, func(known *antlerv1.Problem) bool { return covers(known, problem) })
+	if i < 0 {
+		return append(problems, problem)
+	}
+
+	if problem.Severity > problems[i].Severity {
+		problems[i] = problem
+	}
+
+	return problems
+}
+
+// covers reports whether known already reports the same thing as a peer's problem. Their texts can differ: the nodes
+// observe at different moments, and may run different versions.
+func covers(known, problem *antlerv1.Problem) bool {
+	both := func(oneOf ...reasons.Reason) bool { return hasReason(known, oneOf...) && hasReason(problem, oneOf...) }
+
+	switch {
+	case known.Summary == problem.Summary, both(reasons.NotServing, reasons.Switchover):
+		return true
+	case known.Node != problem.Node || problem.Reason == "":
+		return false
+	case both(reasons.ReplicaFailed, reasons.ReplicaMissing, reasons.ReplicaFrozen, reasons.ReplicaSyncing, reasons.ReplicaOutdated):
+		// These are the states of one replica.
+		return true
+	case both(reasons.ServiceDown):
+		services := strings.Split(known.Subject, ",")
+
+		return !slices.ContainsFunc(strings.Split(problem.Subject, ","), func(s string) bool { return !slices.Contains(services, s) })
+	default:
+		return known.Reason == problem.Reason && known.Subject == problem.Subject
 	}
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,45 +11,104 @@ import (
 	"antler/api/resources"
 )
 
-// NodeProblem says what keeps a node from being healthy in the cluster's eyes; "" if
-// nothing does: there is a quorum, a master serves, the node is heard of, all its
-// services run, its replica holds every acknowledged write, and its chunkserver is
-// connected. What is wrong with other nodes doesn't count.
+// ReplicasDiffer is the result of RestartBlocker after a verify mismatch. Unlike the others, waiting does not resolve it.
+const ReplicasDiffer = "the online verify found a mismatch, and it is unknown which replica is correct"
+
+// NodeProblem returns why a node is not a healthy member of the cluster, or "" if it is. A node is healthy if there is a
+// quorum and an active master, the node is reachable, all its services run, its replica has every acknowledged write, and
+// its chunkserver is connected. Problems of other nodes do not count. A trial boot must meet these conditions.
 func NodeProblem(status *antlerv1.ClusterStatus, name string) string {
-	if !status.GetAuthority().GetQuorum() {
+	node := findNode(status.GetNodes(), name)
+
+	switch {
+	case !status.GetAuthority().GetQuorum():
 		return "there is no quorum"
-	}
-
-	if status.GetServing().GetNode() == "" {
-		return "no master serves"
-	}
-
-	i := slices.IndexFunc(status.GetNodes(), func(n *antlerv1.NodeStatus) bool { return n.GetName() == name })
-	if i < 0 {
+	case status.GetServing().GetNode() == "":
+		return "there is no active master"
+	case node == nil:
 		return name + " is not in the cluster"
 	}
 
-	node := status.GetNodes()[i]
-
-	switch {
-	case !node.GetAlive():
-		return name + " is not heard of"
-	case node.GetError() != "":
-		return name + ": " + node.GetError()
-	case len(node.GetServicesDown()) > 0:
-		return "services of " + name + " are down: " + strings.Join(node.GetServicesDown(), ", ")
+	if problem := checkMember(node); problem != "" {
+		return problem
 	}
 
-	if missing := replicaMissing(node); missing != "" {
-		return missing
+	if down := node.GetServicesDown(); len(down) > 0 {
+		return fmt.Sprintf("services are not running on %s: %s", name, strings.Join(down, ", "))
 	}
 
-	// The master only says how many there are.
-	return chunkserversMissing(status, expected(status))
+	// The status has only the number of connected chunkservers, not their names.
+	return cmp.Or(checkReplica(node), checkChunkservers(status, healthyChunkserverNodes(status)))
 }
 
-// expected is how many chunkservers can be connected: those of the nodes on which all runs.
-func expected(status *antlerv1.ClusterStatus) uint32 {
+// RestartBlocker returns why the cluster cannot tolerate a restart of the node, or "" if it can. The node must be healthy,
+// or its trial boot could not succeed. So must all other nodes, because a quorum and one of the two replicas must remain.
+func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
+	if problem := NodeProblem(status, name); problem != "" {
+		return problem
+	}
+
+	for _, node := range status.GetNodes() {
+		if problem := cmp.Or(checkMember(node), checkReplica(node), checkVerified(node, name)); problem != "" {
+			return problem
+		}
+	}
+
+	return checkChunkservers(status, status.GetSpace().GetChunkserversExpected())
+}
+
+// checkMember requires that the node is reachable and has no error. A node with an error may be unable to vote.
+func checkMember(node *antlerv1.NodeStatus) string {
+	switch {
+	case !node.GetAlive():
+		return node.GetName() + " is unreachable"
+	case node.GetError() != "":
+		return node.GetName() + ": " + node.GetError()
+	default:
+		return ""
+	}
+}
+
+// checkReplica requires that the node's replica, if it has one, has every acknowledged write and accepts I/O.
+func checkReplica(node *antlerv1.NodeStatus) string {
+	switch replica := node.GetReplica(); {
+	case replica == nil:
+		return ""
+	case !replica.GetUpToDate():
+		return fmt.Sprintf("the replica on %s lacks acknowledged writes", node.GetName())
+	case replica.GetDisk() != resources.DiskUpToDate:
+		return fmt.Sprintf("the replica on %s has disk state %q", node.GetName(), replica.GetDisk())
+	case replica.GetSuspended() != "":
+		return fmt.Sprintf("the replica on %s has suspended I/O", node.GetName())
+	default:
+		return ""
+	}
+}
+
+// checkVerified requires an online verify, because a disk may have lost writes that it acknowledged. If the active node
+// restarts, the standby would serve from such a disk. After a mismatch, any restart would decide which replica wins.
+func checkVerified(node *antlerv1.NodeStatus, restarting string) string {
+	switch verify := resources.VerifyState(node.GetReplica().GetComparison()); {
+	case verify == resources.VerifyMismatch:
+		return ReplicasDiffer
+	case verify == resources.VerifyPending && node.GetName() == restarting:
+		return "it is the active node, and the online verify has not completed since the replicas connected"
+	default:
+		return ""
+	}
+}
+
+func checkChunkservers(status *antlerv1.ClusterStatus, expected uint32) string {
+	connected := status.GetSpace().GetChunkservers()
+	if connected >= expected {
+		return ""
+	}
+
+	return fmt.Sprintf("%d of %d chunkservers are connected", connected, expected)
+}
+
+// healthyChunkserverNodes counts the reachable chunkserver nodes on which all services run.
+func healthyChunkserverNodes(status *antlerv1.ClusterStatus) uint32 {
 	count := uint32(0)
 
 	for _, node := range status.GetNodes() {
@@ -58,67 +118,4 @@ func expected(status *antlerv1.ClusterStatus) uint32 {
 	}
 
 	return count
-}
-
-func chunkserversMissing(status *antlerv1.ClusterStatus, expected uint32) string {
-	connected := status.GetSpace().GetChunkservers()
-	if connected >= expected {
-		return ""
-	}
-
-	return fmt.Sprintf("%d of %d chunkservers are connected", connected, expected)
-}
-
-// RestartBlocker says what keeps the cluster from going on while the node restarts, ""
-// if nothing does: it has to be healthy, and so have all others. A trial could not
-// end well otherwise, and of two replicas one has to stay.
-func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
-	if missing := NodeProblem(status, name); missing != "" {
-		return missing
-	}
-
-	for _, node := range status.GetNodes() {
-		switch {
-		case !node.GetAlive():
-			return node.GetName() + " is not heard of"
-		case node.GetError() != "":
-			// It may not vote, and then the quorum needs this one.
-			return node.GetName() + ": " + node.GetError()
-		}
-
-		if missing := replicaMissing(node); missing != "" {
-			return missing
-		}
-
-		if missing := comparisonMissing(node, name); missing != "" {
-			return missing
-		}
-	}
-
-	return chunkserversMissing(status, status.GetSpace().GetChunkserversExpected())
-}
-
-// ReplicasDiffer is what MayRestart says where waiting doesn't help.
-const ReplicasDiffer = "the replicas are not the same, and nobody knows which is right"
-
-// comparisonMissing: a disk may have forgotten what it said it had written. The other node
-// would serve from it if this one restarts, and if they differ any restart decides for one.
-func comparisonMissing(node *antlerv1.NodeStatus, restarting string) string {
-	switch comparison := resources.VerifyState(node.GetReplica().GetComparison()); {
-	case comparison == resources.VerifyMismatch:
-		return ReplicasDiffer
-	case comparison == resources.VerifyPending && node.GetName() == restarting:
-		return "it serves, and the replicas have not been compared yet since they were connected"
-	default:
-		return ""
-	}
-}
-
-func replicaMissing(node *antlerv1.NodeStatus) string {
-	replica := node.GetReplica()
-	if replica == nil || replica.GetUpToDate() && replica.GetDisk() == "UpToDate" && replica.GetSuspended() == "" {
-		return ""
-	}
-
-	return fmt.Sprintf("the replica of %s is %q, and does not hold every acknowledged write yet", node.GetName(), replica.GetDisk())
 }

@@ -9,7 +9,7 @@ import (
 	"antler/api/resources"
 )
 
-func TestMissing(t *testing.T) {
+func TestNodeProblemAndRestartBlocker(t *testing.T) {
 	require.Empty(t, NodeProblem(healthy(), "n2"))
 	require.Empty(t, RestartBlocker(healthy(), "n2"))
 
@@ -18,24 +18,25 @@ func TestMissing(t *testing.T) {
 		want, restart string
 	}{
 		{func(s *antlerv1.ClusterStatus) { s.Authority.Quorum = false }, "no quorum", "no quorum"},
-		{func(s *antlerv1.ClusterStatus) { s.Serving.Node = "" }, "no master", "no master"},
+		{func(s *antlerv1.ClusterStatus) { s.Serving.Node = "" }, "no active master", "no active master"},
 		{func(s *antlerv1.ClusterStatus) { s.Nodes = s.Nodes[:1] }, "not in the cluster", "not in the cluster"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Alive = false }, "n2 is not heard of", "n2 is not heard of"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Alive = false }, "n2 is unreachable", "n2 is unreachable"},
 		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Error = "disk full" }, "n2: disk full", "disk full"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].ServicesDown = []string{"chunkserver"} }, "services of n2 are down: chunkserver", "services"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Replica.UpToDate = false }, `the replica of n2 is "UpToDate"`, "replica of n2"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Replica.Disk = "Inconsistent" }, `the replica of n2 is "Inconsistent"`, "replica of n2"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].ServicesDown = []string{"chunkserver"} }, "services are not running on n2: chunkserver", "services"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Replica.UpToDate = false }, "the replica on n2 lacks acknowledged writes", "replica on n2"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Replica.Disk = "Inconsistent" }, `the replica on n2 has disk state "Inconsistent"`, "replica on n2"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[1].Replica.Suspended = "fencing" }, "the replica on n2 has suspended I/O", "replica on n2"},
 		{func(s *antlerv1.ClusterStatus) { s.Space.Chunkservers = 2 }, "2 of 3 chunkservers", "2 of 3"},
-		// What the others lack is no fault of the new system, but a reason not to restart.
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[0].Replica.Disk = "Inconsistent" }, "", "replica of n1"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Alive = false }, "", "n3 is not heard of"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Error = "it doesn't vote" }, "", "n3: it doesn't vote"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Alive, s.Space.Chunkservers = false, 2 }, "", "n3 is not heard of"},
+		// Problems of other nodes do not fail a trial boot, but they block a restart.
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[0].Replica.Disk = "Inconsistent" }, "", "replica on n1"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Alive = false }, "", "n3 is unreachable"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Error = "cannot vote" }, "", "n3: cannot vote"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Alive, s.Space.Chunkservers = false, 2 }, "", "n3 is unreachable"},
 		{func(s *antlerv1.ClusterStatus) {
 			s.Nodes[2].ServicesDown, s.Space.Chunkservers = []string{"chunkserver"}, 2
 		}, "", "2 of 3"},
 		{func(s *antlerv1.ClusterStatus) { s.Nodes[2].Alive, s.Space.Chunkservers = false, 1 }, "1 of 2 chunkservers", "1 of 2"},
-		{func(s *antlerv1.ClusterStatus) { s.Nodes[0].Replica.Comparison = "different" }, "", "the replicas are not the same"},
+		{func(s *antlerv1.ClusterStatus) { s.Nodes[0].Replica.Comparison = "different" }, "", ReplicasDiffer},
 	} {
 		status := healthy()
 		tc.edit(status)
@@ -50,17 +51,17 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// Only a restart of the one that serves lets the other one serve.
-func TestWhoServesMayNotRestartBeforeTheReplicasAreCompared(t *testing.T) {
+// Only a restart of the active node makes the standby active.
+func TestActiveNodeCannotRestartBeforeVerify(t *testing.T) {
 	status := healthy()
 	status.Nodes[0].Replica.Comparison = string(resources.VerifyPending)
 
-	require.Contains(t, RestartBlocker(status, "n1"), "have not been compared yet")
+	require.Contains(t, RestartBlocker(status, "n1"), "online verify has not completed")
 	require.Empty(t, RestartBlocker(status, "n2"))
-	require.Empty(t, NodeProblem(status, "n1"), "what runs is not judged by it")
+	require.Empty(t, NodeProblem(status, "n1"), "a pending verify does not make the node unhealthy")
 }
 
-// healthy is a cluster of three in which n1 serves.
+// healthy returns the status of three nodes with n1 active.
 func healthy() *antlerv1.ClusterStatus {
 	replica := func() *antlerv1.Replica { return &antlerv1.Replica{Disk: "UpToDate", UpToDate: true} }
 

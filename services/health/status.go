@@ -21,11 +21,8 @@ func (v View) Status() *antlerv1.ClusterStatus {
 		Serving:    v.servingStatus(),
 		Authority:  v.authorityStatus(),
 		Space:      v.Space(),
+		Nodes:      v.nodeStatuses(),
 		Problems:   v.Problems(),
-	}
-
-	for _, member := range v.Cluster.Nodes {
-		out.Nodes = append(out.Nodes, v.NodeStatus(member))
 	}
 
 	out.Health = healthOf(out)
@@ -91,6 +88,26 @@ func (v View) authorityStatus() *antlerv1.Authority {
 	return out
 }
 
+func (v View) nodeStatuses() []*antlerv1.NodeStatus {
+	var nodes []*antlerv1.NodeStatus
+	for _, member := range v.Cluster.Nodes {
+		nodes = append(nodes, v.NodeStatus(member))
+	}
+
+	return nodes
+}
+
+// findNode returns the status of the named node, or nil.
+func findNode(nodes []*antlerv1.NodeStatus, name string) *antlerv1.NodeStatus {
+	for _, node := range nodes {
+		if node.GetName() == name {
+			return node
+		}
+	}
+
+	return nil
+}
+
 // NodeStatus returns the status of one node.
 func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 	report := v.Reports[member.Name]
@@ -147,6 +164,7 @@ func (v View) Space() *antlerv1.Space {
 	}
 }
 
+// servicesDown returns the sorted names of the services that should run but do not, including those that are starting.
 func servicesDown(report resources.Report) []string {
 	var down []string
 

@@ -2,79 +2,161 @@ package health
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
+	"time"
 
+	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/api/constants"
+	"antler/api/reasons"
 )
 
-// spaceLow is the part of free space below which MooseFS soon has nowhere to
-// put a copy.
-const spaceLow = 0.1
+// lowSpaceRatio is the fraction of free space below which MooseFS soon cannot place a copy.
+const lowSpaceRatio = 0.1
 
+// takeoverGracePeriod is the time after a takeover for chunkservers to reconnect and for the floating address to be
+// announced. It is twice a chunkserver's retry interval of 5 s (MASTER_RECONNECTION_DELAY), plus a margin.
+const takeoverGracePeriod = 12 * time.Second
+
+// justTookOver reports whether the local master is active and still within takeoverGracePeriod.
+func (v View) justTookOver() bool {
+	age := v.Now.Sub(v.ActiveSince)
+
+	return v.IsActive(v.Self) && !v.ActiveSince.IsZero() && age >= 0 && age < takeoverGracePeriod
+}
+
+// storageProblems adds the problems that only an active master reveals.
 func (v View) storageProblems(list *problemList) {
-	if v.ActiveNode() == "" {
+	active := v.ActiveNode()
+	if active == "" {
 		return
 	}
 
 	space := v.Space()
-	ago, justNow := v.tookOver()
+	unexplained := v.chunkserversUnexplained(space)
+	// Until the chunkservers have reconnected, the master counts neither their space nor their chunks.
+	reconnecting := unexplained && v.justTookOver()
 
 	switch {
-	case space.Chunkservers >= space.ChunkserversExpected:
-	case justNow:
-		list.warn("", fmt.Sprintf("%s took over %d s ago, and %d of %d chunkservers are back so far", v.Self, int(ago.Seconds()), space.Chunkservers, space.ChunkserversExpected),
-			"wait: they come back by themselves within seconds").Reason = "CHUNKSERVERS_RETURNING"
-	default:
-		p := list.wrong("", fmt.Sprintf("%d of %d chunkservers are connected", space.Chunkservers, space.ChunkserversExpected),
-			"see which node is down, or `antlerctl logs mfschunkserver -n NODE`")
-		p.Reason, p.Subject = "CHUNKSERVERS_MISSING", fmt.Sprint(space.ChunkserversExpected-space.Chunkservers)
+	case reconnecting:
+		list.addWarning(reasons.ChunkserversReturning, "",
+			fmt.Sprintf("%s took over %d s ago; %d of %d chunkservers have reconnected",
+				v.Self, int(v.Now.Sub(v.ActiveSince).Seconds()), space.Chunkservers, space.ChunkserversExpected),
+			"wait: running chunkservers reconnect within seconds")
+	case unexplained:
+		*list = append(*list, chunkserversMissingProblem(space))
 	}
 
-	if space.TotalBytes > 0 && float64(space.FreeBytes) < spaceLow*float64(space.TotalBytes) {
-		list.warn("", fmt.Sprintf("%.0f %% of the space are free", 100*float64(space.FreeBytes)/float64(space.TotalBytes)),
-			"delete what is not needed, or add a chunkserver").Reason = "SPACE_LOW"
+	if !reconnecting && space.TotalBytes > 0 && float64(space.FreeBytes) < lowSpaceRatio*float64(space.TotalBytes) {
+		list.addWarning(reasons.SpaceLow, "", fmt.Sprintf("only %.0f %% of the storage is free", 100*float64(space.FreeBytes)/float64(space.TotalBytes)),
+			"delete data, or add a chunkserver")
 	}
 
-	if free := v.Reports[v.ActiveNode()].Report.Master.ReplicaFree; free > 0 && free < constants.LowReplicaFree {
-		list.warn(v.ActiveNode(), fmt.Sprintf("the replica's file system has %d MiB left beside the next dump of the metadata", free>>20),
-			fmt.Sprintf("see below %s what doesn't belong there; with less than %d MiB the master is stopped", constants.MetadataPath, constants.MinReplicaFree>>20)).Reason = "REPLICA_FILLING"
+	if free := v.Reports[active].Report.Master.ReplicaFree; free > 0 && free < constants.LowReplicaFree {
+		list.addWarning(reasons.ReplicaFilling, active, fmt.Sprintf("the metadata file system has %d MiB free beyond the next metadata dump", free>>20),
+			fmt.Sprintf("remove stray files from %s; below %d MiB the master is stopped", constants.MetadataPath, constants.MinReplicaFree>>20))
 	}
 
-	if v.ActiveNode() != v.Self {
+	if active != v.Self {
 		return
 	}
 
-	switch {
-	case v.Address.Error != "":
-		list.wrong(v.Self, "the floating address: "+v.Address.Error, "").Reason = "ADDRESS_FAILED"
-	case justNow && len(v.Reports[v.Self].Report.Addresses) == 0 && len(v.Cluster.Floating) > 0:
-		list.warn(v.Self, v.Self+" takes over, and the floating address is not there yet", "wait: it comes within seconds").Reason = "ADDRESS_RETURNING"
-	}
+	v.addressProblem(list)
 
-	v.missingChunks(list, space.Chunkservers < space.ChunkserversExpected)
-
-	if v.Storage.Endangered > 0 {
-		list.warn("", fmt.Sprintf("%d chunks have one copy left of several", v.Storage.Endangered),
-			"bring back the chunkservers that are down; MooseFS makes the copies again by itself").Reason = "CHUNKS_ENDANGERED"
+	if !reconnecting {
+		v.chunkProblems(list, space)
 	}
 }
 
-// missingChunks have no copy. With every chunkserver there it may be that nothing
-// is missing: a chunk that was promised to a client when the master died, and
-// that no chunkserver ever made, counts until MooseFS's scan of all files finds
-// that no data was written to it (fs_test_files in its filesystem.c: 55 minutes).
-func (v View) missingChunks(list *problemList, down bool) {
-	if v.Storage.Missing == 0 {
+// chunkserversUnexplained reports whether a chunkserver is disconnected although its node is reachable and its process
+// runs. Any other disconnected chunkserver is the consequence of a node or service problem.
+func (v View) chunkserversUnexplained(space *antlerv1.Space) bool {
+	if space.Chunkservers >= space.ChunkserversExpected {
+		return false
+	}
+
+	running, connections := runningChunkservers(v.nodeStatuses()), v.ChunkserverConnections()
+
+	// The count alone can mislead: a chunkserver stays connected while its node's antlerd is down.
+	return int(space.Chunkservers) < len(running) || slices.ContainsFunc(running, func(node string) bool {
+		connected, known := connections[node]
+
+		return known && !connected
+	})
+}
+
+// runningChunkservers returns the reachable chunkserver nodes that do not report that service as down.
+func runningChunkservers(nodes []*antlerv1.NodeStatus) []string {
+	var running []string
+
+	for _, node := range nodes {
+		if node.Alive && slices.Contains(node.Roles, string(config.RoleChunkserver)) && !slices.Contains(node.ServicesDown, chunkserverService) {
+			running = append(running, node.Name)
+		}
+	}
+
+	return running
+}
+
+func chunkserversMissingProblem(space *antlerv1.Space) *antlerv1.Problem {
+	problem := newError(reasons.ChunkserversMissing, "", fmt.Sprintf("%d of %d chunkservers are connected", space.Chunkservers, space.ChunkserversExpected),
+		"`antlerctl get moosefs` on the active node lists them; check the others with `antlerctl logs mfschunkserver -n NODE`")
+	problem.Subject = strconv.Itoa(int(space.ChunkserversExpected - space.Chunkservers))
+
+	return problem
+}
+
+// addressProblem adds the active node's own problem with the floating address.
+func (v View) addressProblem(list *problemList) {
+	switch {
+	case v.Address.Error != "":
+		list.addError(reasons.AddressFailed, v.Self, fmt.Sprintf("floating address on %s: %s", v.Self, v.Address.Error), "")
+	case v.justTookOver() && len(v.Reports[v.Self].Report.Addresses) == 0 && len(v.Cluster.Floating) > 0:
+		list.addWarning(reasons.AddressReturning, v.Self, v.Self+" has taken over but has not added the floating address yet",
+			"wait: it is added within seconds")
+	}
+}
+
+// chunkProblems adds the problems of chunks with too few copies.
+//
+// With all chunkservers connected, a chunk without a copy need not be lost data. A chunk that was allocated to a client
+// when the master died, and that no chunkserver ever created, counts as missing until MooseFS's file scan finds that it was
+// never written (fs_test_files in filesystem.c: 55 minutes).
+func (v View) chunkProblems(list *problemList, space *antlerv1.Space) {
+	missing, endangered := v.Storage.Missing, v.Storage.Endangered
+
+	if space.Chunkservers < space.ChunkserversExpected {
+		// Endangered chunks are the normal result of a disconnected chunkserver. Unreadable files are not.
+		if missing > 0 {
+			list.addError(reasons.ChunksAway, "", countChunks(missing)+" no available copy: some files cannot be read completely",
+				"bring back the disconnected chunkservers first")
+		}
+
 		return
 	}
 
-	what := fmt.Sprintf("%d chunks have no copy", v.Storage.Missing)
-	if down {
-		list.wrong("", what+": the files they belong to can't be read whole", "bring back the chunkservers that are down, before anything else").Reason = "CHUNKS_AWAY"
-
-		return
+	if missing > 0 {
+		list.addError(reasons.ChunksWithoutCopy, "", countChunks(missing)+" no copy although all chunkservers are connected",
+			"if mfsmaster was killed within the last hour, wait: chunks that it was modifying are readable again a minute or two after its start, "+
+				"and chunks that it had allocated but no client had written disappear within the hour; otherwise a disk has lost them: bring it back")
 	}
 
-	list.wrong("", what+", though all chunkservers are there",
-		"if mfsmaster was killed within the last hour, these are chunks that it was changing then, which can be read again a minute or two after its start, "+
-			"or had promised and nobody had written to, which go within the hour; if it was not, or they stay, a disk has lost them: bring it back").Reason = "CHUNKS_WITHOUT_COPY"
+	if endangered > 0 {
+		advice := "wait: all chunkservers are connected, and MooseFS re-replicates automatically"
+		if space.ChunkserversExpected == 1 {
+			advice = "add a chunkserver: each copy needs its own"
+		}
+
+		list.addWarning(reasons.ChunksEndangered, "", countChunks(endangered)+" only one of several copies", advice)
+	}
+}
+
+// countChunks returns "1 chunk has" or "n chunks have".
+func countChunks(n uint64) string {
+	if n == 1 {
+		return "1 chunk has"
+	}
+
+	return fmt.Sprintf("%d chunks have", n)
 }

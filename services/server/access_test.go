@@ -123,7 +123,7 @@ func TestUntrustedClientsAreRejected(t *testing.T) {
 	expiredPair, _, err := expired.TLSCertificate()
 	require.NoError(t, err)
 
-	stranger, err := c.files.Secrets.Client("stranger", "somebody:else", time.Now(), 0)
+	stranger, err := c.files.Secrets.Client("stranger", "other:organization", time.Now(), 0)
 	require.NoError(t, err)
 	strangerPair, _, err := stranger.TLSCertificate()
 	require.NoError(t, err)

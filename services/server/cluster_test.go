@@ -279,8 +279,8 @@ func (a *fakeAuthority) SetTarget(_ context.Context, target string) error {
 }
 
 // ForceGrant implements operations.Authority.
-func (a *fakeAuthority) ForceGrant(_ context.Context, target, who, reason string) error {
-	err := a.record("force " + target + " by " + who + " because " + reason)
+func (a *fakeAuthority) ForceGrant(_ context.Context, target, operator, reason string) error {
+	err := a.record("force " + target + " by " + operator + " because " + reason)
 	if err != nil {
 		return err
 	}
@@ -291,8 +291,8 @@ func (a *fakeAuthority) ForceGrant(_ context.Context, target, who, reason string
 }
 
 // Restore implements operations.Authority.
-func (a *fakeAuthority) Restore(_ context.Context, target string, metaVersion, metadataID uint64, who, reason string) error {
-	err := a.record(fmt.Sprintf("restore %d of %d on %s by %s because %s", metaVersion, metadataID, target, who, reason))
+func (a *fakeAuthority) Restore(_ context.Context, target string, metaVersion, metadataID uint64, operator, reason string) error {
+	err := a.record(fmt.Sprintf("restore %d of %d on %s by %s because %s", metaVersion, metadataID, target, operator, reason))
 	if err != nil {
 		return err
 	}
@@ -303,13 +303,13 @@ func (a *fakeAuthority) Restore(_ context.Context, target string, metaVersion, m
 }
 
 // Discard implements operations.Authority.
-func (a *fakeAuthority) Discard(_ context.Context, node, who, why string) error {
-	return a.record("discard " + node + " by " + who + " because " + why)
+func (a *fakeAuthority) Discard(_ context.Context, node, operator, reason string) error {
+	return a.record("discard " + node + " by " + operator + " because " + reason)
 }
 
 // MoveReplica implements operations.Authority.
-func (a *fakeAuthority) MoveReplica(_ context.Context, from, to, who, why string) error {
-	return a.record("move the replica of " + from + " to " + to + " by " + who + " because " + why)
+func (a *fakeAuthority) MoveReplica(_ context.Context, from, to, operator, reason string) error {
+	return a.record("move the replica of " + from + " to " + to + " by " + operator + " because " + reason)
 }
 
 // Replacement implements operations.Voters.
@@ -318,16 +318,16 @@ func (a *fakeAuthority) Replacement(_ context.Context, node string) (authority.R
 }
 
 // ReplaceStore implements operations.Voters.
-func (a *fakeAuthority) ReplaceStore(_ context.Context, node, forget, who, why string) error {
-	return a.record("replace " + node + ", forget " + forget + " by " + who + " because " + why)
+func (a *fakeAuthority) ReplaceStore(_ context.Context, node, forget, operator, reason string) error {
+	return a.record("replace " + node + ", forget " + forget + " by " + operator + " because " + reason)
 }
 
 func (a *fakeAuthority) VoterChange(context.Context) (authority.VoterChange, error) {
 	return authority.VoterChange{Voters: []string{"n1", "n2"}, Join: []string{"n3"}}, a.record("plan voters")
 }
 
-func (a *fakeAuthority) ChangeVoters(_ context.Context, who, why string) (authority.VoterChange, error) {
-	return authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n3"}}, a.record(fmt.Sprintf("change voters by %s because %s", who, why))
+func (a *fakeAuthority) ChangeVoters(_ context.Context, operator, reason string) (authority.VoterChange, error) {
+	return authority.VoterChange{Voters: []string{"n1", "n2", "n3"}, Join: []string{"n3"}}, a.record(fmt.Sprintf("change voters by %s because %s", operator, reason))
 }
 
 // fakeVolumes records created volumes, and reports each of them as full.

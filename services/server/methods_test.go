@@ -49,12 +49,12 @@ func TestRoles(t *testing.T) {
 		{RoleNone, nil, []string{look, act, peer, health, other, stage, remove}},
 	} {
 		for _, name := range tc.allowed {
-			_, err := authorize(Caller{Name: "somebody", Role: tc.role}, name)
+			_, err := authorize(Caller{Name: "bob", Role: tc.role}, name)
 			require.NoError(t, err, "%s %s", tc.role, name)
 		}
 
 		for _, name := range tc.denied {
-			_, err := authorize(Caller{Name: "somebody", Role: tc.role}, name)
+			_, err := authorize(Caller{Name: "bob", Role: tc.role}, name)
 			require.Equal(t, codes.PermissionDenied, status.Code(err), "%s %s", tc.role, name)
 		}
 	}

@@ -41,13 +41,13 @@ func (c *testCluster) serveMetrics(at string) string {
 }
 
 // scrape requests the metrics by IP address, as Prometheus does.
-func scrape(t *testing.T, url string, who *config.Client) (int, string, error) {
+func scrape(t *testing.T, url string, identity *config.Client) (int, string, error) {
 	t.Helper()
 
 	conf := &tls.Config{MinVersion: tls.VersionTLS13}
 
-	if who != nil {
-		pair, pool, err := who.TLSCertificate()
+	if identity != nil {
+		pair, pool, err := identity.TLSCertificate()
 		require.NoError(t, err)
 
 		conf.Certificates, conf.RootCAs = []tls.Certificate{pair}, pool
@@ -86,7 +86,7 @@ func TestMetricsRequireRoleExceptOnLoopback(t *testing.T) {
 	status, _, err = scrape(t, "http://127.0.0.1:"+port, nil)
 	require.True(t, err != nil || status == http.StatusBadRequest, "without TLS")
 
-	stranger, err := c.files.Secrets.Client("stranger", "somebody:else", time.Now(), 0)
+	stranger, err := c.files.Secrets.Client("stranger", "other:organization", time.Now(), 0)
 	require.NoError(t, err)
 
 	status, body, err = scrape(t, "https://127.0.0.1:"+port, stranger)

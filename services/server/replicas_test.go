@@ -68,7 +68,7 @@ func TestMoveReplicaFollowsConfiguration(t *testing.T) {
 
 	idle := newClusterWithPendingMove(t, "")
 	_, err = antlerv1.NewClusterServiceClient(idle.dial("n1", idle.files.Admin)).MoveReplica(t.Context(), &antlerv1.MoveReplicaRequest{})
-	require.ErrorContains(t, err, "nobody serves", "there is no resync source")
+	require.ErrorContains(t, err, "no active master", "there is no resync source")
 
 	done, err := client.MoveReplica(t.Context(), &antlerv1.MoveReplicaRequest{Apply: true, Reason: "n3 is slow"})
 	require.NoError(t, err)

@@ -43,5 +43,5 @@ func TestStatusIncludesLocalProblemsOfPeers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, antlerv1.Health_HEALTH_DEGRADED, status.Health)
 	require.Len(t, status.Problems, 1)
-	require.Equal(t, "the kernel module fuse is missing on n3: not found", status.Problems[0].Summary)
+	require.Equal(t, "kernel module fuse is unavailable on n3: not found", status.Problems[0].Summary)
 }

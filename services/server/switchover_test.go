@@ -40,17 +40,17 @@ func TestSwitchoverToActiveNodeIsNoop(t *testing.T) {
 }
 
 // setVerifyState records on every node the verify state that the active node n1 reports.
-func (c *testCluster) setVerifyState(comparison resources.VerifyState) {
+func (c *testCluster) setVerifyState(state resources.VerifyState) {
 	for _, n := range c.nodes {
 		reported := resources.NewNodeReport("n1")
 		reported.TypedSpec().Alive = true
 		reported.TypedSpec().Report = healthtest.Report("n1", "n1", 5)
-		reported.TypedSpec().Report.Replica.Comparison = string(comparison)
+		reported.TypedSpec().Report.Replica.Comparison = string(state)
 		c.put(n, reported)
 	}
 
 	c.put(c.node("n1"), replicaOf(resources.ReplicaReport{
-		Phase: "up", Role: "Primary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100, Comparison: string(comparison),
+		Phase: "up", Role: "Primary", Disk: "UpToDate", Connection: "Connected", PeerDisk: "UpToDate", SyncPercent: 100, Comparison: string(state),
 	}))
 }
 

@@ -164,7 +164,7 @@ func TestUpgradeErrors(t *testing.T) {
 // Another node may fail or be upgraded during the minutes of writing, so the preconditions are checked again.
 func TestUpgradeRechecksBeforeRestart(t *testing.T) {
 	for why, change := range map[string]func(*resources.NodeReportSpec){
-		"n2 is not heard of":                func(r *resources.NodeReportSpec) { r.Alive = false },
+		"n2 is unreachable":                 func(r *resources.NodeReportSpec) { r.Alive = false },
 		"n2 is shutting down or restarting": func(r *resources.NodeReportSpec) { r.Report.Leaving = true },
 	} {
 		t.Run(why, func(t *testing.T) {
