@@ -27,8 +27,8 @@ import (
 const (
 	newRoot = "/root"
 	systemd = "/usr/lib/systemd/systemd"
-	// diskTimeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes up to 10
-	// s.
+	// timeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes
+	// up to 10 s.
 	timeout = 20 * time.Second
 )
 

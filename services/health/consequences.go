@@ -42,19 +42,13 @@ func explains(cause, problem *antlerv1.Problem, replica *antlerv1.Replica) bool 
 		// An older antlerd reports each starting service as down.
 		starting := hasReason(cause, reasons.ServicesStarting) && strings.HasSuffix(problem.Summary, resources.ContainerStarting)
 
-		return starting || lacksModule("fuse") && onlyMounts(problem.Subject)
+		return starting || lacksModule("fuse") && isMount(problem.Subject)
 	default:
 		return false
 	}
 }
 
-// onlyMounts reports whether all of the comma-separated services are mfsmount processes.
-func onlyMounts(services string) bool {
-	for service := range strings.SplitSeq(services, ",") {
-		if !strings.HasPrefix(service, "mfsmount") && !strings.HasPrefix(service, "mfsvolume-") {
-			return false
-		}
-	}
-
-	return true
+// isMount reports whether the service is an mfsmount process.
+func isMount(service string) bool {
+	return strings.HasPrefix(service, "mfsmount") || strings.HasPrefix(service, "mfsvolume-")
 }

@@ -2,7 +2,6 @@ package health
 
 import (
 	"slices"
-	"strings"
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/reasons"
@@ -98,10 +97,6 @@ func covers(known, problem *antlerv1.Problem) bool {
 	case both(reasons.ReplicaFailed, reasons.ReplicaMissing, reasons.ReplicaFrozen, reasons.ReplicaSyncing, reasons.ReplicaOutdated):
 		// These are the states of one replica.
 		return true
-	case both(reasons.ServiceDown):
-		services := strings.Split(known.Subject, ",")
-
-		return !slices.ContainsFunc(strings.Split(problem.Subject, ","), func(s string) bool { return !slices.Contains(services, s) })
 	default:
 		return known.Reason == problem.Reason && known.Subject == problem.Subject
 	}

@@ -61,5 +61,5 @@ func TestMergeDoesNotRepeatProblemsOfOlderPeer(t *testing.T) {
 	}
 
 	merged := health.Merge(viewWith(faults).Status(), []*antlerv1.ClusterStatus{peer})
-	require.Equal(t, []string{"SERVICE_DOWN n2", "REPLICA_SYNCING n2", "SERVICES_STARTING n2"}, identities(t, merged))
+	require.Equal(t, []string{"SERVICE_DOWN n2", "SERVICE_DOWN n2", "REPLICA_SYNCING n2", "SERVICES_STARTING n2"}, identities(t, merged))
 }

@@ -74,47 +74,27 @@ func (v View) unreachableProblem(list *problemList, node string) {
 	}
 }
 
-// serviceProblems adds one problem per distinct state of the node's services that do not run. Services in the same state
-// usually share a cause, such as a boot or a failure of containerd.
+// serviceProblems adds one problem per failed service, and one for all services that are still starting.
 func (v View) serviceProblems(list *problemList, node string) {
 	report := v.Reports[node].Report
 
-	var states []string
-
-	byState := map[string][]string{}
+	var starting []string
 
 	for _, service := range servicesDown(report) {
-		if service == masterService && node == v.Authority.Holder && !v.IsActive(node) {
-			// NoMasterProblem covers it.
-			continue
+		switch state := report.Services[service]; {
+		case service == masterService && node == v.Authority.Holder && !v.IsActive(node):
+		// NoMasterProblem covers it.
+		case state == resources.ContainerStarting:
+			starting = append(starting, service)
+		default:
+			list.addError(reasons.ServiceDown, node, fmt.Sprintf("%s is not running on %s: %s", service, node, state),
+				fmt.Sprintf("antlerd retries automatically; see `antlerctl logs %s -n %s`", service, node)).Subject = service
 		}
-
-		state := report.Services[service]
-		if byState[state] == nil {
-			states = append(states, state)
-		}
-
-		byState[state] = append(byState[state], service)
 	}
 
-	for _, state := range states {
-		services := byState[state]
-		names := strings.Join(services, ", ")
-
-		if state == resources.ContainerStarting {
-			list.addWarning(reasons.ServicesStarting, node, fmt.Sprintf("%s is starting %s", node, names),
-				fmt.Sprintf("wait; `antlerctl services -n %s` shows the progress", node))
-
-			continue
-		}
-
-		verb := "is"
-		if len(services) > 1 {
-			verb = "are"
-		}
-
-		list.addError(reasons.ServiceDown, node, fmt.Sprintf("%s %s not running on %s: %s", names, verb, node, state),
-			fmt.Sprintf("antlerd retries automatically; see `antlerctl logs %s -n %s`", services[0], node)).Subject = strings.Join(services, ",")
+	if len(starting) > 0 {
+		list.addWarning(reasons.ServicesStarting, node, fmt.Sprintf("%s is starting %s", node, strings.Join(starting, ", ")),
+			fmt.Sprintf("wait; `antlerctl services -n %s` shows the progress", node))
 	}
 }
 

@@ -253,9 +253,7 @@ func TestProblemTexts(t *testing.T) {
 			"the node keeps running from memory, but may not survive a reboot: free space, or replace the card (see `antlerctl node replace n3`)", false},
 		{services("n3", "ended with exit code 1", "mfsmount"), "SERVICE_DOWN n3", "mfsmount is not running on n3: ended with exit code 1",
 			"antlerd retries automatically; see `antlerctl logs mfsmount -n n3`", false},
-		{services("n2", "containerd is down", "mfsmount", "mfsmount-admin"), "SERVICE_DOWN n2",
-			"mfsmount, mfsmount-admin are not running on n2: containerd is down",
-			"antlerd retries automatically; see `antlerctl logs mfsmount -n n2`", false},
+
 		{services("n2", resources.ContainerStarting, "mfsmount", "mfsmount-admin"), "SERVICES_STARTING n2",
 			"n2 is starting mfsmount, mfsmount-admin", "wait; `antlerctl services -n n2` shows the progress", false},
 		{clockAhead("n2", -time.Hour), "CLOCKS_DIFFER n2", "the clock of n2 differs from that of the active node n1 by 1h0m0s",
@@ -476,4 +474,14 @@ func TestSubjectDistinguishesProblemsOfOneReason(t *testing.T) {
 	require.Len(t, problems, 2)
 	require.Equal(t, problems[0].Reason, problems[1].Reason)
 	require.NotEqual(t, problems[0].Subject, problems[1].Subject)
+}
+
+// Programs match a failed service by Problem.subject, so services that fail alike still get one problem each.
+func TestServiceDownHasOneSubject(t *testing.T) {
+	var subjects []string
+	for _, problem := range viewWith(services("n2", "containerd is down", "mfsmount", "mfsmount-admin")).Status().Problems {
+		subjects = append(subjects, problem.Reason+" "+problem.Subject)
+	}
+
+	require.Equal(t, []string{"SERVICE_DOWN mfsmount", "SERVICE_DOWN mfsmount-admin"}, subjects)
 }
