@@ -1,6 +1,7 @@
 package provisioner
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,8 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/clientcmd/api"
+
+	"antler/services/host/atomicfile"
 )
 
 // Kubeconfigs manages a node's kubeconfig files.
@@ -64,7 +67,7 @@ func (k Kubeconfigs) externalURL(server string) (string, error) {
 }
 
 // Replace replaces the provisioner's kubeconfig with raw, which must be self-contained, and returns its path. If k3s
-// writes that file, Replace keeps it and sets kept.
+// writes that file, Replace keeps it and sets kept. The replaced file remains as PATH.previous.
 func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 	if k.ProvisionerPath == "" {
 		return "", false, errors.New("the provisioner is not configured on this node: add kubernetes: {enabled: true, kubeconfig: /var/lib/antler/kubeconfig} to the cluster file first")
@@ -78,6 +81,15 @@ func (k Kubeconfigs) Replace(raw []byte) (path string, kept bool, err error) {
 	err = os.MkdirAll(filepath.Dir(k.ProvisionerPath), 0o755)
 	if err != nil {
 		return "", false, err
+	}
+
+	last, err := os.ReadFile(k.ProvisionerPath)
+	if err == nil && !bytes.Equal(last, raw) {
+		err = writeSecret(k.ProvisionerPath+".previous", last)
+	}
+
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", false, fmt.Errorf("keep a copy of the previous kubeconfig: %w", err)
 	}
 
 	return k.ProvisionerPath, false, writeSecret(k.ProvisionerPath, raw)
@@ -140,7 +152,9 @@ func writeSecret(path string, content []byte) error {
 
 	if err != nil {
 		_ = os.Remove(file.Name())
+
+		return err
 	}
 
-	return err
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

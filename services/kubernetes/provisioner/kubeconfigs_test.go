@@ -69,6 +69,13 @@ func TestKubeconfigIsReplaced(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left, 1)
 
+	_, _, err = files.Replace([]byte(strings.Replace(k3sKubeconfig, "token: secret", "token: another", 1)))
+	require.NoError(t, err)
+
+	previous, err := os.ReadFile(path + ".previous")
+	require.NoError(t, err)
+	require.Equal(t, k3sKubeconfig, string(previous))
+
 	_, kept, err := Kubeconfigs{ProvisionerPath: path, K3sPath: path}.Replace([]byte(k3sKubeconfig))
 	require.NoError(t, err)
 	require.True(t, kept, "the kubeconfig of k3s is kept")

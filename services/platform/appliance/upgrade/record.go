@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"antler/image/slots"
+	"antler/services/host/atomicfile"
 )
 
 // Record describes the node's last upgrade. It persists across the reboot.
@@ -46,16 +47,19 @@ func (r Record) Write(path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
 
 	_, err = f.Write(data)
 
-	err = errors.Join(err, f.Sync())
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 
-	return os.Rename(f.Name(), path)
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // describe returns the outcome of the upgrade, given the current boot and the boot loader's state.
