@@ -77,7 +77,7 @@ func nodeConfigs(file *ClusterFile, cluster config.Cluster, secrets *Secrets, no
 	}
 
 	if now.After(ca.cert.NotAfter) {
-		return nil, fmt.Errorf("the cluster's CA expired on %s: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card",
+		return nil, fmt.Errorf("the cluster's CA expired on %s: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card, together with an empty antler-force.txt",
 			ca.cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 

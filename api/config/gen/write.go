@@ -1,10 +1,14 @@
 package gen
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"syscall"
 
 	"go.yaml.in/yaml/v3"
 
@@ -113,8 +117,13 @@ func writeYAML(path string, content any) error {
 	return writeFile(path, raw)
 }
 
-// writeFile replaces the file atomically.
+// writeFile replaces the file atomically, unless it already has the content. An unchanged ca.yaml may be a symbolic
+// link to a safer place, and so remains one.
 func writeFile(path string, raw []byte) error {
+	if last, err := readReplaced(path); err == nil && bytes.Equal(last, raw) {
+		return nil
+	}
+
 	// CreateTemp creates the file with mode 0600.
 	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
@@ -123,22 +132,42 @@ func writeFile(path string, raw []byte) error {
 	// This is a no-op after a successful rename.
 	defer func() { _ = os.Remove(temporary.Name()) }()
 
-	defer temporary.Close()
-
 	_, err = temporary.Write(raw)
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+
+	// Windows cannot rename an open file.
+	err = errors.Join(err, temporary.Sync(), temporary.Close())
+	if err == nil {
+		err = os.Rename(temporary.Name(), path)
 	}
 
-	err = temporary.Sync()
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+	if err == nil {
+		err = syncDir(filepath.Dir(path))
 	}
 
-	err = os.Rename(temporary.Name(), path)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 
 	return nil
+}
+
+// syncDir makes a directory's entries durable. It does nothing on Windows and on file systems that cannot sync a
+// directory, such as some network file systems.
+func syncDir(path string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	err = dir.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+
+	return err
 }

@@ -44,6 +44,11 @@ func (a *app) flashCommand() *cobra.Command {
 				return usageError{errors.New("--node and --config select a running cluster: pass the node's configuration file with --node-config")}
 			}
 
+			err := checkFlashTarget(argv[0], argv[1])
+			if err != nil {
+				return err
+			}
+
 			options.Image, options.Target = argv[0], argv[1]
 			options.Size, options.Now = int64(size), a.Now()
 			options.Progress = a.progress()

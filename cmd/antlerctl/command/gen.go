@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +32,11 @@ Nothing is written unless everything is valid. A later run keeps the CA and the 
 and renews all certificates, so run the command again after changing the cluster file
 and before certificates expire. Keep ca.yaml safe: it can issue a certificate for any
 node or user.
+
+The command says whether it created a new cluster or renewed the files of an existing one.
+If the directory has a cluster's files but not their ca.yaml, it refuses to run without
+--force. It keeps a copy of every file that it replaces in replaced/, below the output
+directory. With --check it runs all checks and writes nothing.
 
 An example cluster file:
 
@@ -98,7 +102,8 @@ func (a *app) genConfigCommand() *cobra.Command {
 	cmd.Flags().StringVarP(&dir, "output", "o", ".", "output directory; created if it does not exist")
 	cmd.Flags().BoolVar(&options.talos, "talos", false, "also generate Talos machine configuration patches")
 	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "DRBD version of the Talos nodes: 9 (the Talos extension) or 8.4 (a custom kernel) (default: as in the last run, or 9)")
-	cmd.Flags().BoolVar(&options.force, "force", false, "replace the existing CA and secrets")
+	cmd.Flags().BoolVar(&options.force, "force", false, "create a new cluster with a new CA and secrets, and keep a copy of the old files")
+	cmd.Flags().BoolVar(&options.check, "check", false, "validate the cluster file and the output directory, and write nothing")
 	_ = cmd.MarkFlagDirname("output")
 
 	return cmd
@@ -106,6 +111,7 @@ func (a *app) genConfigCommand() *cobra.Command {
 
 // genOptions holds the flags of `gen config`.
 type genOptions struct {
+	check bool
 	force, talos bool
 	drbd         gen.TalosDRBD
 }
@@ -168,10 +174,44 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return fmt.Errorf("a generated file would overwrite %s: rename it to cluster.yaml, or select another directory with -o", path)
 	}
 
+	replacement, err := files.Replacement(dir)
+	if err == nil && !options.force {
+		err = replacement.Check(dir)
+	}
+
+	if err != nil {
+		return err
+	}
+
+	plan, outcome := "create the new cluster", "created the new cluster"
+	if replacement.Renewal {
+		plan, outcome = "renew the files of cluster", "renewed the files of cluster"
+	}
+
+	if options.check {
+		_, err = fmt.Fprintf(a.Out, "%s is valid; without --check, the command would %s %s in %s\n", path, plan, file.Name, dir)
+
+		return err
+	}
+
+	err = a.keepCopies(dir, replacement.Names)
+	if err != nil {
+		return err
+	}
+
 	written, err := writeGenerated(files, dir, options)
 	if err != nil {
 		return err
 	}
+
+	a.note("%s %s (ID %s) in %s", outcome, file.Name, secrets.ID, dir)
+
+	return a.showGenerated(written, dir, options)
+}
+
+// showGenerated prints the paths of the written files and the next step.
+func (a *app) showGenerated(written []string, dir string, options genOptions) error {
+	var err error
 
 	for _, path := range written {
 		_, err = fmt.Fprintln(a.Out, path)
@@ -199,50 +239,4 @@ func writeGenerated(files *gen.Files, dir string, options genOptions) ([]string,
 	patches, err := files.WriteTalos(dir, options.drbd)
 
 	return append(written, patches...), err
-}
-
-func (a *app) genCertCommand() *cobra.Command {
-	var (
-		secrets, role, name, path string
-		lifetime                  time.Duration
-	)
-
-	cmd := &cobra.Command{
-		Use:     "cert --name NAME -o FILE",
-		Short:   "Generate a client configuration for another user",
-		Long:    "Generate a client configuration with its own certificate, signed by the cluster CA.\nThe reader role has read-only access, and the admin role has full access.",
-		Example: "  antlerctl gen cert --ca home/ca.yaml --name grafana --role reader -o grafana.yaml",
-		Args:    noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			organization, known := map[string]string{"admin": config.OrganizationAdmin, "reader": config.OrganizationReader}[role]
-			if !known {
-				return usageError{fmt.Errorf("--role %s: use admin or reader", role)}
-			}
-
-			if lifetime <= 0 {
-				return usageError{fmt.Errorf("--lifetime %s: must be positive", lifetime)}
-			}
-
-			loaded, err := gen.LoadSecrets(secrets)
-			if err != nil {
-				return err
-			}
-
-			client, err := loaded.Client(name, organization, a.Now(), lifetime)
-			if err != nil {
-				return err
-			}
-
-			return gen.WriteClient(path, client)
-		},
-	}
-	cmd.Flags().StringVar(&secrets, "ca", gen.SecretsFile, "path of the cluster's ca.yaml")
-	cmd.Flags().StringVar(&role, "role", "reader", "role of the user: admin or reader")
-	cmd.Flags().StringVar(&name, "name", "", "user name, which the cluster records with the user's decisions")
-	cmd.Flags().StringVarP(&path, "output", "o", "", "file to write")
-	cmd.Flags().DurationVar(&lifetime, "lifetime", 365*24*time.Hour, "validity period of the certificate")
-	_ = cmd.MarkFlagRequired("name")
-	_ = cmd.MarkFlagRequired("output")
-
-	return cmd
 }

@@ -86,7 +86,8 @@ func (a *app) kubeconfigSet() *cobra.Command {
 node or on the one selected with --node. It is stored at the path in kubernetes.kubeconfig
 of the cluster file, and takes effect without a restart. It is validated first: it must be
 self-contained, and must verify the API server's certificate. A node that runs a k3s server
-keeps the kubeconfig that k3s writes, unless the cluster file sets another path.`,
+keeps the kubeconfig that k3s writes, unless the cluster file sets another path. Each node
+keeps the replaced kubeconfig next to the new one, with the suffix .previous.`,
 		Example: "  antlerctl kubeconfig set antler-csi.kubeconfig\n  kubectl config view --flatten --minify --raw | antlerctl kubeconfig set -",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {

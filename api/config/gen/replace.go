@@ -1,0 +1,227 @@
+package gen
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"antler/api/config"
+)
+
+// ReplacedDir is the subdirectory in which KeepCopies stores the files that a command replaces.
+const ReplacedDir = "replaced"
+
+// Replacement describes what writing a cluster's files into a directory would replace.
+type Replacement struct {
+	// Renewal is true if the directory's SecretsFile holds the CA of the files, and false if they are of a new cluster.
+	Renewal bool
+	// Names lists the existing files that would be replaced.
+	Names []string
+	// Foreign lists those of Names that were not generated with the CA of the files.
+	Foreign []string
+}
+
+// Replacement inspects dir and returns what Write and WriteTalos would replace there. It writes nothing.
+func (f *Files) Replacement(dir string) (Replacement, error) {
+	var r Replacement
+
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return r, fmt.Errorf("read the output directory: %w", err)
+	}
+
+	owners := map[string]bool{}
+	for _, name := range reservedNames() {
+		owners[name] = true
+	}
+
+	for _, node := range f.Nodes {
+		owners[node.Node.Name] = true
+	}
+
+	for _, entry := range entries {
+		// Ignore case, as the file systems of macOS and Windows do.
+		base, isYAML := strings.CutSuffix(strings.ToLower(entry.Name()), ".yaml")
+
+		owner, patch, _ := strings.Cut(base, ".talos-")
+		if !isYAML || !owners[owner] {
+			continue
+		}
+
+		raw, err := readReplaced(filepath.Join(dir, entry.Name()))
+		if err != nil {
+			return r, err
+		}
+
+		own := containsPEM(raw, f.Secrets.CACert)
+		if base+".yaml" == SecretsFile {
+			r.Renewal = own
+
+			if f.Secrets.encodesTo(raw) {
+				continue
+			}
+		}
+
+		r.Names = append(r.Names, entry.Name())
+
+		// Of the Talos patches, only the service patch contains certificates.
+		if !own && (patch == "" || patch == "service") {
+			r.Foreign = append(r.Foreign, entry.Name())
+		}
+	}
+
+	return r, nil
+}
+
+// Check refuses to replace the files in dir that the cluster's CA cannot generate again.
+func (r Replacement) Check(dir string) error {
+	const maxListed = 5
+
+	if len(r.Foreign) == 0 {
+		return nil
+	}
+
+	names := strings.Join(r.Foreign[:min(len(r.Foreign), maxListed)], ", ")
+	if len(r.Foreign) > maxListed {
+		names += fmt.Sprintf(" and %d more", len(r.Foreign)-maxListed)
+	}
+
+	path := filepath.Join(dir, SecretsFile)
+	if r.Renewal {
+		return fmt.Errorf("%s contains files that were not generated with %s (%s): check that this is the cluster's %s, or move those files away; nothing was written",
+			dir, path, names, SecretsFile)
+	}
+
+	return fmt.Errorf("%s is missing, but %s already contains %s: to renew the cluster's files, put its %s back; "+
+		"to create a new cluster, choose another directory with -o, or add --force; nothing was written", path, dir, names, SecretsFile)
+}
+
+// encodesTo reports whether raw is the file that Write would write for the secrets.
+func (s *Secrets) encodesTo(raw []byte) bool {
+	encoded, err := yaml.Marshal(s)
+
+	return err == nil && bytes.Equal(encoded, raw)
+}
+
+// containsPEM reports whether raw contains every line of a PEM block, however YAML has indented or quoted it.
+func containsPEM(raw []byte, block string) bool {
+	for line := range strings.Lines(block) {
+		if !bytes.Contains(raw, []byte(strings.TrimSpace(line))) {
+			return false
+		}
+	}
+
+	return true
+}
+
+// readReplaced reads a file that is about to be replaced. It refuses anything that cannot be a generated file.
+func readReplaced(path string) ([]byte, error) {
+	const maxSize = 16 << 20
+
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, fmt.Errorf("inspect the file to replace: %w", err)
+	}
+
+	if !info.Mode().IsRegular() || info.Size() > maxSize {
+		return nil, fmt.Errorf("%s exists and is not a configuration file: move it away, or choose another path with -o", path)
+	}
+
+	return os.ReadFile(path)
+}
+
+// KeepCopies copies the named files of dir to a new directory below ReplacedDir, which only the owner can read, and
+// returns its path. Without names it does nothing and returns "".
+func KeepCopies(dir string, names []string, now time.Time) (string, error) {
+	if len(names) == 0 {
+		return "", nil
+	}
+
+	copies, err := newCopiesDir(dir, now)
+	if err != nil {
+		return "", fmt.Errorf("keep a copy of the files to replace: %w; nothing was replaced", err)
+	}
+
+	for _, name := range names {
+		raw, err := readReplaced(filepath.Join(dir, name))
+		if err == nil {
+			err = writeFile(filepath.Join(copies, name), raw)
+		}
+
+		if err != nil {
+			return "", fmt.Errorf("keep a copy of %s: %w; nothing was replaced", name, err)
+		}
+	}
+
+	return copies, nil
+}
+
+func newCopiesDir(dir string, now time.Time) (string, error) {
+	parent := filepath.Join(dir, ReplacedDir)
+
+	err := os.MkdirAll(parent, 0o700)
+	if err != nil {
+		return "", err
+	}
+
+	// The random suffix separates runs within one second. Windows allows no colons in the name.
+	copies, err := os.MkdirTemp(parent, now.UTC().Format("20060102T150405Z-"))
+	if err != nil {
+		return "", err
+	}
+
+	return copies, errors.Join(syncDir(parent), syncDir(dir))
+}
+
+// ClientFile classifies the file at the path to which a client configuration is to be written.
+type ClientFile int
+
+// Classes of files.
+const (
+	// ClientFileMissing means that nothing exists at the path.
+	ClientFileMissing ClientFile = iota
+	// ClientFileSameUser is a client configuration with the same CA, user name and role.
+	ClientFileSameUser
+	// ClientFileSecrets is the SecretsFile of any cluster.
+	ClientFileSecrets
+	// ClientFileOther is any other file.
+	ClientFileOther
+)
+
+// InspectClientFile returns what writing next to path would replace.
+func InspectClientFile(path string, next *config.Client) (ClientFile, error) {
+	raw, err := readReplaced(path)
+
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return ClientFileMissing, nil
+	case err != nil:
+		return ClientFileOther, err
+	case bytes.Contains(raw, []byte("caKey")):
+		return ClientFileSecrets, nil
+	}
+
+	last := &config.Client{}
+	if config.Decode(raw, last) == nil && last.CA == next.CA && subject(last) == subject(next) {
+		return ClientFileSameUser, nil
+	}
+
+	return ClientFileOther, nil
+}
+
+// subject returns the name and role in a client's certificate, or "" if the certificate is invalid.
+func subject(client *config.Client) string {
+	pair, _, err := client.TLSCertificate()
+	if err != nil {
+		return ""
+	}
+
+	return pair.Leaf.Subject.String()
+}
