@@ -27,6 +27,7 @@ var links = map[string]string{
 	"etc/systemd/system/multi-user.target.wants/antler-console.service":    "../antler-console.service",
 	"etc/systemd/system/multi-user.target.wants/antlerd.service":           "../antlerd.service",
 	"etc/systemd/system/multi-user.target.wants/antler-trial.service":      "../antler-trial.service",
+	"etc/systemd/system/multi-user.target.wants/antler-hardware.timer":     "../antler-hardware.timer",
 	"etc/systemd/system/multi-user.target.wants/antler-going-down.service": "../antler-going-down.service",
 	"etc/systemd/system/multi-user.target.wants/containerd.service":        "../containerd.service",
 	"etc/systemd/system/multi-user.target.wants/systemd-networkd.service":  "/usr/lib/systemd/system/systemd-networkd.service",

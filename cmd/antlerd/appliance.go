@@ -72,3 +72,21 @@ LED, exit immediately.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return appliance.ShowLED(cmd.Context(), load) },
 	}
 }
+
+func checkHardwareCommand(load loader) *cobra.Command {
+	return &cobra.Command{
+		Use:   "check-hardware",
+		Short: "Report missing disks and network interfaces (run by the appliance after boot)",
+		Long: `Write the configured disks, interfaces and addresses that this machine lacks to
+` + bootconfig.StatusFile + `, with those that it has. Exit once nothing is missing.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := load()
+			if err != nil {
+				return err
+			}
+
+			return appliance.CheckHardware(cmd.Context(), cmd.ErrOrStderr(), cfg)
+		},
+	}
+}

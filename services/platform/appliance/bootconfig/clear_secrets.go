@@ -100,27 +100,6 @@ func wipe(boot Partition, path string) error {
 	return os.Remove(path)
 }
 
-// writeStatus writes StatusFile unless its content is unchanged.
-func writeStatus(boot Partition, text string) error {
-	path := filepath.Join(boot.Dir(), StatusFile)
-
-	last, err := os.ReadFile(path)
-	if err == nil && string(last) == text {
-		return nil
-	}
-
-	err = boot.MakeWritable()
-	if err == nil {
-		err = replaceFile(path, []byte(text))
-	}
-
-	if err != nil {
-		return fmt.Errorf("write %s: %w", StatusFile, err)
-	}
-
-	return nil
-}
-
 // replaceFile replaces a file atomically: after a power cut, it has either the old or the new content.
 func replaceFile(path string, content []byte) error {
 	file, err := os.CreateTemp(filepath.Dir(path), "antler-new-")

@@ -6,6 +6,9 @@
 // an edited file is imported, the placeholders are filled in from the stored configuration. An invalid file changes
 // nothing except antler-status.txt next to it, where the operator can read the error on another computer.
 //
+// A configured node rejects the file of another node or cluster. It accepts another CA or floating address only
+// together with ForceFile.
+//
 // The import is safe against power cuts. The stored configuration is on the state partition before the first secret is
 // removed from the boot partition, and the next boot completes an interrupted import.
 //

@@ -53,7 +53,12 @@ type Note func(*config.Config) string
 
 // Import validates antler.yaml and stores it at storedPath. Its certificates must be valid at now.
 func Import(boot Partition, storedPath string, now time.Time, note Note) Result {
-	raw, err := read(boot.Dir())
+	return importFile(boot, storedPath, now, note, len(forceRequests(boot.Dir())) > 0)
+}
+
+// importFile implements Import. force allows another CA or floating address.
+func importFile(boot Partition, storedPath string, now time.Time, note Note, force bool) Result {
+	raw, err := read(boot.Dir(), File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return handleMissingFile(boot, storedPath, note)
 	}
@@ -65,6 +70,10 @@ func Import(boot Partition, storedPath string, now time.Time, note Note) Result 
 	last := loadStored(storedPath)
 
 	next, err := loadWithSecrets(raw, last, now)
+	if err == nil {
+		err = checkSuccessor(last, next, force)
+	}
+
 	if err != nil {
 		return reject(boot, storedPath, err)
 	}
@@ -73,14 +82,14 @@ func Import(boot Partition, storedPath string, now time.Time, note Note) Result 
 	// image, which has to read the file again after a rollback.
 	changed := last == nil || !last.Equal(next)
 	if changed {
-		err = store(storedPath, next)
+		err = store(storedPath, last, next)
 	}
 
 	if err != nil {
 		return Result{Rejected: fmt.Errorf("store the configuration: %w", err)}
 	}
 
-	result := Result{Incomplete: clearSecrets(boot, raw, next, note(next))}
+	result := Result{Incomplete: errors.Join(removeForceRequests(boot), clearSecrets(boot, raw, next, note(next)))}
 	if changed {
 		result.Message = fmt.Sprintf("imported the configuration of node %s of cluster %s from %s", next.Node.Name, next.Cluster.Name, File)
 	}
@@ -97,16 +106,19 @@ func handleMissingFile(boot Partition, storedPath string, note Note) Result {
 			"copy the file that `antlerctl gen config` generated for this node to the partition", File))
 	}
 
-	original, err := os.ReadFile(filepath.Join(boot.Dir(), originalFile))
+	original, err := read(boot.Dir(), originalFile)
 	if err != nil {
-		return Result{}
+		return Result{Incomplete: writeStatus(boot, fmt.Sprintf(
+			"This partition has no %s. The node continues with its stored configuration: this is node %s of cluster %s.\n",
+			File, last.Node.Name, last.Cluster.Name))}
 	}
 
 	return Result{Incomplete: clearSecrets(boot, original, last, note(last))}
 }
 
-func read(dir string) ([]byte, error) {
-	path := filepath.Join(dir, File)
+// read returns the content of a file on the boot partition, unless it exceeds maxSize.
+func read(dir, name string) ([]byte, error) {
+	path := filepath.Join(dir, name)
 
 	info, err := os.Stat(path)
 	if err != nil {
@@ -114,7 +126,7 @@ func read(dir string) ([]byte, error) {
 	}
 
 	if info.Size() > maxSize {
-		return nil, fmt.Errorf("%s is too large for a configuration (%d bytes)", File, info.Size())
+		return nil, fmt.Errorf("%s is too large for a configuration (%d bytes)", name, info.Size())
 	}
 
 	return os.ReadFile(path)
@@ -173,8 +185,16 @@ func loadWithSecrets(raw []byte, last *config.Config, now time.Time) (*config.Co
 	return next, next.Validate(now)
 }
 
-// store atomically replaces the stored configuration.
-func store(path string, next *config.Config) error {
+// store atomically replaces the stored configuration. If the node's key changes, the last configuration remains as
+// PATH.previous.
+func store(path string, last, next *config.Config) error {
+	if last != nil && last.PKI.Key != next.PKI.Key {
+		err := store(path+".previous", nil, last)
+		if err != nil {
+			return err
+		}
+	}
+
 	raw, err := yaml.Marshal(next)
 	if err != nil {
 		return err
@@ -189,10 +209,16 @@ func reject(boot Partition, storedPath string, err error) Result {
 		outcome = "This node continues with its previous configuration."
 	}
 
-	text := fmt.Sprintf("%s: %v\n\n%s\nCorrect %s on this boot partition and reboot the node.\n", File, err, outcome, File)
+	// Truncate the reason, so that the advice after it is never lost.
+	reason := printable(err.Error(), maxSection/2)
+
+	text := fmt.Sprintf("%s: %s\n\n%s\nCorrect %s on this boot partition and reboot the node.\n", File, reason, outcome, File)
+	if raw, _ := read(boot.Dir(), File); holdsKey(raw) {
+		text += "The rejected file still contains secrets, which anyone who has this card can read.\n"
+	}
 
 	return Result{
-		Rejected:   fmt.Errorf("%s on the boot partition: %w\n%s", File, err, outcome),
+		Rejected:   fmt.Errorf("%s on the boot partition: %s\n%s", File, reason, outcome),
 		Incomplete: writeStatus(boot, text),
 	}
 }

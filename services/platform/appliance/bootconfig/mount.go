@@ -3,6 +3,7 @@ package bootconfig
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,15 +13,15 @@ const mountFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOA
 // mounted is a Partition on a block device.
 type mounted struct{ device, dir string }
 
-// Mount mounts the device's FAT file system read-only on dir, calls do, and unmounts it. A file lock serializes users
-// of dir, including other processes.
+// Mount mounts the device's FAT file system read-only on dir, calls do, and unmounts it. A file lock next to dir
+// serializes all users, including other processes: the kernel refuses a read-only mount beside a writable one.
 func Mount(device, dir string, do func(Partition) error) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err != nil {
 		return fmt.Errorf("mount the boot partition: %w", err)
 	}
 
-	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := os.OpenFile(filepath.Join(filepath.Dir(dir), "boot.lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return fmt.Errorf("mount the boot partition: %w", err)
 	}

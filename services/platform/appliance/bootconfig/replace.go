@@ -16,9 +16,13 @@ func Check(raw []byte, storedPath string, now time.Time) (*config.Config, error)
 }
 
 // Replace writes raw to the boot partition as antler.yaml, as an operator would on another computer, and imports it.
-// An invalid file changes nothing.
+// An invalid file changes nothing. The caller decides whether the CA or the floating address may change.
 func Replace(boot Partition, raw []byte, storedPath string, now time.Time, note Note) error {
-	_, err := Check(raw, storedPath, now)
+	next, err := Check(raw, storedPath, now)
+	if err == nil {
+		err = checkSuccessor(loadStored(storedPath), next, true)
+	}
+
 	if err != nil {
 		return err
 	}
@@ -32,7 +36,7 @@ func Replace(boot Partition, raw []byte, storedPath string, now time.Time, note 
 		return fmt.Errorf("write %s: %w", File, err)
 	}
 
-	result := Import(boot, storedPath, now, note)
+	result := importFile(boot, storedPath, now, note, true)
 
 	return errors.Join(result.Rejected, result.Incomplete)
 }
