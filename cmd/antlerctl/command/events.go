@@ -52,17 +52,19 @@ With -o json, each event is one line.`,
 }
 
 func (a *app) parseSince(text string) (time.Time, error) {
-	ago, err := time.ParseDuration(text)
+	ago, err := parseDuration(text)
 	if err == nil {
 		return a.Now().Add(-ago), nil
 	}
 
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return at, usageError{fmt.Errorf("--since %s: use a time such as 2026-01-02T15:04:05Z, or a duration such as 10m", text)}
+	// A time without a zone is in UTC, like the times that the command prints.
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if at, err := time.Parse(layout, text); err == nil {
+			return at, nil
+		}
 	}
 
-	return at, nil
+	return time.Time{}, usageError{fmt.Errorf("--since %s: use a time such as 2026-01-02T15:04:05Z, or a duration such as 10m", text)}
 }
 
 func (a *app) watchEvents(cmd *cobra.Command, request *antlerv1.WatchEventsRequest) error {

@@ -168,6 +168,7 @@ func New(env Environment) *cobra.Command {
 	a.addCommands(root)
 	root.InitDefaultCompletionCmd()
 	configureParents(root)
+	normalizeFlags(root)
 
 	return root
 }

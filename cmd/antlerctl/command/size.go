@@ -2,7 +2,8 @@ package command
 
 import (
 	"fmt"
-	"math"
+	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -10,35 +11,43 @@ import (
 // sizeHelp explains the size syntax.
 const sizeHelp = "10GiB (or 10Gi) is 10 * 2^30 bytes, 10GB (or 10G) is 10 * 10^9"
 
-// parseSize parses a size such as 10GiB, 1.5T or 1048576.
+// sizePattern matches a decimal number, an optional unit prefix, and the i of a binary prefix.
+var sizePattern = regexp.MustCompile(`^\+?((?:\d+\.?\d*|\.\d+)(?:e\+?\d\d?)?) *(?:([kmgtpe])(i)?)?b?$`)
+
+// parseSize parses a size such as 10GiB, 1.5T or 1048576. It computes exactly, and rounds down to whole bytes.
 func parseSize(text string) (uint64, error) {
-	number := strings.TrimRight(text, "KMGTPEibBkmgtpe ")
-	unit := strings.ToLower(strings.TrimSpace(text[len(number):]))
+	invalid := fmt.Errorf("%q is not a size: %s", text, sizeHelp)
 
-	value, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-	if err != nil || value < 0 || math.IsInf(value, 0) || math.IsNaN(value) {
-		return 0, fmt.Errorf("%q is not a size: %s", text, sizeHelp)
+	match := sizePattern.FindStringSubmatch(strings.ReplaceAll(strings.ToLower(strings.TrimSpace(text)), "_", ""))
+	if match == nil {
+		return 0, invalid
 	}
 
-	unit = strings.TrimSuffix(unit, "b")
-	base := 1000.0
-
-	if cut, binary := strings.CutSuffix(unit, "i"); binary {
-		unit, base = cut, 1024
+	number, prefix, base := match[1], match[2], big.NewRat(1000, 1)
+	if match[3] != "" {
+		base = big.NewRat(1024, 1)
 	}
 
-	power := 0
-	if unit != "" {
-		power = strings.Index("kmgtpe", unit) + 1
+	// Without a unit, 1.5 lacks the unit and 1.000 may mean a thousand.
+	if prefix == "" && strings.Contains(number, ".") && !strings.Contains(number, "e") {
+		return 0, invalid
 	}
 
-	bytes := value * math.Pow(base, float64(power))
+	value, _ := new(big.Rat).SetString(number) // the pattern admits only decimal numbers
 
-	if unit != "" && (power == 0 || len(unit) != 1) || base == 1024 && unit == "" || bytes >= math.MaxUint64 {
-		return 0, fmt.Errorf("%q is not a size: %s", text, sizeHelp)
+	if prefix != "" {
+		for range strings.Index("kmgtpe", prefix) + 1 {
+			value.Mul(value, base)
+		}
 	}
 
-	return uint64(bytes), nil
+	// A size below one byte would become 0, which means unlimited or unset.
+	bytes := new(big.Int).Quo(value.Num(), value.Denom())
+	if !bytes.IsInt64() || bytes.Sign() != value.Sign() {
+		return 0, invalid
+	}
+
+	return bytes.Uint64(), nil
 }
 
 // formatSize formats a size in binary units, such as 1.5 TiB.

@@ -1,0 +1,79 @@
+package command
+
+import (
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/require"
+)
+
+func TestParseDuration(t *testing.T) {
+	const day = 24 * time.Hour
+
+	for text, want := range map[string]time.Duration{
+		"0": 0, "0s": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "1h 30min": 90 * time.Minute, "1.5h": 90 * time.Minute,
+		"7d": 7 * day, "7 Days": 7 * day, "2w": 14 * day, "1y": 365 * day, "500ms": time.Second / 2, ".5s": time.Second / 2, "010m": 10 * time.Minute,
+	} {
+		got, err := parseDuration(text)
+		require.NoError(t, err, text)
+		require.Equal(t, want, got, text)
+	}
+
+	for _, text := range []string{"", "30", "1M", "1 month", "-1h", "1,5h", "1h30", "h", "1:30", "300y", "1e3s"} {
+		_, err := parseDuration(text)
+		require.Error(t, err, text)
+	}
+}
+
+// Every flag of every command either reads a number as written or names the right form.
+func TestFlagsReadNumbersAsWritten(t *testing.T) {
+	checked := 0
+
+	var visit func(*cobra.Command)
+
+	visit = func(cmd *cobra.Command) {
+		cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {
+			name := cmd.CommandPath() + " --" + flag.Name
+
+			switch flag.Value.Type() {
+			case "duration":
+				require.NoError(t, flag.Value.Set("7d"), name)
+				require.Equal(t, "168h0m0s", flag.Value.String(), name)
+			case "int", "uint32", "uint64":
+				require.NoError(t, flag.Value.Set("010"), name)
+				require.Equal(t, "10", flag.Value.String(), name)
+			case "bool":
+			default:
+				return
+			}
+
+			for _, wrong := range []string{"1.9", "-1", "0x10", "1,000", "much", "99999999999999999999"} {
+				err := flag.Value.Set(wrong)
+				require.Error(t, err, "%s=%s", name, wrong)
+				require.NotRegexp(t, `strconv|time:|syntax`, err.Error())
+			}
+
+			checked++
+		})
+
+		for _, child := range cmd.Commands() {
+			visit(child)
+		}
+	}
+
+	visit(New(Environment{}))
+	require.Greater(t, checked, 10)
+}
+
+func TestSinceAcceptsDaysAndPrintedTimes(t *testing.T) {
+	now := time.Date(2026, time.March, 8, 0, 0, 0, 0, time.UTC)
+	a := &app{Environment: Environment{Now: func() time.Time { return now }}}
+
+	for _, text := range []string{"7d", "2026-03-01", "2026-03-01 00:00:00.000", "2026-03-01T01:00:00+01:00"} {
+		at, err := a.parseSince(text)
+		require.NoError(t, err, text)
+		require.Equal(t, now.AddDate(0, 0, -7), at.UTC(), text)
+	}
+}
