@@ -200,7 +200,7 @@ func TestGenerateRejectsExpiredCA(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = gen.Generate(file, secrets, now().AddDate(11, 0, 0))
-	require.EqualError(t, err, "the cluster's CA expired on 2036-02-27: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card")
+	require.EqualError(t, err, "the cluster's CA expired on 2036-02-27: create a new CA with --force, copy the cluster's current id into the new ca.yaml, rerun this command without --force, and copy each node's new file to its card, together with an empty antler-force.txt")
 }
 
 func TestClientCertificatesHaveRoles(t *testing.T) {
