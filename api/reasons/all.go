@@ -17,6 +17,7 @@ func All() []Info {
 		{ServiceDown, InStatus, "a supervised service has exited or cannot be started"},
 		{ServicesStarting, InStatus, "supervised services have not started yet, as during a boot"},
 		{ClocksDiffer, InStatus, "a node's clock differs from the active node's"},
+		{ConfigDiffers, InStatus, "the nodes' configurations have different `cluster` sections"},
 		{CertificateEnds, InStatus, "the node's certificate expires within 30 days"},
 		{AddressFailed, InStatus, "the node cannot configure the floating address"},
 		{AddressReturning, InStatus, "the new active node has not added the floating address yet"},

@@ -19,6 +19,7 @@ const (
 	ServiceDown      Reason = "SERVICE_DOWN"
 	ServicesStarting Reason = "SERVICES_STARTING"
 	ClocksDiffer     Reason = "CLOCKS_DIFFER"
+	ConfigDiffers    Reason = "CONFIG_DIFFERS"
 	CertificateEnds  Reason = "CERTIFICATE_ENDS"
 	AddressFailed    Reason = "ADDRESS_FAILED"
 	AddressReturning Reason = "ADDRESS_RETURNING"

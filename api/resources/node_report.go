@@ -47,6 +47,9 @@ type NodeReportSpec struct {
 type Report struct {
 	// Version is the version of antlerd.
 	Version string `yaml:"version,omitempty"`
+	// ClusterDigest identifies the `cluster` section of the node's configuration. It is empty if the node or the Raft
+	// leader runs the first release.
+	ClusterDigest string `yaml:"clusterDigest,omitempty"`
 	// Replica is the state of the node's metadata replica.
 	Replica ReplicaReport `yaml:"replica"`
 	// Master is the state of the node's mfsmaster.

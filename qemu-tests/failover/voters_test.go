@@ -118,7 +118,8 @@ func TestPlannedReplicaMoves(t *testing.T) {
 		}
 	}
 
-	s.applyConfig(from)
+	// Earlier tests may have added nodes, and status warns until all nodes have the same cluster section.
+	s.applyConfig(append(slices.Clone(s.cluster.Machines[3:]), from)...)
 	s.awaitHealthy()
 	s.checkNoOutage()
 	s.checkNoLoss()

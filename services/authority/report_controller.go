@@ -22,6 +22,8 @@ type ReportController struct {
 	Authority Reporter
 	// Version is the version of antlerd.
 	Version string
+	// ClusterDigest is the digest of the configuration's cluster section.
+	ClusterDigest string
 }
 
 // Name implements controller.Controller.
@@ -56,6 +58,7 @@ func (c *ReportController) Run(ctx context.Context, r controller.Runtime, _ *zap
 			return err
 		}
 
+		report.ClusterDigest = c.ClusterDigest
 		c.Authority.Report(report)
 		r.ResetRestartBackoff()
 	}

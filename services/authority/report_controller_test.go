@@ -35,7 +35,7 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 
 	rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 	require.NoError(t, err)
-	require.NoError(t, rt.RegisterController(&authority.ReportController{Authority: reports, Version: "1.2"}))
+	require.NoError(t, rt.RegisterController(&authority.ReportController{Authority: reports, Version: "1.2", ClusterDigest: "ab"}))
 
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 
@@ -90,7 +90,7 @@ func TestReportFollowsTheStatuses(t *testing.T) {
 	card := resources.NewStateDiskStatus()
 	card.TypedSpec().Error = "it is full"
 	require.NoError(t, st.Create(ctx, card))
-	until(func(r resources.Report) bool { return r.StateError == "it is full" })
+	until(func(r resources.Report) bool { return r.StateError == "it is full" && r.ClusterDigest == "ab" })
 
 	logger := resources.NewMetaloggerStatus()
 	logger.TypedSpec().MetaVersion = 8

@@ -73,7 +73,7 @@ func reportToWire(r resources.Report) *antlerv1.NodeReport {
 		Version:   r.Version,
 		Services:  r.Services,
 		Leaving:   r.Leaving,
-		Addresses: r.Addresses, AddressError: r.AddressError, StateError: r.StateError,
+		Addresses: r.Addresses, AddressError: r.AddressError, StateError: r.StateError, ClusterDigest: r.ClusterDigest,
 		Guard: guardToWire(fsm.Guard(r.Guard)), Unheard: r.Unheard, ClockAhead: durationpb.New(r.ClockAhead),
 		Replica: &antlerv1.ReplicaReport{
 			Phase: r.Replica.Phase, Role: r.Replica.Role, Disk: r.Replica.Disk, Connection: r.Replica.Connection,
@@ -97,7 +97,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 		Version:   r.GetVersion(),
 		Services:  r.GetServices(),
 		Leaving:   r.GetLeaving(),
-		Addresses: r.GetAddresses(), AddressError: r.GetAddressError(), StateError: r.GetStateError(),
+		Addresses: r.GetAddresses(), AddressError: r.GetAddressError(), StateError: r.GetStateError(), ClusterDigest: r.GetClusterDigest(),
 		Guard: resources.Guard(guardFromWire(r.GetGuard())), Unheard: r.GetUnheard(), ClockAhead: r.GetClockAhead().AsDuration(),
 		Replica: resources.ReplicaReport{
 			Phase: replica.GetPhase(), Role: replica.GetRole(), Disk: replica.GetDisk(), Connection: replica.GetConnection(),

@@ -61,7 +61,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 func (d *antlerd) nodeControllers() []controller.Controller {
 	return []controller.Controller{
 		&authority.StatusController{Authority: d.authority, Events: d.events},
-		&authority.ReportController{Authority: d.authority, Version: constants.Version},
+		&authority.ReportController{Authority: d.authority, Version: constants.Version, ClusterDigest: d.config.Cluster.Digest()},
 		&node.ModuleController{
 			Loader: d.platform.loader, SysModule: sysModule, Helper: d.platform.helper,
 			FenceHandlerUnused: func() bool { return d.drbd.Version() == resources.DRBD9 },

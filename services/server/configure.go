@@ -41,16 +41,11 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused, err.Error(), "nothing was changed")
 	}
 
-	if next.Node.Name != running.Node.Name || next.Cluster.ID != running.Cluster.ID {
-		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused,
-			fmt.Sprintf("the configuration is for node %s of cluster %s, but this is node %s of cluster %s", next.Node.Name, next.Cluster.ID, running.Node.Name, running.Cluster.ID),
-			"give each node its own file; nothing was changed")
-	}
-
-	if next.PKI.CA != running.PKI.CA {
-		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused,
-			"the configuration uses another certificate authority, so no other node would trust this one",
-			"generate it with this cluster's ca.yaml; nothing was changed")
+	switch err := running.CheckIdentity(next); {
+	case errors.Is(err, config.ErrOtherCA):
+		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused, err.Error(), "generate it with this cluster's ca.yaml; nothing was changed")
+	case err != nil:
+		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused, err.Error(), "give each node its own file; nothing was changed")
 	}
 
 	reply := &antlerv1.ConfigureResponse{Node: running.Node.Name, InForce: running.Equal(next), RestartsMachine: running.NeedsReboot(next)}
@@ -62,8 +57,12 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 
 	reply.Missing = health.NodeProblem(status, reply.GetNode())
 
-	if reply.GetInForce() || request.GetCheck() {
+	if reply.GetInForce() {
 		return reply, nil
+	}
+
+	if request.GetCheck() {
+		return reply, s.planConfigure(ctx, reply, next, request.GetForce())
 	}
 
 	err = s.operations.CheckConfigChange(ctx, next, request.GetForce())

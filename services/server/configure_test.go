@@ -118,8 +118,9 @@ func TestConfigureErrors(t *testing.T) {
 		message    string
 	}{
 		{"invalid file", "bad", withAnotherCertificate, "CONFIG_REFUSED", "there are none"},
-		{"another node", "n1's", func(c *config.Config) { c.Node.Name = "n1" }, "CONFIG_REFUSED", "the configuration is for node n1"},
-		{"another cluster", "new", func(c *config.Config) { c.Cluster.ID = "other" }, "CONFIG_REFUSED", "of cluster other"},
+		{"another node", "n1's", func(c *config.Config) { c.Node.Name = "n1" }, "CONFIG_REFUSED", "it describes n1 of cluster"},
+		{"another cluster", "new", func(c *config.Config) { c.Cluster.ID = "other" }, "CONFIG_REFUSED", "(ID other)"},
+		{"another CA", "new", func(c *config.Config) { c.PKI.CA += "\n" }, "CONFIG_REFUSED", "another CA"},
 		{"replica removed", "new", func(c *config.Config) {
 			c.Cluster.Nodes = []config.Member{{Name: "n2", Roles: []config.Role{config.RoleWitness}}}
 		}, "REPLICA_THERE", "n1 holds a replica, but has none"},
@@ -138,4 +139,20 @@ func TestConfigureErrors(t *testing.T) {
 	c := newCluster(t)
 	_, err := antlerv1.NewNodeServiceClient(c.dial("n1", c.files.Admin)).Configure(t.Context(), &antlerv1.ConfigureRequest{})
 	require.Equal(t, codes.Unimplemented, status.Code(err), "the host system manages the configuration")
+}
+
+func TestConfigureCheckReportsChangesAndRefusal(t *testing.T) {
+	host, client := configurable(t, withAnotherFloatingAddress)
+
+	for _, force := range []bool{false, true} {
+		plan, err := client.Configure(t.Context(), &antlerv1.ConfigureRequest{Config: []byte("new"), Check: true, Force: force})
+		require.NoError(t, err)
+		require.True(t, plan.RestartsMachine)
+		require.Len(t, plan.Changes, 1)
+		require.Equal(t, []string{"cluster.floating", "10.99.0.99/24"}, []string{plan.Changes[0].Path, plan.Changes[0].To})
+		require.Equal(t, force, plan.Refusal == "", plan.Refusal)
+	}
+
+	require.Nil(t, host.replaced)
+	require.Zero(t, host.restarts())
 }

@@ -628,7 +628,14 @@ type ConfigureResponse struct {
 	RestartsMachine bool `protobuf:"varint,3,opt,name=restarts_machine,json=restartsMachine,proto3" json:"restarts_machine,omitempty"`
 	// missing describes the health condition that the node does not meet. It is empty if the cluster finds the
 	// node healthy.
-	Missing       string `protobuf:"bytes,4,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing string `protobuf:"bytes,4,opt,name=missing,proto3" json:"missing,omitempty"`
+	// changes lists the settings that differ from the running configuration. Like the next two fields, it is set
+	// only with `check`, and not by the first release.
+	Changes []*ConfigChange `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
+	// refusal explains why the node would refuse the configuration in the cluster's current state, or is empty.
+	Refusal string `protobuf:"bytes,6,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// waits_for explains why the cluster cannot tolerate the reboot yet, or is empty.
+	WaitsFor      string `protobuf:"bytes,7,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -691,6 +698,91 @@ func (x *ConfigureResponse) GetMissing() string {
 	return ""
 }
 
+func (x *ConfigureResponse) GetChanges() []*ConfigChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ConfigureResponse) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+func (x *ConfigureResponse) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+// ConfigChange is a setting that a configuration changes.
+type ConfigChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path is the setting's key, such as cluster.nodes[n2].address.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// from is the running value: empty if it is unset, and "(hidden)" for a secret or a certificate.
+	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	// to is the new value, in the same form.
+	To            string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigChange) Reset() {
+	*x = ConfigChange{}
+	mi := &file_antler_v1_node_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigChange) ProtoMessage() {}
+
+func (x *ConfigChange) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
+func (*ConfigChange) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ConfigChange) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ConfigChange) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ConfigChange) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 // GetSystemRequest requests the node's system.
 type GetSystemRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -700,7 +792,7 @@ type GetSystemRequest struct {
 
 func (x *GetSystemRequest) Reset() {
 	*x = GetSystemRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[10]
+	mi := &file_antler_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +804,7 @@ func (x *GetSystemRequest) String() string {
 func (*GetSystemRequest) ProtoMessage() {}
 
 func (x *GetSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[10]
+	mi := &file_antler_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +817,7 @@ func (x *GetSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSystemRequest.ProtoReflect.Descriptor instead.
 func (*GetSystemRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 // GetSystemResponse describes the system that the node runs.
@@ -759,7 +851,7 @@ type GetSystemResponse struct {
 
 func (x *GetSystemResponse) Reset() {
 	*x = GetSystemResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[11]
+	mi := &file_antler_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +863,7 @@ func (x *GetSystemResponse) String() string {
 func (*GetSystemResponse) ProtoMessage() {}
 
 func (x *GetSystemResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[11]
+	mi := &file_antler_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +876,7 @@ func (x *GetSystemResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSystemResponse.ProtoReflect.Descriptor instead.
 func (*GetSystemResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetSystemResponse) GetNode() string {
@@ -871,7 +963,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[12]
+	mi := &file_antler_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +975,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[12]
+	mi := &file_antler_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +988,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpgradeRequest) GetPart() isUpgradeRequest_Part {
@@ -961,7 +1053,7 @@ type UpgradeResponse struct {
 
 func (x *UpgradeResponse) Reset() {
 	*x = UpgradeResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[13]
+	mi := &file_antler_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1065,7 @@ func (x *UpgradeResponse) String() string {
 func (*UpgradeResponse) ProtoMessage() {}
 
 func (x *UpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[13]
+	mi := &file_antler_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1078,7 @@ func (x *UpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpgradeResponse) GetStep() string {
@@ -1033,7 +1125,7 @@ type GetKubeconfigRequest struct {
 
 func (x *GetKubeconfigRequest) Reset() {
 	*x = GetKubeconfigRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[14]
+	mi := &file_antler_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1137,7 @@ func (x *GetKubeconfigRequest) String() string {
 func (*GetKubeconfigRequest) ProtoMessage() {}
 
 func (x *GetKubeconfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[14]
+	mi := &file_antler_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1150,7 @@ func (x *GetKubeconfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKubeconfigRequest.ProtoReflect.Descriptor instead.
 func (*GetKubeconfigRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 // GetKubeconfigResponse holds the admin kubeconfig.
@@ -1074,7 +1166,7 @@ type GetKubeconfigResponse struct {
 
 func (x *GetKubeconfigResponse) Reset() {
 	*x = GetKubeconfigResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[15]
+	mi := &file_antler_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1178,7 @@ func (x *GetKubeconfigResponse) String() string {
 func (*GetKubeconfigResponse) ProtoMessage() {}
 
 func (x *GetKubeconfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[15]
+	mi := &file_antler_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1191,7 @@ func (x *GetKubeconfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKubeconfigResponse.ProtoReflect.Descriptor instead.
 func (*GetKubeconfigResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetKubeconfigResponse) GetNode() string {
@@ -1127,7 +1219,7 @@ type SetKubeconfigRequest struct {
 
 func (x *SetKubeconfigRequest) Reset() {
 	*x = SetKubeconfigRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[16]
+	mi := &file_antler_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1231,7 @@ func (x *SetKubeconfigRequest) String() string {
 func (*SetKubeconfigRequest) ProtoMessage() {}
 
 func (x *SetKubeconfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[16]
+	mi := &file_antler_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1244,7 @@ func (x *SetKubeconfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKubeconfigRequest.ProtoReflect.Descriptor instead.
 func (*SetKubeconfigRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetKubeconfigRequest) GetKubeconfig() []byte {
@@ -1177,7 +1269,7 @@ type SetKubeconfigResponse struct {
 
 func (x *SetKubeconfigResponse) Reset() {
 	*x = SetKubeconfigResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[17]
+	mi := &file_antler_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1281,7 @@ func (x *SetKubeconfigResponse) String() string {
 func (*SetKubeconfigResponse) ProtoMessage() {}
 
 func (x *SetKubeconfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[17]
+	mi := &file_antler_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1294,7 @@ func (x *SetKubeconfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKubeconfigResponse.ProtoReflect.Descriptor instead.
 func (*SetKubeconfigResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetKubeconfigResponse) GetNode() string {
@@ -1235,7 +1327,7 @@ type InterruptChunkAccessRequest struct {
 
 func (x *InterruptChunkAccessRequest) Reset() {
 	*x = InterruptChunkAccessRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[18]
+	mi := &file_antler_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1339,7 @@ func (x *InterruptChunkAccessRequest) String() string {
 func (*InterruptChunkAccessRequest) ProtoMessage() {}
 
 func (x *InterruptChunkAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[18]
+	mi := &file_antler_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1352,7 @@ func (x *InterruptChunkAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterruptChunkAccessRequest.ProtoReflect.Descriptor instead.
 func (*InterruptChunkAccessRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 // InterruptChunkAccessResponse confirms that the connections are closed.
@@ -1274,7 +1366,7 @@ type InterruptChunkAccessResponse struct {
 
 func (x *InterruptChunkAccessResponse) Reset() {
 	*x = InterruptChunkAccessResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[19]
+	mi := &file_antler_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1378,7 @@ func (x *InterruptChunkAccessResponse) String() string {
 func (*InterruptChunkAccessResponse) ProtoMessage() {}
 
 func (x *InterruptChunkAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[19]
+	mi := &file_antler_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1391,7 @@ func (x *InterruptChunkAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterruptChunkAccessResponse.ProtoReflect.Descriptor instead.
 func (*InterruptChunkAccessResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InterruptChunkAccessResponse) GetConnections() uint32 {
@@ -1330,7 +1422,7 @@ type UpgradeRequest_Begin struct {
 
 func (x *UpgradeRequest_Begin) Reset() {
 	*x = UpgradeRequest_Begin{}
-	mi := &file_antler_v1_node_proto_msgTypes[20]
+	mi := &file_antler_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1434,7 @@ func (x *UpgradeRequest_Begin) String() string {
 func (*UpgradeRequest_Begin) ProtoMessage() {}
 
 func (x *UpgradeRequest_Begin) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[20]
+	mi := &file_antler_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1447,7 @@ func (x *UpgradeRequest_Begin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest_Begin.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest_Begin) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{12, 0}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *UpgradeRequest_Begin) GetArguments() string {
@@ -1442,12 +1534,19 @@ const file_antler_v1_node_proto_rawDesc = "" +
 	"\x10ConfigureRequest\x12\x16\n" +
 	"\x06config\x18\x01 \x01(\fR\x06config\x12\x14\n" +
 	"\x05check\x18\x02 \x01(\bR\x05check\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\x87\x01\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xf1\x01\n" +
 	"\x11ConfigureResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x19\n" +
 	"\bin_force\x18\x02 \x01(\bR\ainForce\x12)\n" +
 	"\x10restarts_machine\x18\x03 \x01(\bR\x0frestartsMachine\x12\x18\n" +
-	"\amissing\x18\x04 \x01(\tR\amissing\"\x12\n" +
+	"\amissing\x18\x04 \x01(\tR\amissing\x121\n" +
+	"\achanges\x18\x05 \x03(\v2\x17.antler.v1.ConfigChangeR\achanges\x12\x18\n" +
+	"\arefusal\x18\x06 \x01(\tR\arefusal\x12\x1b\n" +
+	"\twaits_for\x18\a \x01(\tR\bwaitsFor\"F\n" +
+	"\fConfigChange\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to\"\x12\n" +
 	"\x10GetSystemRequest\"\x9f\x02\n" +
 	"\x11GetSystemResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -1523,7 +1622,7 @@ func file_antler_v1_node_proto_rawDescGZIP() []byte {
 	return file_antler_v1_node_proto_rawDescData
 }
 
-var file_antler_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_antler_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_antler_v1_node_proto_goTypes = []any{
 	(*ListServicesRequest)(nil),          // 0: antler.v1.ListServicesRequest
 	(*ListServicesResponse)(nil),         // 1: antler.v1.ListServicesResponse
@@ -1535,45 +1634,47 @@ var file_antler_v1_node_proto_goTypes = []any{
 	(*Resource)(nil),                     // 7: antler.v1.Resource
 	(*ConfigureRequest)(nil),             // 8: antler.v1.ConfigureRequest
 	(*ConfigureResponse)(nil),            // 9: antler.v1.ConfigureResponse
-	(*GetSystemRequest)(nil),             // 10: antler.v1.GetSystemRequest
-	(*GetSystemResponse)(nil),            // 11: antler.v1.GetSystemResponse
-	(*UpgradeRequest)(nil),               // 12: antler.v1.UpgradeRequest
-	(*UpgradeResponse)(nil),              // 13: antler.v1.UpgradeResponse
-	(*GetKubeconfigRequest)(nil),         // 14: antler.v1.GetKubeconfigRequest
-	(*GetKubeconfigResponse)(nil),        // 15: antler.v1.GetKubeconfigResponse
-	(*SetKubeconfigRequest)(nil),         // 16: antler.v1.SetKubeconfigRequest
-	(*SetKubeconfigResponse)(nil),        // 17: antler.v1.SetKubeconfigResponse
-	(*InterruptChunkAccessRequest)(nil),  // 18: antler.v1.InterruptChunkAccessRequest
-	(*InterruptChunkAccessResponse)(nil), // 19: antler.v1.InterruptChunkAccessResponse
-	(*UpgradeRequest_Begin)(nil),         // 20: antler.v1.UpgradeRequest.Begin
+	(*ConfigChange)(nil),                 // 10: antler.v1.ConfigChange
+	(*GetSystemRequest)(nil),             // 11: antler.v1.GetSystemRequest
+	(*GetSystemResponse)(nil),            // 12: antler.v1.GetSystemResponse
+	(*UpgradeRequest)(nil),               // 13: antler.v1.UpgradeRequest
+	(*UpgradeResponse)(nil),              // 14: antler.v1.UpgradeResponse
+	(*GetKubeconfigRequest)(nil),         // 15: antler.v1.GetKubeconfigRequest
+	(*GetKubeconfigResponse)(nil),        // 16: antler.v1.GetKubeconfigResponse
+	(*SetKubeconfigRequest)(nil),         // 17: antler.v1.SetKubeconfigRequest
+	(*SetKubeconfigResponse)(nil),        // 18: antler.v1.SetKubeconfigResponse
+	(*InterruptChunkAccessRequest)(nil),  // 19: antler.v1.InterruptChunkAccessRequest
+	(*InterruptChunkAccessResponse)(nil), // 20: antler.v1.InterruptChunkAccessResponse
+	(*UpgradeRequest_Begin)(nil),         // 21: antler.v1.UpgradeRequest.Begin
 }
 var file_antler_v1_node_proto_depIdxs = []int32{
 	2,  // 0: antler.v1.ListServicesResponse.services:type_name -> antler.v1.Service
 	7,  // 1: antler.v1.GetResourcesResponse.resources:type_name -> antler.v1.Resource
-	20, // 2: antler.v1.UpgradeRequest.begin:type_name -> antler.v1.UpgradeRequest.Begin
-	0,  // 3: antler.v1.NodeService.ListServices:input_type -> antler.v1.ListServicesRequest
-	3,  // 4: antler.v1.NodeService.StreamLogs:input_type -> antler.v1.StreamLogsRequest
-	5,  // 5: antler.v1.NodeService.GetResources:input_type -> antler.v1.GetResourcesRequest
-	10, // 6: antler.v1.NodeService.GetSystem:input_type -> antler.v1.GetSystemRequest
-	12, // 7: antler.v1.NodeService.Upgrade:input_type -> antler.v1.UpgradeRequest
-	8,  // 8: antler.v1.NodeService.Configure:input_type -> antler.v1.ConfigureRequest
-	14, // 9: antler.v1.NodeService.GetKubeconfig:input_type -> antler.v1.GetKubeconfigRequest
-	16, // 10: antler.v1.NodeService.SetKubeconfig:input_type -> antler.v1.SetKubeconfigRequest
-	18, // 11: antler.v1.NodeService.InterruptChunkAccess:input_type -> antler.v1.InterruptChunkAccessRequest
-	1,  // 12: antler.v1.NodeService.ListServices:output_type -> antler.v1.ListServicesResponse
-	4,  // 13: antler.v1.NodeService.StreamLogs:output_type -> antler.v1.StreamLogsResponse
-	6,  // 14: antler.v1.NodeService.GetResources:output_type -> antler.v1.GetResourcesResponse
-	11, // 15: antler.v1.NodeService.GetSystem:output_type -> antler.v1.GetSystemResponse
-	13, // 16: antler.v1.NodeService.Upgrade:output_type -> antler.v1.UpgradeResponse
-	9,  // 17: antler.v1.NodeService.Configure:output_type -> antler.v1.ConfigureResponse
-	15, // 18: antler.v1.NodeService.GetKubeconfig:output_type -> antler.v1.GetKubeconfigResponse
-	17, // 19: antler.v1.NodeService.SetKubeconfig:output_type -> antler.v1.SetKubeconfigResponse
-	19, // 20: antler.v1.NodeService.InterruptChunkAccess:output_type -> antler.v1.InterruptChunkAccessResponse
-	12, // [12:21] is the sub-list for method output_type
-	3,  // [3:12] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	10, // 2: antler.v1.ConfigureResponse.changes:type_name -> antler.v1.ConfigChange
+	21, // 3: antler.v1.UpgradeRequest.begin:type_name -> antler.v1.UpgradeRequest.Begin
+	0,  // 4: antler.v1.NodeService.ListServices:input_type -> antler.v1.ListServicesRequest
+	3,  // 5: antler.v1.NodeService.StreamLogs:input_type -> antler.v1.StreamLogsRequest
+	5,  // 6: antler.v1.NodeService.GetResources:input_type -> antler.v1.GetResourcesRequest
+	11, // 7: antler.v1.NodeService.GetSystem:input_type -> antler.v1.GetSystemRequest
+	13, // 8: antler.v1.NodeService.Upgrade:input_type -> antler.v1.UpgradeRequest
+	8,  // 9: antler.v1.NodeService.Configure:input_type -> antler.v1.ConfigureRequest
+	15, // 10: antler.v1.NodeService.GetKubeconfig:input_type -> antler.v1.GetKubeconfigRequest
+	17, // 11: antler.v1.NodeService.SetKubeconfig:input_type -> antler.v1.SetKubeconfigRequest
+	19, // 12: antler.v1.NodeService.InterruptChunkAccess:input_type -> antler.v1.InterruptChunkAccessRequest
+	1,  // 13: antler.v1.NodeService.ListServices:output_type -> antler.v1.ListServicesResponse
+	4,  // 14: antler.v1.NodeService.StreamLogs:output_type -> antler.v1.StreamLogsResponse
+	6,  // 15: antler.v1.NodeService.GetResources:output_type -> antler.v1.GetResourcesResponse
+	12, // 16: antler.v1.NodeService.GetSystem:output_type -> antler.v1.GetSystemResponse
+	14, // 17: antler.v1.NodeService.Upgrade:output_type -> antler.v1.UpgradeResponse
+	9,  // 18: antler.v1.NodeService.Configure:output_type -> antler.v1.ConfigureResponse
+	16, // 19: antler.v1.NodeService.GetKubeconfig:output_type -> antler.v1.GetKubeconfigResponse
+	18, // 20: antler.v1.NodeService.SetKubeconfig:output_type -> antler.v1.SetKubeconfigResponse
+	20, // 21: antler.v1.NodeService.InterruptChunkAccess:output_type -> antler.v1.InterruptChunkAccessResponse
+	13, // [13:22] is the sub-list for method output_type
+	4,  // [4:13] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_node_proto_init() }
@@ -1581,7 +1682,7 @@ func file_antler_v1_node_proto_init() {
 	if File_antler_v1_node_proto != nil {
 		return
 	}
-	file_antler_v1_node_proto_msgTypes[12].OneofWrappers = []any{
+	file_antler_v1_node_proto_msgTypes[13].OneofWrappers = []any{
 		(*UpgradeRequest_Begin_)(nil),
 		(*UpgradeRequest_Data)(nil),
 	}
@@ -1591,7 +1692,7 @@ func file_antler_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_node_proto_rawDesc), len(file_antler_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

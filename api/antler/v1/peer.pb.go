@@ -1148,7 +1148,10 @@ type NodeReport struct {
 	// state_error explains why the node can no longer write its persistent state. It is empty while it can.
 	StateError string `protobuf:"bytes,11,opt,name=state_error,json=stateError,proto3" json:"state_error,omitempty"`
 	// metalogger is the progress of the node's metalogger. Its fields are unset on a node without one.
-	Metalogger    *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
+	Metalogger *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
+	// cluster_digest identifies the cluster section of the node's configuration. It is empty if the node or the
+	// Raft leader runs the first release.
+	ClusterDigest string `protobuf:"bytes,13,opt,name=cluster_digest,json=clusterDigest,proto3" json:"cluster_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1265,6 +1268,13 @@ func (x *NodeReport) GetMetalogger() *Metalogger {
 		return x.Metalogger
 	}
 	return nil
+}
+
+func (x *NodeReport) GetClusterDigest() string {
+	if x != nil {
+		return x.ClusterDigest
+	}
+	return ""
 }
 
 // ReplicaReport is the state of a replica, in DRBD's terms.
@@ -2076,7 +2086,7 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05alive\x18\x02 \x01(\bR\x05alive\x12+\n" +
 	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12-\n" +
-	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\xbc\x04\n" +
+	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\xe3\x04\n" +
 	"\n" +
 	"NodeReport\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x122\n" +
@@ -2095,7 +2105,8 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"stateError\x125\n" +
 	"\n" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
-	"metalogger\x1a;\n" +
+	"metalogger\x12%\n" +
+	"\x0ecluster_digest\x18\r \x01(\tR\rclusterDigest\x1a;\n" +
 	"\rServicesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x02\n" +

@@ -18,18 +18,21 @@ keep running. Any other change reboots the machine cleanly, once the cluster can
 its absence; --force reboots it regardless. Changing the floating address requires
 --force and the files of all nodes, and interrupts service until all nodes have it.
 
+With --dry-run, each node lists the settings that would change, and says whether it would
+restart antlerd, reboot, or refuse the file in the cluster's current state.
+
 Nodes that already have their configuration are skipped, so the command is safe to
 repeat. --timeout applies to each node (default 15m). On Talos the configuration is part
 of the machine configuration: use "talosctl patch mc" instead.`
 
 func (a *app) nodeConfigure() *cobra.Command {
-	force := false
+	force, dryRun := false, false
 
 	cmd := &cobra.Command{
 		Use:     "configure FILE...",
 		Short:   "Apply new configuration files, one node at a time",
 		Long:    configureHelp,
-		Example: "  antlerctl node configure home/n1.yaml home/n2.yaml home/n3.yaml",
+		Example: "  antlerctl node configure --dry-run home/n1.yaml home/n2.yaml home/n3.yaml\n  antlerctl node configure home/n1.yaml home/n2.yaml home/n3.yaml",
 		Args:    args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
 			// Read all files before any node is contacted.
@@ -41,6 +44,10 @@ func (a *app) nodeConfigure() *cobra.Command {
 			c, err := a.newClient()
 			if err != nil {
 				return err
+			}
+
+			if dryRun {
+				return a.planConfigure(cmd.Context(), c, configs, force)
 			}
 
 			options := client.ConfigureOptions{Force: force}
@@ -55,6 +62,7 @@ func (a *app) nodeConfigure() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "reboot a node even if the cluster cannot tolerate its absence")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change and what would restart, and change nothing")
 
 	return cmd
 }

@@ -31,7 +31,7 @@ func CheckHardware(ctx context.Context, console io.Writer, cfg *config.Config) e
 		})
 	}
 
-	err := hardware.Machine{Host: config.Machine{}, Root: "/"}.Watch(ctx, cfg, publish, func(ctx context.Context) error {
+	err := hardware.Machine{Host: config.LocalHost{}, Root: "/"}.Watch(ctx, cfg, publish, func(ctx context.Context) error {
 		return wait.Sleep(ctx, hardwareInterval)
 	})
 	if errors.Is(err, context.Canceled) {
