@@ -21,9 +21,9 @@ type Metadata struct {
 // Backup is the schedule of metadata backups.
 type Backup struct {
 	// Directory is the absolute path under which each backup gets a subdirectory. It is local to each metadata node:
-	// after a failover, the new active node uses its own. It must not be on MooseFS, on the replica or in
-	// `/run/antler`. Default: `/var/lib/antler/backups`.
-	Directory string `yaml:"directory,omitempty"`
+	// after a failover, the new active node uses its own. It must not be on MooseFS, on the replica, in memory
+	// or in a system directory; on the appliance image it must be below `/var`. Default: `/var/lib/antler/backups`.
+	Directory string `yaml:"directory,omitempty" form:"path"`
 	// Every is the interval between backups, at least 1m. It is required if any `backup` key is set.
 	Every time.Duration `yaml:"every,omitempty"`
 	// Keep is the number of backups that each node retains; older ones are deleted. Range: 1 to 10000. It is required

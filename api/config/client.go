@@ -4,9 +4,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
+	"net"
+	"net/netip"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"antler/api/constants"
 )
@@ -33,7 +35,7 @@ type Endpoint struct {
 	Node string `yaml:"node"`
 	// Address is `HOST:PORT`, or `vsock:CID` or `vsock:CID:PORT` for a virtual machine on this host, where CID is its
 	// `guest-cid`. Nodes listen on port 9440, which is the default for vsock.
-	Address string `yaml:"address"`
+	Address string `yaml:"address" form:"word"`
 }
 
 // vsockScheme is the address prefix of a virtual machine on this host.
@@ -72,29 +74,79 @@ const NodeMetadataKey = "antler-node"
 
 // LoadClient reads a client configuration.
 func LoadClient(path string) (*Client, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read client configuration: %w", err)
 	}
 
-	client := &Client{}
-
-	err = Decode(raw, client)
+	client, err := ParseClient(raw)
 	if err != nil {
 		return nil, fmt.Errorf("client configuration %s: %w", path, err)
 	}
 
-	if len(client.Endpoints) == 0 {
-		return nil, fmt.Errorf("client configuration %s: no endpoints are listed: regenerate it with `antlerctl gen config`", path)
+	return client, nil
+}
+
+// ParseClient decodes a client configuration. An endpoint without a port gets the API's.
+func ParseClient(raw []byte) (*Client, error) {
+	client := &Client{}
+
+	source, err := Read(raw, client)
+	if err != nil {
+		return nil, err
 	}
 
-	for i, endpoint := range client.Endpoints {
-		if _, _, _, err := endpoint.Vsock(); err != nil {
-			return nil, fmt.Errorf("client configuration %s: %s.address: %w", path, index("endpoints", i), err)
-		}
+	var problems Problems
+
+	if strings.ContainsFunc(client.Cluster, unicode.IsControl) {
+		problems.add("cluster", quote(client.Cluster)+" is not a valid name", nameHint)
+	}
+
+	if len(client.Endpoints) == 0 {
+		problems.add("", "no endpoints are listed", "regenerate it with `antlerctl gen config`")
+	}
+
+	for i := range client.Endpoints {
+		client.Endpoints[i].complete(&problems, index("endpoints", i))
+	}
+
+	if len(problems) > 0 {
+		return nil, source.Locate(problems)
 	}
 
 	return client, nil
+}
+
+// complete checks the endpoint and adds the default port.
+func (e *Endpoint) complete(p *Problems, path string) {
+	if strings.ContainsFunc(e.Node, unicode.IsControl) {
+		p.add(path+".node", quote(e.Node)+" is not a valid name", nameHint)
+	}
+
+	if _, _, isVsock, err := e.Vsock(); isVsock {
+		if err != nil {
+			p.add(path+".address", err.Error(), "")
+		}
+
+		return
+	}
+
+	if strings.HasPrefix(e.Address, "unix:") && !strings.ContainsFunc(e.Address, unicode.IsControl) {
+		return
+	}
+
+	if _, err := netip.ParseAddr(e.Address); err == nil || e.Address != "" && !strings.Contains(e.Address, ":") {
+		e.Address = net.JoinHostPort(e.Address, strconv.Itoa(constants.APIPort))
+	}
+
+	host, port, err := net.SplitHostPort(e.Address)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+
+	if err != nil || strings.ContainsAny(host, "/ ") || strings.ContainsFunc(host, unicode.IsControl) {
+		p.add(path+".address", quote(e.Address)+" is not HOST:PORT", fmt.Sprintf("write, for example, 192.168.1.11:%d", constants.APIPort))
+	}
 }
 
 // TLSCertificate returns the client's key pair, and a pool that contains only the cluster's CA.

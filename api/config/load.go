@@ -1,18 +1,12 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
-	"os"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/siderolabs/go-procfs/procfs"
-	"go.yaml.in/yaml/v3"
 )
 
 // DefaultPath is the default path of a node's configuration.
@@ -47,9 +41,9 @@ func Path(given string, cmdline *procfs.Cmdline) string {
 	return DefaultPath
 }
 
-// LoadFile reads and validates the configuration at path. It has no side effects.
+// LoadFile reads and validates the configuration that a node has at path. It has no side effects.
 func LoadFile(path string, now time.Time) (*Config, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w: install the file that `antlerctl gen config` generated for this node", err)
 	}
@@ -67,7 +61,8 @@ func LoadFile(path string, now time.Time) (*Config, error) {
 	return cfg, nil
 }
 
-// Load decodes a configuration and fills in the defaults. Call Validate next.
+// Load decodes a configuration and fills in the defaults. Unlike Read, it accepts every value that a node may already
+// have. Call Validate next, or ValidateForImage for a file that is new to the node.
 func Load(raw []byte) (*Config, error) {
 	cfg := &Config{Cluster: Cluster{Storage: Storage{
 		Copies:     DefaultCopies,
@@ -75,102 +70,12 @@ func Load(raw []byte) (*Config, error) {
 		Durability: DurabilitySafe,
 	}}}
 
-	err := Decode(raw, cfg)
+	_, err := read(raw, cfg, true)
 	if err != nil {
 		return nil, err
 	}
 
 	return cfg, nil
-}
-
-// Decode strictly decodes one YAML document. An unknown key is an error, so that no setting is silently ignored.
-func Decode(raw []byte, into any) error {
-	decoder := yaml.NewDecoder(bytes.NewReader(raw))
-	decoder.KnownFields(true)
-
-	err := decoder.Decode(into)
-	if errors.Is(err, io.EOF) {
-		return ErrEmpty
-	}
-
-	if err != nil {
-		return explainDecodeError(raw, err)
-	}
-
-	err = decoder.Decode(new(yaml.Node))
-	if !errors.Is(err, io.EOF) {
-		return errors.New("the file has more than one YAML document: remove everything after the second `---`")
-	}
-
-	return nil
-}
-
-var (
-	unknownKey = regexp.MustCompile(`^line (\d+): field (\S+) not found in type .*$`)
-	// Operators of small boards often try to configure an SSH key.
-	sshKey      = regexp.MustCompile(`(?i)unknown key "(ssh.*|authorized_?keys)"$`)
-	quotedValue = regexp.MustCompile(`"([^"]*)"`)
-	// These match the errors of package netip.
-	noLength  = regexp.MustCompile(`netip\.ParsePrefix\("([^"]*)"\): no '/'`)
-	noPrefix  = regexp.MustCompile(`netip\.ParsePrefix\("([^"]*)"\): `)
-	noAddress = regexp.MustCompile(`ParseAddr\("([^"]*)"\): `)
-)
-
-// explainDecodeError rewrites a decoder error for operators.
-func explainDecodeError(raw []byte, err error) error {
-	var typeErr *yaml.TypeError
-	if !errors.As(err, &typeErr) {
-		return explainValueError(raw, err)
-	}
-
-	lines := make([]string, 0, len(typeErr.Errors))
-
-	for _, text := range typeErr.Errors {
-		line := unknownKey.ReplaceAllString(text, `line $1: unknown key "$2"`)
-		if sshKey.MatchString(line) {
-			line += ": nodes have no SSH server by design: remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console"
-		}
-
-		lines = append(lines, line)
-	}
-
-	return errors.New(strings.Join(lines, "\n"))
-}
-
-// explainValueError rewrites an error about a value, usually an address, and adds the line number that the decoder
-// omits.
-func explainValueError(raw []byte, err error) error {
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
-	quoted := quotedValue.FindStringSubmatch(text)
-	text = noLength.ReplaceAllString(text, "$1 has no prefix length: add one, for example $1/24")
-	text = noPrefix.ReplaceAllString(text, "$1 is not an address with a prefix length, such as 192.168.1.250/24: ")
-	text = noAddress.ReplaceAllString(text, "$1 is not an IP address: ")
-
-	var root yaml.Node
-	if quoted == nil || yaml.Unmarshal(raw, &root) != nil {
-		return errors.New(text)
-	}
-
-	line := findScalar(&root, quoted[1])
-	if line == 0 {
-		return errors.New(text)
-	}
-
-	return fmt.Errorf("line %d: %s", line, text)
-}
-
-func findScalar(node *yaml.Node, value string) int {
-	if node.Kind == yaml.ScalarNode && node.Value == value {
-		return node.Line
-	}
-
-	for _, child := range node.Content {
-		if line := findScalar(child, value); line != 0 {
-			return line
-		}
-	}
-
-	return 0
 }
 
 // MarshalYAML omits the gateway only if it is unset. The encoder cannot see whether a netip.Addr is set, and would

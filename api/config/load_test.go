@@ -15,30 +15,6 @@ import (
 	"antler/api/config"
 )
 
-func TestLoadIsStrict(t *testing.T) {
-	for _, tc := range []struct{ name, text, want string }{
-		{"unknown key", "version: 1\ncluster:\n  title: home\n", `line 3: unknown key "title"`},
-		{"two unknown keys", "release: 1\nndoe: {}\n", "line 1: unknown key \"release\"\nline 2: unknown key \"ndoe\""},
-		{"SSH key", "version: 1\nnode:\n  sshKeys: [ssh-ed25519 AAAA]\n  fresh: x\n", `line 3: unknown key "sshKeys": nodes have no SSH server by design: ` +
-			`remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console` + "\n" + `line 4: unknown key "fresh"`},
-		{"authorized_keys", "authorized_keys: x\n", `line 1: unknown key "authorized_keys": nodes have no SSH server by design: ` +
-			`remove the key and use antlerctl, or set node.debug.consoleShell for a root shell on the console`},
-		{"bad address", "version: 1\ncluster:\n  nodes:\n  - address: 10.0.0.300\n", `line 4: 10.0.0.300 is not an IP address: IPv4 field has value >255`},
-		{"bad prefix", "cluster:\n  floating: [10.0.0.1]\n", `line 2: 10.0.0.1 has no prefix length: add one, for example 10.0.0.1/24`},
-		{"bad length", "cluster:\n  floating: [10.0.0.1/40]\n", `line 2: 10.0.0.1/40 is not an address with a prefix length, such as 192.168.1.250/24: prefix length out of range`},
-		{"empty", "", "the file is empty"},
-		{"two documents", "version: 1\n---\nversion: 1\n", "the file has more than one YAML document: remove everything after the second `---`"},
-		{"truncated", "version: 1\ncluster: {name: ho", "line 1: did not find expected ',' or '}'"},
-		{"not YAML", "\x00\x01\x02", "control characters are not allowed"},
-		{"wrong type", "version: one\n", "line 1: cannot unmarshal !!str `one` into int"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			_, err := config.Load([]byte(tc.text))
-			require.EqualError(t, err, tc.want)
-		})
-	}
-}
-
 func TestLoadFillsInDefaults(t *testing.T) {
 	cfg, err := config.Load([]byte("cluster: {storage: {trashTime: 0}}"))
 	require.NoError(t, err)

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -14,22 +15,51 @@ type Problem struct {
 	Reason string
 	// Hint describes how to fix it.
 	Hint string
+	// Line is the setting's line in the file, or 0 if it is unknown.
+	Line int
 }
 
-// String formats the problem on one line.
+// String formats the problem on one line. It escapes unprintable characters, which could control a terminal.
 func (p Problem) String() string {
-	text := p.Path + ": " + p.Reason
-	if p.Hint != "" {
-		text += ": " + p.Hint
+	var parts []string
+
+	if p.Line > 0 {
+		parts = append(parts, fmt.Sprintf("line %d", p.Line))
 	}
 
-	return text
+	for _, part := range []string{p.Path, p.Reason, p.Hint} {
+		if part != "" {
+			parts = append(parts, printable(part))
+		}
+	}
+
+	return strings.Join(parts, ": ")
+}
+
+// maxPartLength is the number of bytes after which a part of a problem is cut off.
+const maxPartLength = 1000
+
+func printable(text string) string {
+	var b strings.Builder
+
+	for i, r := range text {
+		switch {
+		case i >= maxPartLength:
+			return b.String() + "..."
+		case strconv.IsPrint(r):
+			b.WriteRune(r)
+		default:
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+
+	return b.String()
 }
 
 // Problems lists the validation errors of a configuration. A non-empty list is an error.
 type Problems []Problem
 
-// Error lists all problems, one per line.
+// Error lists the first MaxProblems problems, one per line.
 func (p Problems) Error() string {
 	if len(p) == 1 {
 		return "refused: " + p[0].String()
@@ -37,7 +67,12 @@ func (p Problems) Error() string {
 
 	var b strings.Builder
 
-	fmt.Fprintf(&b, "refused for %d reasons:", len(p))
+	if len(p) > MaxProblems {
+		p = p[:MaxProblems]
+		fmt.Fprintf(&b, "refused for more than %[1]d reasons, of which the first %[1]d are:", MaxProblems)
+	} else {
+		fmt.Fprintf(&b, "refused for %d reasons:", len(p))
+	}
 
 	for _, problem := range p {
 		b.WriteString("\n  " + problem.String())
@@ -60,7 +95,7 @@ func (p Problems) err() error {
 }
 
 // Validate checks the whole configuration and returns all errors at once, as Problems. The certificates must be valid
-// at now. Checks that depend on the host are in ValidateLocal.
+// at now. Checks that depend on the host are in ValidateLocal, and those for new files in ValidateNew.
 func (c *Config) Validate(now time.Time) error {
 	var problems Problems
 

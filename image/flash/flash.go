@@ -98,14 +98,12 @@ func readConfig(path string, now time.Time) (raw []byte, node string, err error)
 		return nil, "", nil
 	}
 
-	cfg, err := config.LoadFile(path, now)
+	cfg, raw, err := config.LoadForImage(path, now)
 	if err != nil {
 		return nil, "", err
 	}
 
-	raw, err = os.ReadFile(path)
-
-	return raw, cfg.Node.Name, err
+	return raw, cfg.Node.Name, nil
 }
 
 // job is one write of an image to a target.

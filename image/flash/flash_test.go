@@ -85,7 +85,7 @@ func pack(t *testing.T, path string) string {
 func nodeConfig(t *testing.T) string {
 	t.Helper()
 
-	file, err := gen.ParseClusterFile([]byte("name: home\nfloating: [192.168.1.10/24]\nnodes: [{name: n1, address: 192.168.1.11, replica: {device: /dev/sda1}, chunks: [{path: /srv/chunks}]}]"))
+	file, err := gen.ParseClusterFile([]byte("name: home\nfloating: [192.168.1.10/24]\nnodes: [{name: n1, address: 192.168.1.11, replica: {device: /dev/sda1}, chunks: [{path: /var/lib/antler/chunks}]}]"))
 	require.NoError(t, err)
 	require.Equal(t, netip.MustParseAddr("192.168.1.11"), file.Nodes[0].Address)
 

@@ -26,9 +26,12 @@ type ClusterFile struct {
 	Metadata config.Metadata `yaml:"metadata"`
 	// Kubernetes configures the CSI driver and the provisioner. Both are disabled by default.
 	Kubernetes config.Kubernetes `yaml:"kubernetes"`
-	// Nodes lists all members. Exactly two must have the `metadata` role (one in a single-node cluster), and the number
-	// of voters must be odd.
-	Nodes []Node `yaml:"nodes"`
+	// Nodes lists all members, at most 500. Exactly two must have the `metadata` role (one in a single-node cluster),
+	// and the number of voters must be odd.
+	Nodes []Node `yaml:"nodes" form:"members"`
+
+	// source is nil unless the value was read from a file.
+	source *config.Source
 }
 
 // Storage is config.Storage with optional fields.
@@ -36,9 +39,9 @@ type Storage struct {
 	// Copies is the default number of copies of each chunk (the MooseFS goal), each on a different chunkserver. Range:
 	// 1 to 9, and at most the number of chunkservers. Default: 2, or 1 with a single chunkserver.
 	Copies *int `yaml:"copies"`
-	// TrashTime is how long a deleted file stays in the MooseFS trash, in seconds, rounded up to whole hours. 0
-	// disables the trash, and MooseFS can store at most 65535 hours. Default: 86400.
-	TrashTime *int `yaml:"trashTime"`
+	// TrashTime is how long a deleted file stays in the MooseFS trash, in seconds or as a duration such as `7d`,
+	// rounded up to whole hours. 0 disables the trash, and MooseFS can store at most 65535 hours. Default: 86400.
+	TrashTime *int `yaml:"trashTime" form:"seconds"`
 	// Durability selects when a metadata operation is acknowledged. `safe`, the default, waits until it is written to
 	// both replicas. `lose-seconds-on-power-cut` does not wait, so the last operations are lost if the active node
 	// loses power.
@@ -75,10 +78,12 @@ type Node struct {
 func ParseClusterFile(raw []byte) (*ClusterFile, error) {
 	file := &ClusterFile{}
 
-	err := config.Decode(raw, file)
+	source, err := config.Read(raw, file)
 	if err != nil {
 		return nil, err
 	}
+
+	file.source = source
 
 	return file, nil
 }
@@ -126,8 +131,11 @@ func (f *ClusterFile) networks() []netip.Prefix {
 
 	var out []netip.Prefix
 
+	seen := map[netip.Prefix]bool{}
+
 	add := func(p netip.Prefix) {
-		if p.IsValid() && !slices.Contains(out, p.Masked()) {
+		if p.IsValid() && !seen[p.Masked()] {
+			seen[p.Masked()] = true
 			out = append(out, p.Masked())
 		}
 	}

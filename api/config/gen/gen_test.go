@@ -148,7 +148,7 @@ func TestProblemsUseClusterFilePaths(t *testing.T) {
 			"name: home\nfloating: [10.5.0.250/24]\nstorage: {copies: 1}\nnodes:\n" +
 				"- {name: n1, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}]}\n" +
 				"- {name: n2, address: 10.5.0.2, replica: {device: /dev/vdb}}\n",
-			"refused: nodes: 2 voters (n1, n2) are an even number, so an even split leaves neither half with a quorum: " +
+			"refused: line 4: nodes: 2 voters (n1, n2) are an even number, so an even split leaves neither half with a quorum: " +
 				"add the role witness to one more node, or remove it from one (metadata nodes and witnesses vote)",
 		},
 		{
@@ -158,19 +158,19 @@ func TestProblemsUseClusterFilePaths(t *testing.T) {
 				"- {name: n2, address: 10.5.0.2, roles: [metadata, chunkserver], chunks: [{device: /dev/vdc, path: /srv}]}\n" +
 				"- {name: n3, address: 10.5.0.2, roles: [witness]}\n",
 			"refused for 3 reasons:\n" +
-				"  nodes[2].address: 10.5.0.2 is already the address of nodes[1]: use a unique value for each node\n" +
-				"  nodes[1].replica.device: n2 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB\n" +
-				"  nodes[1].chunks[0]: needs exactly one of device and path: set one of them",
+				"  line 6: nodes[2].address: 10.5.0.2 is already the address of nodes[1]: use a unique value for each node\n" +
+				"  line 5: nodes[1].replica.device: n2 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB\n" +
+				"  line 5: nodes[1].chunks[0]: needs exactly one of device and path: set one of them",
 		},
 		{
 			"reserved node name",
 			"name: home\nfloating: [10.5.0.250/24]\nnodes:\n- {name: admin, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}]}\n",
-			"refused: nodes[0].name: admin.yaml is reserved for another generated file: choose another name",
+			"refused: line 4: nodes[0].name: admin.yaml is reserved for another generated file: choose another name",
 		},
 		{
 			"agent without a server",
 			"name: home\nfloating: [10.5.0.250/24]\nnodes:\n- {name: n1, address: 10.5.0.1, replica: {device: /dev/vdb}, chunks: [{device: /dev/vdc}], network: {dhcp: true, dns: [10.5.0.254]}, k3s: {role: agent}}\n",
-			"refused: nodes[0].k3s.server: is required for an agent: use, for example, https://192.168.1.11:6443",
+			"refused: line 4: nodes[0].k3s.server: is required for an agent: use, for example, https://192.168.1.11:6443",
 		},
 		{"no nodes", "name: home\n", "refused: nodes: is empty: add at least one node"},
 	} {
@@ -183,7 +183,7 @@ func TestProblemsUseClusterFilePaths(t *testing.T) {
 
 func TestParseRejectsUnknownKey(t *testing.T) {
 	_, err := gen.ParseClusterFile([]byte("name: home\nfloatign: [10.5.0.250/24]\n"))
-	require.EqualError(t, err, `line 2: unknown key "floatign"`)
+	require.EqualError(t, err, `refused: line 2: unknown key "floatign": did you mean "floating"?`)
 }
 
 func TestSingleNodeDefaults(t *testing.T) {

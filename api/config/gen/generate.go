@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"antler/api/config"
 	"antler/api/constants"
@@ -25,7 +26,7 @@ type Files struct {
 }
 
 // Generate builds and validates all files of a cluster. It returns all validation errors at once, as config.Problems
-// with the paths of the cluster file.
+// with the paths and lines of the cluster file.
 func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error) {
 	members := file.members()
 
@@ -49,6 +50,10 @@ func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error
 	}
 
 	err = validate(nodes, now)
+	if problems := (config.Problems{}); errors.As(err, &problems) {
+		return nil, file.source.Locate(problems.Causes())
+	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +90,8 @@ func nodeConfigs(file *ClusterFile, cluster config.Cluster, secrets *Secrets, no
 
 	for i, n := range file.Nodes {
 		pki, err := ca.IssueNode(cluster.Nodes[i], cluster, now)
-		if err != nil {
+		// A certificate cannot hold a name outside ASCII. Validation reports the name.
+		if err != nil && !strings.ContainsFunc(n.Name, func(r rune) bool { return r > unicode.MaxASCII }) {
 			return nil, err
 		}
 
@@ -117,11 +123,17 @@ func reservedNames() []string { return []string{"ca", "admin", "reader"} }
 func validate(nodes []*config.Config, now time.Time) error {
 	var all config.Problems
 
+	seen := map[config.Problem]bool{}
+
 	if len(nodes) == 0 {
 		all = append(all, config.Problem{Path: "nodes", Reason: "is empty", Hint: "add at least one node"})
 	}
 
 	for i, node := range nodes {
+		if len(all) > config.MaxListLength {
+			break
+		}
+
 		if slices.Contains(reservedNames(), node.Node.Name) {
 			all = append(all, config.Problem{
 				Path:   fmt.Sprintf("nodes[%d].name", i),
@@ -130,7 +142,7 @@ func validate(nodes []*config.Config, now time.Time) error {
 			})
 		}
 
-		err := node.Validate(now)
+		err := node.ValidateNew(now)
 		if err == nil {
 			continue
 		}
@@ -149,7 +161,8 @@ func validate(nodes []*config.Config, now time.Time) error {
 
 			toClusterFilePaths(&problem, i)
 
-			if !slices.Contains(all, problem) {
+			if !seen[problem] {
+				seen[problem] = true
 				all = append(all, problem)
 			}
 		}

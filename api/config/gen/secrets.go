@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -60,7 +59,7 @@ func NewSecrets(cluster string, now time.Time) (*Secrets, error) {
 
 // LoadSecrets reads the secrets file at path. If the file is missing, the error wraps fs.ErrNotExist.
 func LoadSecrets(path string) (*Secrets, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := config.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's secrets: %w", err)
 	}

@@ -183,7 +183,7 @@ nodes:
 - name: n1
   address: 10.5.0.1
   replica: {device: /dev/vdb}
-  chunks: [{path: /srv/chunks}, {path: /var/lib/antler/chunks}]
+  chunks: [{path: /var/mnt/chunks}, {path: /var/lib/antler/chunks}]
   network: {addresses: [10.5.0.1/24]}
   k3s: {role: server}
   debug: {consoleShell: true}
@@ -201,7 +201,7 @@ nodes:
 	require.ErrorContains(t, err, "n1.network: is managed by Talos")
 	require.ErrorContains(t, err, "n1.k3s: Talos provides its own Kubernetes")
 	require.ErrorContains(t, err, "n1.debug.consoleShell: Talos has no shell")
-	require.ErrorContains(t, err, "n1.chunks[0].path: /srv/chunks is not visible")
+	require.ErrorContains(t, err, "n1.chunks[0].path: /var/mnt/chunks is not visible")
 
 	dir := t.TempDir()
 	_, err = files.WriteTalos(dir, gen.TalosDRBD9)

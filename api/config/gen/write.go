@@ -32,12 +32,7 @@ func (f *Files) Write(dir string) ([]string, error) {
 	todo := []file{{SecretsFile, f.Secrets}}
 
 	for _, node := range f.Nodes {
-		commented, err := withComments(node)
-		if err != nil {
-			return nil, fmt.Errorf("encode the configuration of %s: %w", node.Node.Name, err)
-		}
-
-		todo = append(todo, file{node.Node.Name + ".yaml", commented})
+		todo = append(todo, file{node.Node.Name + ".yaml", commented{node}})
 	}
 
 	todo = append(todo, file{"admin.yaml", f.Admin}, file{"reader.yaml", f.Reader})
@@ -76,6 +71,13 @@ func (f *Files) Overwrites(dir, path string) bool {
 		return err == nil && os.SameFile(existing, generated)
 	})
 }
+
+// commented encodes a node's configuration only when its file is written. Each file lists all nodes, so holding all of
+// them at once would take quadratic memory.
+type commented struct{ node *config.Config }
+
+// MarshalYAML implements yaml.Marshaler.
+func (c commented) MarshalYAML() (any, error) { return withComments(c.node) }
 
 // withComments encodes a node's configuration, with comments for the operator.
 func withComments(node *config.Config) (*yaml.Node, error) {

@@ -2,11 +2,11 @@ package command
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"antler/api/client"
+	"antler/api/config"
 )
 
 const configureHelp = `Apply configuration files from "antlerctl gen config", one node at a time and the active
@@ -71,7 +71,7 @@ func readNodeConfigs(paths []string) ([]client.NodeConfig, error) {
 	configs := make([]client.NodeConfig, 0, len(paths))
 
 	for _, path := range paths {
-		content, err := os.ReadFile(path)
+		content, err := config.ReadFile(path)
 		if err != nil {
 			return nil, fmt.Errorf("%w; nothing was changed", err)
 		}

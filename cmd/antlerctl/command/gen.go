@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -60,7 +59,7 @@ An example cluster file:
   storage: {copies: 2}            # copies of each chunk, on different nodes
 
 Other cluster keys are networks (the networks that may mount), storage.trashTime
-(seconds) and storage.durability (safe or lose-seconds-on-power-cut). Other node keys
+(as in 7d) and storage.durability (safe or lose-seconds-on-power-cut). Other node keys
 are debug: {consoleShell} and network: {addresses or dhcp, gateway, dns, ntp}; add
 interface or mac if the machine has several wired ports. Without network the image uses
 DHCP, and the DHCP server must assign the node's address from the cluster file.
@@ -141,7 +140,7 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return err
 	}
 
-	raw, err := os.ReadFile(path)
+	raw, err := config.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("read cluster file: %w", err)
 	}
@@ -149,6 +148,10 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 	file, err := gen.ParseClusterFile(raw)
 	if err != nil {
 		return fmt.Errorf("cluster file %s: %w", path, err)
+	}
+
+	for _, warning := range file.Warnings() {
+		fmt.Fprintf(a.Err, "Warning: cluster file %s: %s\n", path, warning)
 	}
 
 	secrets, err := gen.SecretsFor(dir, file.Name, options.force, a.Now())

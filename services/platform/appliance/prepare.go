@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
 
 	"antler/api/config"
 )
@@ -103,15 +104,25 @@ func nameservers(n config.Network) string {
 	var b strings.Builder
 
 	for _, server := range n.DNS {
-		fmt.Fprintf(&b, "nameserver %s\n", server)
+		fmt.Fprintf(&b, "nameserver %s\n", firstLine(server.String()))
 	}
 
 	return b.String()
 }
 
+// firstLine cuts a value at its first control character, which could start another setting. Only a configuration that
+// an earlier release stored can have one.
+func firstLine(value string) string {
+	if end := strings.IndexFunc(value, unicode.IsControl); end >= 0 {
+		return value[:end]
+	}
+
+	return value
+}
+
 func line(b *strings.Builder, key, value string) {
 	if value != "" {
-		fmt.Fprintf(b, "%s=%s\n", key, value)
+		fmt.Fprintf(b, "%s=%s\n", key, firstLine(value))
 	}
 }
 

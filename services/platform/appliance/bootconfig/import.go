@@ -182,7 +182,7 @@ func loadWithSecrets(raw []byte, last *config.Config, now time.Time) (*config.Co
 		return nil, missing
 	}
 
-	return next, next.Validate(now)
+	return next, next.ValidateForImage(raw, last, now)
 }
 
 // store atomically replaces the stored configuration. If the node's key changes, the last configuration remains as

@@ -58,9 +58,7 @@ func comments(node *yaml.Node) string {
 
 // stripSecrets replaces each secret with SecretPlaceholder and reports whether it found any. Comments are preserved.
 func stripSecrets(raw []byte) ([]byte, bool, error) {
-	var doc yaml.Node
-
-	err := yaml.Unmarshal(raw, &doc)
+	doc, err := config.ParseDocument(raw)
 	if err != nil {
 		return nil, false, err
 	}
@@ -68,7 +66,7 @@ func stripSecrets(raw []byte) ([]byte, bool, error) {
 	found := false
 
 	for _, secret := range (&config.Config{}).Secrets() {
-		node := find(&doc, strings.Split(secret.Path, "."))
+		node := find(doc, strings.Split(secret.Path, "."))
 		if node == nil || node.Value == SecretPlaceholder || node.Value == "" || node.ShortTag() == "!!null" {
 			continue
 		}
@@ -83,7 +81,7 @@ func stripSecrets(raw []byte) ([]byte, bool, error) {
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
 
-	err = encoder.Encode(&doc)
+	err = encoder.Encode(doc)
 
 	return out.Bytes(), found, err
 }
