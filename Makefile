@@ -146,6 +146,7 @@ check-shell: packages ## Run shellcheck
 .PHONY: generate
 generate: ## Generate the API code and docs/reference
 	scripts/generate-api
+	$(GO) run ./scripts/schema >docs/reference/cluster.schema.json
 	GO=$(GO) scripts/generate-reference
 
 .PHONY: api-published
