@@ -180,11 +180,13 @@ func (c *Client) upload(ctx context.Context, image *Image, report func(Progress)
 
 	go func() {
 		err := sendImage(stream, image)
+
+		// Publish the error before cancelling: Recv returns as soon as the context is cancelled.
+		sent <- err
+
 		if err != nil {
 			cancel() // the node must not wait for the rest
 		}
-
-		sent <- err
 	}()
 
 	for {
