@@ -26,7 +26,7 @@ file locks that the node's processes hold, in all volumes.
 
 When the node returns, its pods request the volume again, and wait while another node has
 it. Kubernetes does not delete the node's StatefulSet pods by itself. To automate all of
-this, set cluster.kubernetes.deadNode in the cluster file.`
+this, set kubernetes.deadNode in the cluster file.`
 
 const releaseExample = `  antlerctl volume release photos --node n2           # dry run: show what would be released
   antlerctl volume release photos --node n2 --yes     # n2 is powered off
