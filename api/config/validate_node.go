@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"path/filepath"
+	posix "path"
 	"slices"
 	"strconv"
 	"strings"
@@ -198,5 +198,5 @@ func (c *Config) validateNodeFloating(p *Problems, self Member) {
 func isDevice(path string) bool { return strings.HasPrefix(path, "/dev/") && isPath(path) }
 
 func isPath(path string) bool {
-	return filepath.IsAbs(path) && filepath.Clean(path) == path && path != "/" && !strings.ContainsAny(path, " \t\n")
+	return posix.IsAbs(path) && posix.Clean(path) == path && path != "/" && !strings.ContainsAny(path, " \t\n")
 }

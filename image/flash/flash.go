@@ -8,9 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"antler/api/config"
 )
@@ -64,23 +63,21 @@ func write(ctx context.Context, root string, o Options) (Result, error) {
 	}
 	defer func() { _ = img.close() }()
 
+	err = checkNotAnInput(o.Target, o.Image, o.Config)
+	if err != nil {
+		return Result{}, err
+	}
+
 	to, err := inspect(root, o.Target, img.size, o.Size, o.Erase)
 	if err != nil {
 		return Result{}, err
 	}
 
-	scratch, err := os.CreateTemp("", "antler-boot-")
+	scratch, remove, err := newScratch()
 	if err != nil {
 		return Result{}, err
 	}
-
-	// Unlink the file at once, because it will hold the node's keys.
-	defer scratch.Close()
-
-	err = os.Remove(scratch.Name())
-	if err != nil {
-		return Result{}, err
-	}
+	defer remove()
 
 	from, err := img.reader(raw, scratch)
 	if err != nil {
@@ -118,13 +115,13 @@ func (j job) run(from io.Reader) error {
 	flags := os.O_RDWR
 	if j.target.disk {
 		// With O_EXCL, the open fails if the disk has come into use since it was inspected.
-		flags |= unix.O_EXCL
+		flags |= os.O_EXCL
 	} else {
 		flags |= os.O_CREATE | os.O_TRUNC
 	}
 
 	f, err := os.OpenFile(j.target.path, flags, 0o600)
-	if errors.Is(err, unix.EBUSY) {
+	if errors.Is(err, syscall.EBUSY) {
 		return fmt.Errorf("%s is in use: check that it is the right disk, then unmount it", j.target.path)
 	}
 
@@ -207,15 +204,6 @@ func (j job) verify(f *os.File, want []byte) error {
 	}
 
 	return nil
-}
-
-// dropCaches evicts the file from the kernel's caches. It ignores errors, which only weaken the verification.
-func dropCaches(f *os.File, disk bool) {
-	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-
-	if disk {
-		_ = unix.IoctlSetInt(int(f.Fd()), unix.BLKFLSBUF, 0)
-	}
 }
 
 // allZero reports whether b is all zeros. Comparing b with itself at an offset of one byte runs at memory speed.

@@ -67,17 +67,11 @@ func sum(data []byte) []byte {
 
 // system reads the boot partition and advances to the start of the root.
 func (img *image) system() (*System, error) {
-	scratch, err := os.CreateTemp("", "antler-boot-")
+	scratch, remove, err := newScratch()
 	if err != nil {
 		return nil, err
 	}
-
-	defer scratch.Close()
-
-	err = os.Remove(scratch.Name())
-	if err != nil {
-		return nil, err
-	}
+	defer remove()
 
 	_, err = io.CopyN(io.Discard, img.rest, img.bootStart-tableSize)
 	if err == nil {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -75,7 +76,8 @@ func (a *app) configPath() (string, error) {
 		}
 	}
 
-	home := a.Getenv("HOME")
+	// Windows sets USERPROFILE instead of HOME.
+	home := cmp.Or(a.Getenv("HOME"), a.Getenv("USERPROFILE"))
 	if home == "" {
 		return "", nil
 	}

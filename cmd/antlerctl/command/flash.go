@@ -21,7 +21,10 @@ Nothing is written unless all of these hold:
   - The target is blank, or --erase is given.
 
 Without --node-config, copy the node's file to antler.yaml on the card's ANTLER
-partition afterwards. Raspberry Pi Imager and dd can also write the image.`
+partition afterwards. Raspberry Pi Imager and dd can also write the image.
+
+On macOS and Windows, TARGET must be a file. Write that file to the card with Raspberry
+Pi Imager.`
 
 const flashExample = `  lsblk -o NAME,SIZE,MODEL,MOUNTPOINTS          # identify the card
   antlerctl flash antler-v1-arm64.img.xz /dev/sdX --node-config home/n1.yaml --erase

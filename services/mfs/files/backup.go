@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Backups manages the metadata backups that the active node makes of its replica. Each backup is a directory below Dir
@@ -201,18 +200,6 @@ func sizeOf(dir string, names ...string) int64 {
 	return size
 }
 
-// FreeSpace returns the available bytes on the file system that contains path.
-func FreeSpace(path string) (int64, error) {
-	var stat unix.Statfs_t
-
-	err := unix.Statfs(path, &stat)
-	if err != nil {
-		return 0, fmt.Errorf("get free space of %s: %w", path, err)
-	}
-
-	return int64(stat.Bavail) * stat.Bsize, nil
-}
-
 // Prune removes this node's backups except the newest keep. It always keeps at least one.
 func (b Backups) Prune(keep int, now time.Time) error {
 	names, err := b.byAge(now)
@@ -283,7 +270,7 @@ func (p Paths) PreserveReplica(ctx context.Context, dir string) (Source, error) 
 	source.Name, source.Path = p.Node+"/"+backupPrefix+name, filepath.Join(dir, name)
 
 	err = os.Rename(unfinished, source.Path)
-	if errors.Is(err, fs.ErrExist) || errors.Is(err, unix.ENOTEMPTY) {
+	if errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.ENOTEMPTY) {
 		return source, os.RemoveAll(unfinished)
 	}
 

@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 )
 
 // CutTornChange truncates each changelog in dir after its last complete line, and returns the number of bytes removed.
@@ -56,7 +54,7 @@ func FlushChangelog(dir string) error {
 	}
 	defer file.Close()
 
-	err = errors.Join(file.Sync(), unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED))
+	err = errors.Join(file.Sync(), dropCache(file))
 	if err != nil {
 		return fmt.Errorf("flush the current changelog: %w", err)
 	}

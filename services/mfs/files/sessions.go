@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // idle is the no-op change, which only increments the version (do_idle in mfsmaster's restore.c).
@@ -290,9 +288,7 @@ const rewriteTemp = ".mending"
 
 // replaceFile atomically and durably replaces a file's content, preserving its owner and mode.
 func replaceFile(path string, content []byte) error {
-	var stat unix.Stat_t
-
-	err := unix.Stat(path, &stat)
+	access, err := accessOf(path)
 	if err != nil {
 		return err
 	}
@@ -300,14 +296,14 @@ func replaceFile(path string, content []byte) error {
 	// mfsmaster never reads this name. Leftovers from a power cut are overwritten.
 	temporary := filepath.Join(filepath.Dir(path), rewriteTemp)
 
-	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, os.FileMode(stat.Mode&0o777))
+	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, access.mode)
 	if err != nil {
 		return err
 	}
 
 	_, err = file.Write(content)
 
-	err = errors.Join(err, file.Chown(int(stat.Uid), int(stat.Gid)), file.Sync(), file.Close())
+	err = errors.Join(err, file.Chown(access.uid, access.gid), file.Sync(), file.Close())
 	if err == nil {
 		err = os.Rename(temporary, path)
 	}

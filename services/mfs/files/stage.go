@@ -9,10 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Stage collects the files of a source in a staging directory.
@@ -238,8 +237,8 @@ func moveAside(data string) error {
 	for n := 1; ; n++ {
 		saved := filepath.Join(filepath.Dir(data), fmt.Sprintf("%s%d", savedPrefix, n))
 
-		// RENAME_NOREPLACE is needed because a plain rename would replace an empty directory.
-		err := unix.Renameat2(unix.AT_FDCWD, data, unix.AT_FDCWD, saved, unix.RENAME_NOREPLACE)
+		// A plain rename would replace an empty directory.
+		err := renameNoReplace(data, saved)
 
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -280,16 +279,20 @@ func copyDirectory(from, to string) error {
 	return errors.Join(copyOwner(from, to), syncPath(to))
 }
 
+// fileAccess is the owner, group and permissions of a file.
+type fileAccess struct {
+	uid, gid int
+	mode     fs.FileMode
+}
+
 // copyOwner gives path the owner and group of from.
 func copyOwner(from, path string) error {
-	var stat unix.Stat_t
-
-	err := unix.Stat(from, &stat)
+	access, err := accessOf(from)
 	if err != nil {
 		return err
 	}
 
-	return os.Chown(path, int(stat.Uid), int(stat.Gid))
+	return os.Chown(path, access.uid, access.gid)
 }
 
 func copyFile(from, to string) error {
@@ -309,6 +312,11 @@ func copyFile(from, to string) error {
 
 // syncPath syncs a file, or the entries of a directory.
 func syncPath(path string) error {
+	// Windows cannot sync a directory, or any other handle that is not open for writing.
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+
 	file, err := os.Open(path)
 	if err != nil {
 		return err
