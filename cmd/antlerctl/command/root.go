@@ -4,15 +4,12 @@ package command
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"antler/api/constants"
 )
 
 // Environment holds a command's output streams, environment variables and clock.
@@ -165,6 +162,7 @@ func New(env Environment) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("node", a.completeNodes)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 
+	addVersionFlag(root)
 	a.addCommands(root)
 	root.InitDefaultCompletionCmd()
 	configureParents(root)
@@ -194,27 +192,4 @@ func (a *app) addCommands(root *cobra.Command) {
 	}
 
 	root.AddCommand(a.versionCommand())
-}
-
-func (a *app) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:     "version",
-		Short:   "Print the antlerctl version",
-		Example: "  antlerctl version\n  antlerctl status -o json | jq -r '.cluster.nodes[] | .name + \" \" + .version'",
-		Args:    noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			switch a.output {
-			case formatJSON:
-				return json.NewEncoder(a.Out).Encode(map[string]string{"version": constants.Version})
-			case formatYAML:
-				_, err := fmt.Fprintf(a.Out, "---\nversion: %q\n", constants.Version)
-
-				return err
-			default:
-				_, err := fmt.Fprintln(a.Out, constants.Version)
-
-				return err
-			}
-		},
-	}
 }
