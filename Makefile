@@ -5,7 +5,9 @@ GO          ?= go
 BUILD       := build
 TOOLS       := $(BUILD)/tools
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS     := -s -w -X antler/api/constants.Version=$(VERSION)
+COMMIT      ?= $(shell test -e .git && git describe --always --abbrev=40 --exclude='*' --dirty 2>/dev/null)
+LDFLAGS     := -s -w -X antler/api/constants.Version=$(VERSION) -X antler/cmd/antlerctl/command.linkedCommit=$(COMMIT)
+PREFIX      ?= /usr/local
 UNIT        := ./api/... ./cmd/... ./deploy/... ./extension/... ./image/... ./scripts/... ./services/... ./qemu-tests/...
 
 # make image K3S=/path/or/URL K3S_VERSION=v1.33.1+k3s1 K3S_SHA256=... [K3S_CA=/path/to/certificates.pem]
@@ -13,6 +15,12 @@ K3S_FLAGS   := $(if $(K3S)$(K3S_VERSION)$(K3S_SHA256)$(K3S_CA),-k3s '$(K3S)' -k3
 
 # The image that the suites boot. BOARD=pi5 selects the Raspberry Pi 5 image, which has a newer kernel.
 export IMAGE := image$(if $(BOARD),-$(BOARD))
+
+# $(call REPORTED,NAME) goes before a `go test -v` command that writes no report itself.
+REPORTED     = $(abspath $(BUILD))/bin/report $(abspath $(BUILD))/reports/$(1).json
+
+# $(call RELEASE_IMAGE,BOARD,DIRECTORY)
+RELEASE_IMAGE = $(GO) run ./image -board '$(1)' -o $(2) -bin $(BUILD)/bin/arm64 -cache $(BUILD)/cache -version $(VERSION) -compress zstd -strict -release $(K3S_FLAGS)
 
 GOLANGCI    := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.6.0
 
@@ -42,11 +50,17 @@ help: ## List the targets
 packages: ## Install missing Debian packages
 	scripts/install-packages
 
+.PHONY: antlerctl
+antlerctl: ## Build antlerctl for this machine, with completions and man pages
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/ ./cmd/antlerctl
+	rm -rf $(BUILD)/share
+	$(GO) run -trimpath ./scripts/release -o $(BUILD)/share -version $(VERSION) share
+
 .PHONY: build
-build: ## Build the node binaries (arm64), antlerctl and the lab
+build: antlerctl ## Build the node binaries (arm64), antlerctl and the lab
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/arm64/ ./cmd/...
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 $(GO) build -trimpath -ldflags '-s -w' -o $(BUILD)/lab/ ./qemu-tests/lab/agent
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/ ./cmd/antlerctl ./qemu-tests/demo
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/ ./qemu-tests/demo
 
 .PHONY: image
 image: build ## Build the arm64 disk image
@@ -58,7 +72,7 @@ image-pi5: build ## Build the disk image for the Raspberry Pi 5
 
 .PHONY: image-release
 image-release: packages build ## Build the compressed release image from the locked packages
-	$(GO) run ./image -board '$(BOARD)' -o $(BUILD)/release$(if $(BOARD),-$(BOARD)) -bin $(BUILD)/bin/arm64 -cache $(BUILD)/cache -version $(VERSION) -compress zstd -strict -release $(K3S_FLAGS)
+	$(call RELEASE_IMAGE,$(BOARD),$(BUILD)/release$(if $(BOARD),-$(BOARD)))
 
 .PHONY: image-lock
 image-lock: packages ## Update the images' locked Debian package versions
@@ -109,7 +123,40 @@ csi-sanity:
 
 .PHONY: clean
 clean: ## Remove build output, but keep the caches
-	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/extension $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
+	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
+
+##@ Install and release
+
+# Under sudo, install takes what `make antlerctl` or `make build` left: root often has no Go, and would own the output.
+.PHONY: install
+install: $(if $(SUDO_USER),,$(if $(shell command -v $(GO)),antlerctl)) ## Install antlerctl below PREFIX (/usr/local)
+	@test -x $(BUILD)/bin/antlerctl -a -d $(BUILD)/share || { echo "antlerctl is not built: run 'make antlerctl' first, which needs Go" >&2; exit 1; }
+	umask 022 && mkdir -p "$(DESTINATION)/bin" && install -m 755 $(BUILD)/bin/antlerctl "$(DESTINATION)/bin/"
+	umask 022 && for dir in $(SHARE_DIRS); do \
+		mkdir -p "$(DESTINATION)/share/$$dir" && install -m 644 $(BUILD)/share/$$dir/* "$(DESTINATION)/share/$$dir/" || exit; done
+
+.PHONY: uninstall
+uninstall: ## Remove what install installed
+	rm -f "$(DESTINATION)/bin/antlerctl" "$(DESTINATION)/share/man/man1/"antlerctl{,-*}.1 \
+		"$(DESTINATION)/share/"{bash-completion/completions/antlerctl,zsh/site-functions/_antlerctl,fish/vendor_completions.d/antlerctl.fish}
+
+# Not every shell expands the tilde in PREFIX=~/.local.
+DESTINATION = $(DESTDIR)$(if $(filter ~/%,$(PREFIX)),$(HOME)$(patsubst ~%,%,$(PREFIX)),$(PREFIX))
+SHARE_DIRS  = man/man1 bash-completion/completions zsh/site-functions fish/vendor_completions.d
+PACKAGE     = $(GO) run -trimpath ./scripts/release -o $(BUILD)/release -build $(BUILD) -version $(VERSION)
+
+# PLATFORMS="linux/amd64 darwin/arm64" builds only those.
+.PHONY: release-cli
+release-cli: ## Write antlerctl's archives and Debian packages to build/release
+	$(PACKAGE) -go $(GO) -ldflags '$(LDFLAGS)' -platforms '$(PLATFORMS)' \
+		-epoch $(or $(SOURCE_DATE_EPOCH),$(shell test -e .git && git log -1 --format=%ct),0) cli
+
+# The images are built in directories of their own, so that their intermediate files stay out of the release.
+.PHONY: release
+release: packages release-cli extension ## Write antlerctl, the images, the extension and checksums to build/release
+	$(call RELEASE_IMAGE,,$(BUILD)/release-image)
+	$(call RELEASE_IMAGE,pi5,$(BUILD)/release-image-pi5)
+	$(PACKAGE) collect
 
 ##@ Check and generate
 
@@ -120,7 +167,7 @@ check: check-imports check-shell check-api check-reference lint ## Run all stati
 lint: $(TOOLS)/golangci-lint ## Run the Go linters
 	$(TOOLS)/golangci-lint run --timeout 10m ./...
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags vm ./qemu-tests/...
-	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/preload
+	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/preload ./scripts/release
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags controlplane ./qemu-tests/kubernetes/...
 	cd qemu-tests/talos/pack && $(abspath $(TOOLS))/golangci-lint run --timeout 10m ./...
 
@@ -160,17 +207,25 @@ api-published: ## Record the current API as released
 unit: ## Unit tests, with the race detector
 	$(GO) test -race -timeout 4m $(UNIT)
 
+.PHONY: reporter
+reporter:
+	$(GO) build -o $(BUILD)/bin/ ./scripts/report
+
+.PHONY: test-install
+test-install: reporter ## Install antlerctl from its package, an archive and a git URL
+	$(call REPORTED,install) $(GO) test -tags packages -count=1 -v -timeout 30m ./scripts/release
+
 .PHONY: test-interrupted
-test-interrupted: packages ## Kill mfsmaster at each packet of a write (needs root and FUSE)
-	$(GO) test -tags packages -count=1 -v -parallel 4 ./image/preload
+test-interrupted: packages reporter ## Kill mfsmaster at each packet of a write (needs root and FUSE)
+	$(call REPORTED,interrupted) $(GO) test -tags packages -count=1 -v -parallel 4 ./image/preload
 
 .PHONY: test-extension
-test-extension: extension ## Reproducibility and libraries of the Talos extension
-	$(GO) test -tags packages -count=1 -v ./extension/...
+test-extension: extension reporter ## Reproducibility and libraries of the Talos extension
+	$(call REPORTED,extension) $(GO) test -tags packages -count=1 -v ./extension/...
 
 .PHONY: test-talos-pack
-test-talos-pack: extension ## Pack the extension with Talos's imager packages
-	cd qemu-tests/talos/pack && ANTLER_EXTENSION=$(abspath $(BUILD)/extension) $(GO) test -count=1 -v ./...
+test-talos-pack: extension reporter ## Pack the extension with Talos's imager packages
+	cd qemu-tests/talos/pack && ANTLER_EXTENSION=$(abspath $(BUILD)/extension) $(call REPORTED,talos-pack) $(GO) test -count=1 -v ./...
 
 .PHONY: test-provisioner
 test-provisioner: ## Claims and snapshots against a Kubernetes control plane
@@ -234,7 +289,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos
+test-all: test test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos
 
 ##@ Benchmarks
 
