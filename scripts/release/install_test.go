@@ -162,3 +162,10 @@ func TestBuildFromSourceArchive(t *testing.T) {
 	execute(t, dir, "go", "build", "./cmd/antlerctl")
 	requireWorks(t, filepath.Join(dir, "antlerctl"), "dev")
 }
+
+// TestCompilesForOtherSystems fails when antlerctl, or a package that it imports, uses a call that only Linux has.
+func TestCompilesForOtherSystems(t *testing.T) {
+	for _, p := range []platform{"darwin/arm64", "windows/amd64"} {
+		execute(t, checkout, "CGO_ENABLED=0", "GOOS="+p.os(), "GOARCH="+p.arch(), "go", "build", "./cmd/antlerctl/command")
+	}
+}
