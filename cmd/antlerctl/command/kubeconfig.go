@@ -101,13 +101,28 @@ keeps the replaced kubeconfig next to the new one, with the suffix .previous.`,
 	}
 }
 
-// readFileOrStdin reads the file at path, or stdin if path is "-".
+// readFileOrStdin reads the file at path, or stdin if path is "-". It refuses more than a kubeconfig can need.
 func readFileOrStdin(stdin io.Reader, path string) ([]byte, error) {
-	if path == "-" {
-		return io.ReadAll(stdin)
+	const maxSize = 1 << 20
+
+	from := stdin
+
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+
+		from = file
 	}
 
-	return os.ReadFile(path)
+	raw, err := io.ReadAll(io.LimitReader(from, maxSize+1))
+	if len(raw) > maxSize {
+		return nil, fmt.Errorf("the input exceeds the limit of %d MiB: check that it is the right file", maxSize>>20)
+	}
+
+	return raw, err
 }
 
 func (a *app) setKubeconfig(ctx context.Context, request *antlerv1.SetKubeconfigRequest) error {
