@@ -118,7 +118,7 @@ func (f *fakeMounter) Bind(_ context.Context, source *os.File, target string, at
 	}
 
 	path, own := strings.CutPrefix(source.Name(), perVolumePrefix)
-	f.mounts = append(f.mounts, Mount{Path: target, Root: strings.TrimPrefix(path, f.root), PerVolume: own})
+	f.mounts = append(f.mounts, Mount{Path: target, Root: strings.TrimPrefix(path, f.root), PerVolume: own, ReadOnly: attributes&unix.MOUNT_ATTR_RDONLY != 0})
 	f.attributes[target] = attributes
 
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -236,6 +237,8 @@ func (h *HostMounter) List() ([]Mount, error) {
 	for _, i := range infos {
 		// Pods also have other mounts here. Their Root matches no volume.
 		m := Mount{Path: h.KubeletDir + strings.TrimPrefix(i.Mountpoint, kubelet), Root: "(" + i.FSType + ")"}
+		m.ReadOnly = slices.Contains(strings.Split(i.Options, ","), "ro")
+
 		if isFuse(i) {
 			m.Root, m.PerVolume = mooseFSRoot(i)
 			m.Stale = !liveDevices[deviceNumber(i)]

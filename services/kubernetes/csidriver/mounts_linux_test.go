@@ -61,6 +61,10 @@ func TestHostMounterBindsAndUnmounts(t *testing.T) {
 	require.Len(t, mounts, 2)
 	require.True(t, containsMount(mounts, target))
 
+	for _, m := range mounts {
+		require.Equal(t, m.Path == readOnly, m.ReadOnly, m.Path)
+	}
+
 	// Unmount fails while a pod has a file open.
 	file := open(t, filepath.Join(target, "f"))
 	require.ErrorIs(t, h.Unmount(t.Context(), target), unix.EBUSY)

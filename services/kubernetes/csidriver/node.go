@@ -46,6 +46,8 @@ type Mount struct {
 	PerVolume bool
 	// Stale is set if the source mount no longer exists on this node because mfsmount was restarted.
 	Stale bool
+	// ReadOnly is set if the mount point itself is read-only.
+	ReadOnly bool
 }
 
 // VolumeMounts manages the per-volume mounts of mode MountVolume, which survive antlerd restarts. All methods return

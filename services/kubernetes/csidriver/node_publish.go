@@ -182,6 +182,10 @@ func (n *NodeServer) bind(ctx context.Context, src mountSource, mode MountMode, 
 	}
 
 	if found && !m.Stale && m.Root == src.root() {
+		if readOnly := attributes&unix.MOUNT_ATTR_RDONLY != 0; m.ReadOnly != readOnly {
+			return status.Errorf(codes.AlreadyExists, "%s is already mounted at %s with readonly=%t: unmount it first", src, path, m.ReadOnly)
+		}
+
 		return checkMountMode(m, src, mode)
 	}
 
@@ -271,6 +275,11 @@ func (n *NodeServer) NodePublishVolume(ctx context.Context, r *csi.NodePublishVo
 		return nil, err
 	}
 	defer done()
+
+	// The CSI specification prescribes this code ("NodePublishVolume Errors").
+	if r.GetStagingTargetPath() == "" {
+		return nil, status.Error(codes.FailedPrecondition, "staging_target_path is required: call NodeStageVolume first")
+	}
 
 	if err := n.checkPath("staging_target_path", r.GetStagingTargetPath()); err != nil {
 		return nil, err

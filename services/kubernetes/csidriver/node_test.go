@@ -129,6 +129,30 @@ func TestReadOnlyModeMountsReadOnly(t *testing.T) {
 	require.EqualValues(t, unix.MOUNT_ATTR_RDONLY, fx.mounter.attributes[filepath.Join(fx.n1.KubeletDir, "pod-1")])
 }
 
+// The codes are those of the CSI specification's "NodePublishVolume Errors".
+func TestPublishErrorCodes(t *testing.T) {
+	for _, readOnly := range []bool{false, true} {
+		fx := newFixture(t)
+		handle := fx.create(t, "pvc-1", nil)
+		require.NoError(t, stage(t, fx.n1, handle, rwx))
+
+		call := func(staging string, readOnly bool) error {
+			_, err := fx.n1.NodePublishVolume(t.Context(), &csi.NodePublishVolumeRequest{
+				VolumeId: handle, StagingTargetPath: staging, TargetPath: filepath.Join(fx.n1.KubeletDir, "pod"),
+				VolumeCapability: capability(rwx), Readonly: readOnly,
+			})
+
+			return err
+		}
+		staging := filepath.Join(fx.n1.KubeletDir, "staging")
+
+		requireCode(t, codes.FailedPrecondition, call("", readOnly))
+		require.NoError(t, call(staging, readOnly))
+		requireCode(t, codes.AlreadyExists, call(staging, !readOnly))
+		require.NoError(t, call(staging, readOnly), "idempotent")
+	}
+}
+
 func TestVolumeStatsReportQuota(t *testing.T) {
 	fx := newFixture(t)
 	handle := fx.create(t, "pvc-1", nil)
