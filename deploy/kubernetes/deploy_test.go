@@ -206,6 +206,23 @@ func TestMonitoringValuesApply(t *testing.T) {
 	require.NotContains(t, rules, "ScrapeConfig/antler", "a ScrapeConfig needs at least one target")
 }
 
+// StorageClass parameters are immutable: changing those of a shipped class makes `kubectl apply` and `helm upgrade` fail
+// on existing clusters.
+func TestShippedClassParametersNeverChange(t *testing.T) {
+	objects := charted(t, func(object) {})
+
+	for name, want := range map[string]map[string]string{
+		"moosefs":          {"archiveTime": "7d"},
+		"moosefs-retain":   {"archiveTime": "7d"},
+		"moosefs-no-trash": {"archiveTime": "7d", "trashTime": "0s"},
+	} {
+		var class storagev1.StorageClass
+
+		strict(t, objects["StorageClass/"+name], &class)
+		require.Equal(t, want, class.Parameters, name)
+	}
+}
+
 func TestDefaultClass(t *testing.T) {
 	class := renderChart(t, func(values object) {
 		values["storageClasses"] = []any{object{

@@ -22,3 +22,17 @@ volumeBindingMode: Immediate
 allowVolumeExpansion: true
 parameters:
   archiveTime: 7d
+---
+# Like moosefs, but deleted files are freed at once. Use it for databases and other programs that delete many files:
+# MooseFS's trash does not count against a volume's quota.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: moosefs-no-trash
+provisioner: moosefs.csi.antler
+reclaimPolicy: Delete
+volumeBindingMode: Immediate
+allowVolumeExpansion: true
+parameters:
+  archiveTime: 7d
+  trashTime: 0s

@@ -15,6 +15,14 @@ storageClasses:
     mountOptions: []
     parameters:
       archiveTime: 7d
+  # For databases and other programs that delete many files.
+  - name: moosefs-no-trash
+    reclaimPolicy: Delete
+    default: false
+    mountOptions: []
+    parameters:
+      archiveTime: 7d
+      trashTime: 0s
 
 # Needs the VolumeSnapshot CRDs.
 snapshotClass:
