@@ -137,6 +137,7 @@ func volumeToAPI(v volume.Volume) *antlerv1.Volume {
 		Name: v.Name, Id: v.ID, SizeBytes: v.Size, UsedBytes: v.Used, Copies: uint32(v.Copies), StorageClass: v.StorageClass,
 		TrashTime: durationpb.New(v.TrashTime), Created: health.Timestamp(v.Created), Path: v.Path,
 		InodeLimit: v.InodeLimit, UsedInodes: v.UsedInodes, Uses: operations.AttachmentsToAPI(v),
+		ClaimNamespace: v.Claim().Namespace, ClaimName: v.Claim().Name,
 	}
 }
 

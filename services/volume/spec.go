@@ -43,7 +43,7 @@ type Spec struct {
 	StorageClass string
 	// TrashTime is how long MooseFS keeps deleted files, rounded up to the hour. Nil selects the cluster default.
 	TrashTime *time.Duration
-	// Labels are stored with the volume. This package does not interpret them.
+	// Labels are stored with the volume. This package interprets only those of Claim.AddTo.
 	Labels map[string]string
 	// Source is the volume or snapshot to clone. The zero value creates an empty volume.
 	Source Source
@@ -262,7 +262,7 @@ func (r record) diff(want record) string {
 		out = append(out, fmt.Sprintf("its trash time is %d s, not %d s", r.TrashSeconds, want.TrashSeconds))
 	}
 
-	if !maps.Equal(want.Labels, r.Labels) {
+	if !maps.Equal(withoutClaim(want.Labels), withoutClaim(r.Labels)) {
 		out = append(out, "its labels differ")
 	}
 

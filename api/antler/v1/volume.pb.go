@@ -49,7 +49,12 @@ type Volume struct {
 	// used_inodes is the usage that counts against `inode_limit`.
 	UsedInodes uint64 `protobuf:"varint,11,opt,name=used_inodes,json=usedInodes,proto3" json:"used_inodes,omitempty"`
 	// uses lists the volume's attachments to nodes for Kubernetes pods, sorted by node name.
-	Uses          []*VolumeUse `protobuf:"bytes,12,rep,name=uses,proto3" json:"uses,omitempty"`
+	Uses []*VolumeUse `protobuf:"bytes,12,rep,name=uses,proto3" json:"uses,omitempty"`
+	// claim_namespace is the namespace of the claim in `claim_name`.
+	ClaimNamespace string `protobuf:"bytes,13,opt,name=claim_namespace,json=claimNamespace,proto3" json:"claim_namespace,omitempty"`
+	// claim_name is the Kubernetes PersistentVolumeClaim that a provisioned volume was last bound to. It is empty for other
+	// volumes.
+	ClaimName     string `protobuf:"bytes,14,opt,name=claim_name,json=claimName,proto3" json:"claim_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +171,20 @@ func (x *Volume) GetUses() []*VolumeUse {
 		return x.Uses
 	}
 	return nil
+}
+
+func (x *Volume) GetClaimNamespace() string {
+	if x != nil {
+		return x.ClaimNamespace
+	}
+	return ""
+}
+
+func (x *Volume) GetClaimName() string {
+	if x != nil {
+		return x.ClaimName
+	}
+	return ""
 }
 
 // VolumeUse is the attachment of a volume to a node.
@@ -1333,7 +1352,7 @@ var File_antler_v1_volume_proto protoreflect.FileDescriptor
 
 const file_antler_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x16antler/v1/volume.proto\x12\tantler.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\x03\n" +
+	"\x16antler/v1/volume.proto\x12\tantler.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
@@ -1352,7 +1371,10 @@ const file_antler_v1_volume_proto_rawDesc = "" +
 	"inodeLimit\x12\x1f\n" +
 	"\vused_inodes\x18\v \x01(\x04R\n" +
 	"usedInodes\x12(\n" +
-	"\x04uses\x18\f \x03(\v2\x14.antler.v1.VolumeUseR\x04uses\"\x84\x01\n" +
+	"\x04uses\x18\f \x03(\v2\x14.antler.v1.VolumeUseR\x04uses\x12'\n" +
+	"\x0fclaim_namespace\x18\r \x01(\tR\x0eclaimNamespace\x12\x1d\n" +
+	"\n" +
+	"claim_name\x18\x0e \x01(\tR\tclaimName\"\x84\x01\n" +
 	"\tVolumeUse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05alone\x18\x02 \x01(\bR\x05alone\x12\x1b\n" +

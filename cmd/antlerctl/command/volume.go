@@ -236,7 +236,7 @@ expiry times and the IDs for --archive-id.`,
 }
 
 func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
-	rows := [][]string{{"NAME", "SIZE", "USED", "USE%", "INODES", "CLASS", "TRASH", "CREATED", "PATH"}}
+	rows := [][]string{{"NAME", "SIZE", "USED", "USE%", "INODES", "CLASS", "TRASH", "CREATED", "PATH", "CLAIM"}}
 
 	for _, v := range volumes {
 		percent := "0%"
@@ -247,10 +247,20 @@ func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
 		rows = append(rows, []string{
 			v.GetName(), formatSize(v.GetSizeBytes()), formatSize(v.GetUsedBytes()), percent,
 			formatInodes(v), v.GetStorageClass(), v.GetTrashTime().AsDuration().String(), v.GetCreated().AsTime().Format(time.DateOnly), v.GetPath(),
+			formatClaim(v),
 		})
 	}
 
 	return table(w, rows)
+}
+
+// formatClaim returns the volume's Kubernetes claim as namespace/name, or "" if it has none.
+func formatClaim(v *antlerv1.Volume) string {
+	if v.GetClaimName() == "" {
+		return ""
+	}
+
+	return v.GetClaimNamespace() + "/" + v.GetClaimName()
 }
 
 // formatInodes returns the number of used inodes, followed by the limit if there is one.
@@ -263,12 +273,13 @@ func formatInodes(v *antlerv1.Volume) string {
 }
 
 func showArchived(w io.Writer, archived ...*antlerv1.ArchivedVolume) error {
-	rows := [][]string{{"NAME", "SIZE", "DELETED", "EXPIRES", "ARCHIVE-ID"}}
+	rows := [][]string{{"NAME", "SIZE", "DELETED", "EXPIRES", "ARCHIVE-ID", "CLAIM"}}
 
 	for _, one := range archived {
 		rows = append(rows, []string{
 			one.GetVolume().GetName(), formatSize(one.GetVolume().GetSizeBytes()),
 			one.GetDeleted().AsTime().Format(time.RFC3339), one.GetExpires().AsTime().Format(time.RFC3339), one.GetArchiveId(),
+			formatClaim(one.GetVolume()),
 		})
 	}
 

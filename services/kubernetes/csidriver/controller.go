@@ -19,6 +19,7 @@ type VolumeStore interface {
 	List(ctx context.Context) ([]volume.Volume, error)
 	Expand(ctx context.Context, name string, size uint64) (volume.Volume, error)
 	Modify(ctx context.Context, name, id string, m volume.Modification) (volume.Volume, error)
+	SetClaim(ctx context.Context, name, id string, claim volume.Claim) error
 	DeleteDetached(ctx context.Context, name, id string, keep time.Duration) (volume.Archived, error)
 	Attach(ctx context.Context, name, id, node string, use volume.Attachment) (volume.Volume, error)
 	Detach(ctx context.Context, name, id, node string) (volume.Volume, error)
@@ -115,7 +116,15 @@ func (c *ControllerServer) CreateVolume(ctx context.Context, r *csi.CreateVolume
 		}
 	}
 
+	claim := volume.Claim{Namespace: r.GetParameters()[paramNamespace], Name: r.GetParameters()[paramClaim]}
+	claim.AddTo(spec.Labels)
+
 	created, err := c.Volumes.Create(ctx, spec)
+	if err == nil && claim.Valid() && created.Claim() != claim {
+		// An earlier release began this request.
+		err = c.Volumes.SetClaim(ctx, created.Name, created.ID, claim)
+	}
+
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -78,3 +78,17 @@ func (c *ControllerServer) ControllerModifyVolume(ctx context.Context, r *csi.Co
 
 	return &csi.ControllerModifyVolumeResponse{}, toStatus(err)
 }
+
+// RecordClaim records on a volume which claim it belongs to.
+func (c *ControllerServer) RecordClaim(ctx context.Context, handle, namespace, name string) error {
+	h, err := parseHandleField("volume_id", handle)
+	if err != nil {
+		return err
+	}
+
+	if err := c.requireActive(); err != nil {
+		return err
+	}
+
+	return toStatus(c.Volumes.SetClaim(ctx, h.Name, h.ID, volume.Claim{Namespace: namespace, Name: name}))
+}
