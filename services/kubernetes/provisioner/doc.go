@@ -14,6 +14,12 @@
 // (claimFinalizer) from before its volume is created until its persistent volume exists. A claim that is deleted in
 // between therefore remains until a provisioner has deleted its volume.
 //
+// # Snapshots
+//
+// The provisioner does the work of both the snapshot-controller and the csi-snapshotter sidecar. If the cluster runs a
+// snapshot-controller for another driver, both act on the same objects: they choose the same names, either may create
+// the content, and the provisioner removes the finalizer that the controller leaves to the sidecar (sidecarFinalizer).
+//
 // # Out of scope
 //
 // kube-controller-manager binds claims and decides when a persistent volume is released. Persistent volumes that this

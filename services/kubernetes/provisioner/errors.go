@@ -18,6 +18,12 @@ const (
 	reasonSnapshot  = "SnapshotFailed"
 )
 
+// Reasons of the Kubernetes events that explain a postponed deletion. The first is also the snapshot-controller's.
+const (
+	reasonSnapshotHeld = "SnapshotDeletePending"
+	reasonVolumeHeld   = "VolumeDeletePending"
+)
+
 // eventError is an error whose event reason overrides the default of its queue.
 type eventError struct {
 	reason string
@@ -85,11 +91,11 @@ func errorMessage(err error) string {
 	return err.Error()
 }
 
-// errAwaitingDeletion requeues an object until another object has been deleted.
-var errAwaitingDeletion = errors.New("waiting for another object to be deleted")
+// errWaiting requeues an object whose deletion must wait for another object.
+var errWaiting = errors.New("waiting for another object")
 
-// isTransient reports whether an error is routine and needs no event: an update conflict, a wait for another object's
-// deletion, or cancellation because this node is no longer active.
+// isTransient reports whether an error is routine and needs no event: an update conflict, a wait for another object,
+// or cancellation because this node is no longer active.
 func isTransient(err error) bool {
-	return apierrors.IsConflict(err) || errors.Is(err, context.Canceled) || errors.Is(err, errAwaitingDeletion)
+	return apierrors.IsConflict(err) || errors.Is(err, context.Canceled) || errors.Is(err, errWaiting)
 }

@@ -36,6 +36,8 @@ type fakeDriver struct {
 	modified []map[string]string
 	// snapshots maps snapshot names to handles.
 	snapshots map[string]string
+	// claims lists every RecordClaim call.
+	claims []string
 	// fail is the error that every CSI call returns.
 	fail error
 }
@@ -156,6 +158,15 @@ func (d *fakeDriver) FindVolumeHandle(_ context.Context, name string) (string, e
 	defer d.mu.Unlock()
 
 	return d.volumes[name].GetVolumeId(), nil
+}
+
+func (d *fakeDriver) RecordClaim(_ context.Context, handle, namespace, name string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	d.claims = append(d.claims, handle+" "+namespace+"/"+name)
+
+	return d.fail
 }
 
 // noWatchListClaims wraps client-go's fake, which does not support streaming lists.

@@ -70,6 +70,7 @@ func (p *Provisioner) provision(ctx context.Context, claim *corev1.PersistentVol
 
 	pv := newPV(claim, class, resp.GetVolume(), request)
 	pv.Spec.CSI.NodeStageSecretRef = secret
+	pv.Annotations[annotationRecordedClaim] = claim.Namespace + "/" + claim.Name
 
 	isNew, err := p.createPV(ctx, pv)
 	if err != nil {

@@ -3,6 +3,7 @@ package provisioner
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,8 @@ type Driver interface {
 	FindVolumeHandle(ctx context.Context, name string) (string, error)
 	FindSnapshotHandle(ctx context.Context, name string) (string, error)
 	ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error)
+	// RecordClaim records on a volume which claim it belongs to.
+	RecordClaim(ctx context.Context, handle, namespace, name string) error
 }
 
 // Counts holds the provisioner's operation counters. It is safe for concurrent use.
@@ -45,7 +48,7 @@ func (c *Counts) Read() resources.ProvisionerCounts {
 	}
 }
 
-// Provisioner reconciles claims, persistent volumes and VolumeSnapshots. All fields must be set.
+// Provisioner reconciles claims, persistent volumes and VolumeSnapshots. All exported fields must be set.
 type Provisioner struct {
 	Clients
 
@@ -60,6 +63,10 @@ type Provisioner struct {
 	OnWatchError func(error)
 	// SnapshotsEnabled is set if the Kubernetes cluster has the VolumeSnapshot CRDs.
 	SnapshotsEnabled bool
+
+	// snapshotMu serializes the queues of VolumeSnapshots and contents. A snapshot would leak if its content were
+	// finalized while the driver creates it.
+	snapshotMu sync.Mutex
 }
 
 // Numbers of concurrent workers. Changes to volumes are serialized, but requests to the API server are not.

@@ -26,21 +26,31 @@ func shouldDelete(pv *corev1.PersistentVolume) bool {
 // syncVolume reconciles a persistent volume.
 func (p *Provisioner) syncVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if !shouldDelete(pv) {
-		return p.syncVolumeFinalizer(ctx, pv)
+		if err := p.syncVolumeFinalizer(ctx, pv); err != nil {
+			return err
+		}
+
+		return p.recordClaim(ctx, pv)
 	}
 
+	name := pv.Name
+
 	// Bypass the cache: the reclaim policy may just have been changed to Retain.
-	pv, err := p.Volumes.Get(ctx, pv.Name, metav1.GetOptions{})
+	pv, err := p.Volumes.Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
 
 	if err != nil {
-		return wrapError(err, "get persistent volume", pv.Name)
+		return wrapError(err, "get persistent volume", name)
 	}
 
 	if !shouldDelete(pv) {
 		return nil
+	}
+
+	if err := p.holdVolume(ctx, pv); err != nil {
+		return err
 	}
 
 	if _, err := p.Driver.DeleteVolume(ctx, &csi.DeleteVolumeRequest{VolumeId: pv.Spec.CSI.VolumeHandle}); err != nil {

@@ -42,8 +42,9 @@ type VolumeSnapshot struct {
 		} `json:"source"`
 	} `json:"spec"`
 	Status struct {
-		Content string `json:"boundVolumeSnapshotContentName"`
-		Ready   bool   `json:"readyToUse"`
+		Content string        `json:"boundVolumeSnapshotContentName"`
+		Ready   bool          `json:"readyToUse"`
+		Error   SnapshotError `json:"error"`
 	} `json:"status"`
 }
 
@@ -53,8 +54,9 @@ type VolumeSnapshotContent struct {
 	Spec     struct {
 		Driver         string `json:"driver"`
 		DeletionPolicy string `json:"deletionPolicy"`
-		// Source has a handle only if the content is pre-provisioned.
+		// Source has a snapshot handle if the content is pre-provisioned, and a volume handle otherwise.
 		Source struct {
+			Volume string `json:"volumeHandle"`
 			Handle string `json:"snapshotHandle"`
 		} `json:"source"`
 		Ref struct {
@@ -64,7 +66,8 @@ type VolumeSnapshotContent struct {
 		} `json:"volumeSnapshotRef"`
 	} `json:"spec"`
 	Status struct {
-		Handle string `json:"snapshotHandle"`
+		Handle string        `json:"snapshotHandle"`
+		Error  SnapshotError `json:"error"`
 	} `json:"status"`
 }
 
@@ -173,7 +176,7 @@ func (p *Provisioner) getSnapshot(ctx context.Context, namespace, name string) (
 func (p *Provisioner) getContent(ctx context.Context, name string) (*VolumeSnapshotContent, error) {
 	var out VolumeSnapshotContent
 
-	err := p.Snapshots.Get(ctx, ObjectKey{Resource: resourceContents, Name: name}, &out)
+	err := p.Snapshots.Get(ctx, contentKey(name), &out)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
@@ -181,15 +184,28 @@ func (p *Provisioner) getContent(ctx context.Context, name string) (*VolumeSnaps
 	return &out, wrapError(err, "get VolumeSnapshotContent", name)
 }
 
-// snapshotHandle returns the handle of the snapshot that a VolumeSnapshot is bound to.
+func contentKey(name string) ObjectKey { return ObjectKey{Resource: resourceContents, Name: name} }
+
+// boundContent returns this driver's content that is bound to a VolumeSnapshot, or nil if there is none.
+func (p *Provisioner) boundContent(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotContent, error) {
+	content, err := p.getContent(ctx, contentName(s))
+	if err != nil || content == nil || content.Spec.Ref.UID != s.Metadata.UID || content.Spec.Driver != csidriver.DriverName {
+		return nil, err
+	}
+
+	return content, nil
+}
+
+// snapshotHandle returns the handle of the snapshot that a VolumeSnapshot is bound to. The VolumeSnapshot may be in
+// deletion, which waits for pending claims (holdSnapshot).
 func (p *Provisioner) snapshotHandle(ctx context.Context, namespace, name string) (string, error) {
 	snapshot, err := p.getSnapshot(ctx, namespace, name)
 	if err != nil {
 		return "", err
 	}
 
-	if snapshot == nil || !snapshot.Status.Ready || snapshot.Status.Content == "" || snapshot.Metadata.DeletionTimestamp != nil {
-		return "", fmt.Errorf("VolumeSnapshot %s/%s is not ready or is being deleted", namespace, name)
+	if snapshot == nil || !snapshot.Status.Ready || snapshot.Status.Content == "" {
+		return "", fmt.Errorf("VolumeSnapshot %s/%s does not exist or is not ready", namespace, name)
 	}
 
 	content, err := p.getContent(ctx, snapshot.Status.Content)

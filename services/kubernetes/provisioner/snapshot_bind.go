@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	corev1 "k8s.io/api/core/v1"
@@ -77,17 +76,18 @@ func (p *Provisioner) findSnapshot(ctx context.Context, handle string) (*csi.Sna
 	return found.GetEntries()[0].GetSnapshot(), nil
 }
 
-// reserveContent binds the content to the VolumeSnapshot's UID. No other VolumeSnapshot can then use it, not even a
-// later one with the same name.
+// reserveContent binds the content to the VolumeSnapshot's UID and adds the finalizer. No other VolumeSnapshot can then
+// use it, not even a later one with the same name.
 func (p *Provisioner) reserveContent(ctx context.Context, s *VolumeSnapshot, content *VolumeSnapshotContent) error {
-	if content.Spec.Ref.UID == s.Metadata.UID && hasFinalizer(content.Metadata, snapshotFinalizer) {
+	// A content that is being deleted accepts no new finalizer.
+	if content.Spec.Ref.UID == s.Metadata.UID && (hasFinalizer(content.Metadata, snapshotFinalizer) || awaitsFinalizing(content.Metadata)) {
 		return nil
 	}
 
-	change := replaceFinalizersPatch(content.Metadata, append(slices.Clone(content.Metadata.Finalizers), snapshotFinalizer))
+	change := replaceFinalizersPatch(content.Metadata, append(without(content.Metadata.Finalizers, snapshotFinalizer), snapshotFinalizer))
 	change["spec"] = patch{"volumeSnapshotRef": patch{"uid": s.Metadata.UID}}
 
-	err := p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: content.Metadata.Name}, change)
+	err := p.Snapshots.Write(ctx, http.MethodPatch, contentKey(content.Metadata.Name), change)
 
 	return wrapError(err, "reserve VolumeSnapshotContent", content.Metadata.Name)
 }

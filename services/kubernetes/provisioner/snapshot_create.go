@@ -35,13 +35,15 @@ func contentName(s *VolumeSnapshot) string {
 
 func snapshotName(uid types.UID) string { return "snapshot-" + string(uid) }
 
-// snapshotNeedsSync reports whether a VolumeSnapshot may need reconciling.
-func snapshotNeedsSync(o *metav1.PartialObjectMetadata) bool {
-	return o.DeletionTimestamp == nil || hasFinalizer(o.ObjectMeta, snapshotFinalizer)
-}
+// snapshotNeedsSync reports whether a VolumeSnapshot may need reconciling. Its metadata cannot rule that out: the
+// snapshot-controller may have bound it to a content of this driver, which leaves it without snapshotFinalizer.
+func snapshotNeedsSync(*metav1.PartialObjectMetadata) bool { return true }
 
 // syncSnapshot reconciles a VolumeSnapshot. The queue caches only metadata, so it fetches the full object first.
 func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectMetadata) error {
+	p.snapshotMu.Lock()
+	defer p.snapshotMu.Unlock()
+
 	s, err := p.getSnapshot(ctx, o.Namespace, o.Name)
 	if err != nil || s == nil {
 		return err
@@ -55,6 +57,16 @@ func (p *Provisioner) syncSnapshot(ctx context.Context, o *metav1.PartialObjectM
 		return nil
 	}
 
+	err = p.prepareSnapshot(ctx, s)
+	if err == nil || isTransient(err) {
+		return err
+	}
+
+	return withFollowUp(err, p.recordSnapshotError(ctx, s, err))
+}
+
+// prepareSnapshot makes a VolumeSnapshot ready, unless it belongs to another driver.
+func (p *Provisioner) prepareSnapshot(ctx context.Context, s *VolumeSnapshot) error {
 	if s.Spec.Source.Content != "" {
 		return p.bindSnapshot(ctx, s)
 	}
@@ -79,7 +91,7 @@ func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*V
 		return nil, "", err
 	}
 
-	handle, err := p.claimVolumeHandle(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
+	handle, err := p.sourceVolumeHandle(ctx, s)
 
 	return class, handle, err
 }
@@ -87,7 +99,7 @@ func (p *Provisioner) snapshotSource(ctx context.Context, s *VolumeSnapshot) (*V
 // defaultSnapshotSource handles a VolumeSnapshot without a class. It belongs to the driver of the claim's volume and
 // uses that driver's default class.
 func (p *Provisioner) defaultSnapshotSource(ctx context.Context, s *VolumeSnapshot) (*VolumeSnapshotClass, string, error) {
-	handle, err := p.claimVolumeHandle(ctx, s.Metadata.Namespace, s.Spec.Source.Claim)
+	handle, err := p.sourceVolumeHandle(ctx, s)
 	if errors.Is(err, errOtherDriver) {
 		return nil, "", nil
 	}
@@ -169,8 +181,9 @@ func (p *Provisioner) createSnapshot(ctx context.Context, s *VolumeSnapshot, cla
 func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, snapshot *csi.Snapshot) error {
 	created := snapshot.GetCreationTime().AsTime()
 
-	err := p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: contentName(s)}, patch{"status": patch{
+	err := p.Snapshots.Write(ctx, http.MethodPatch, contentKey(contentName(s)), patch{"status": patch{
 		"snapshotHandle": snapshot.GetSnapshotId(), "creationTime": created.UnixNano(), "restoreSize": snapshot.GetSizeBytes(), "readyToUse": true,
+		"error": nil,
 	}}, "status")
 	if err != nil {
 		return wrapError(err, "update status of VolumeSnapshotContent", contentName(s))
@@ -178,7 +191,7 @@ func (p *Provisioner) markSnapshotReady(ctx context.Context, s *VolumeSnapshot, 
 
 	err = p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), newPatch(s.Metadata.UID, nil, patch{"status": patch{
 		"boundVolumeSnapshotContentName": contentName(s), "creationTime": created.UTC().Format(time.RFC3339),
-		"restoreSize": strconv.FormatInt(snapshot.GetSizeBytes(), 10), "readyToUse": true,
+		"restoreSize": strconv.FormatInt(snapshot.GetSizeBytes(), 10), "readyToUse": true, "error": nil,
 	}}), "status")
 
 	return wrapError(err, "update status of VolumeSnapshot", s.Metadata.Namespace+"/"+s.Metadata.Name)
@@ -196,7 +209,8 @@ func eventObject(s *VolumeSnapshot) *metav1.PartialObjectMetadata {
 	return o
 }
 
-// createContent creates the VolumeSnapshotContent. An existing one must belong to this VolumeSnapshot.
+// createContent creates the VolumeSnapshotContent. An existing one, which the snapshot-controller may have created,
+// must belong to this VolumeSnapshot.
 func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, class *VolumeSnapshotClass, handle string) error {
 	err := p.Snapshots.Write(ctx, http.MethodPost, ObjectKey{Resource: resourceContents}, map[string]any{
 		"apiVersion": snapshotVersion().String(), "kind": "VolumeSnapshotContent",
@@ -214,21 +228,21 @@ func (p *Provisioner) createContent(ctx context.Context, s *VolumeSnapshot, clas
 		return wrapError(err, "create VolumeSnapshotContent", contentName(s))
 	}
 
-	existing, err := p.getContent(ctx, contentName(s))
+	existing, err := p.boundContent(ctx, s)
 	if err != nil {
 		return err
 	}
 
-	if existing == nil || existing.Spec.Ref.UID != s.Metadata.UID || existing.Spec.Driver != csidriver.DriverName {
+	if existing == nil {
 		return fmt.Errorf("VolumeSnapshotContent %s already exists and was not created for this VolumeSnapshot: delete it", contentName(s))
 	}
 
-	return nil
+	return p.reserveContent(ctx, s, existing)
 }
 
-// addSnapshotFinalizer adds the finalizer if it is missing.
+// addSnapshotFinalizer adds the finalizer if it is missing and can still be added.
 func (p *Provisioner) addSnapshotFinalizer(ctx context.Context, s *VolumeSnapshot) error {
-	if hasFinalizer(s.Metadata, snapshotFinalizer) {
+	if hasFinalizer(s.Metadata, snapshotFinalizer) || s.Metadata.DeletionTimestamp != nil {
 		return nil
 	}
 
@@ -243,6 +257,6 @@ func replaceFinalizersPatch(m metav1.ObjectMeta, finalizers []string) patch {
 	return newPatch(m.UID, map[string]any{"resourceVersion": m.ResourceVersion, "finalizers": finalizers}, nil)
 }
 
-func without(finalizers []string, finalizer string) []string {
-	return slices.DeleteFunc(slices.Clone(finalizers), func(f string) bool { return f == finalizer })
+func without(finalizers []string, remove ...string) []string {
+	return slices.DeleteFunc(slices.Clone(finalizers), func(f string) bool { return slices.Contains(remove, f) })
 }

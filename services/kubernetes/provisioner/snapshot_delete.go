@@ -14,23 +14,31 @@ import (
 // deletionPolicyDelete is the policy that deletes a snapshot together with its VolumeSnapshotContent.
 const deletionPolicyDelete = "Delete"
 
-// finalizeSnapshot cleans up a VolumeSnapshot that is being deleted. It deletes the snapshot first, if the policy
-// requires that, and releases the objects that refer to it last.
-func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) error {
-	if !hasFinalizer(s.Metadata, snapshotFinalizer) {
-		return nil
-	}
+// sidecarFinalizer is added to every bound content by the snapshot-controller, if one runs, but removed only by the
+// driver's sidecar (external-snapshotter, pkg/sidecar-controller). The provisioner takes that sidecar's place.
+const sidecarFinalizer = "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection"
 
-	content, err := p.getContent(ctx, contentName(s))
+// finalizeSnapshot cleans up a VolumeSnapshot that is being deleted, once no claim needs it. It deletes the snapshot
+// first, if the policy requires that, and releases the objects that refer to it last.
+func (p *Provisioner) finalizeSnapshot(ctx context.Context, s *VolumeSnapshot) error {
+	content, err := p.boundContent(ctx, s)
 	if err != nil {
 		return err
 	}
 
-	// There is no content if the VolumeSnapshot was deleted before anything was created.
-	if content != nil && content.Spec.Ref.UID == s.Metadata.UID && content.Spec.Driver == csidriver.DriverName {
+	// There is no content if the VolumeSnapshot is another driver's, or was deleted before anything was created.
+	if content != nil {
+		if err := p.holdSnapshot(ctx, s); err != nil {
+			return err
+		}
+
 		if err := p.deleteBoundContent(ctx, content); err != nil {
 			return err
 		}
+	}
+
+	if !hasFinalizer(s.Metadata, snapshotFinalizer) {
+		return nil
 	}
 
 	err = p.Snapshots.Write(ctx, http.MethodPatch, snapshotKey(s), replaceFinalizersPatch(s.Metadata, without(s.Metadata.Finalizers, snapshotFinalizer)))
@@ -49,7 +57,7 @@ func (p *Provisioner) deleteBoundContent(ctx context.Context, content *VolumeSna
 			return nil
 		}
 
-		err := p.Snapshots.Write(ctx, http.MethodDelete, ObjectKey{Resource: resourceContents, Name: content.Metadata.Name},
+		err := p.Snapshots.Write(ctx, http.MethodDelete, contentKey(content.Metadata.Name),
 			metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(content.Metadata.UID))})
 		if err != nil && !apierrors.IsNotFound(err) {
 			return wrapError(err, "delete VolumeSnapshotContent", content.Metadata.Name)
@@ -59,7 +67,7 @@ func (p *Provisioner) deleteBoundContent(ctx context.Context, content *VolumeSna
 	return p.finalizeContent(ctx, content)
 }
 
-// finalizeContent removes the finalizer from a content that is being deleted. It deletes the snapshot first, if the
+// finalizeContent removes the finalizers from a content that is being deleted. It deletes the snapshot first, if the
 // policy requires that.
 func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapshotContent) error {
 	if content.Spec.DeletionPolicy == deletionPolicyDelete {
@@ -70,12 +78,12 @@ func (p *Provisioner) finalizeContent(ctx context.Context, content *VolumeSnapsh
 
 	// Fetch the content again, because the delete request modified it.
 	current, err := p.getContent(ctx, content.Metadata.Name)
-	if err != nil || current == nil || !hasFinalizer(current.Metadata, snapshotFinalizer) {
+	if err != nil || current == nil || !awaitsFinalizing(current.Metadata) {
 		return err
 	}
 
-	err = p.Snapshots.Write(ctx, http.MethodPatch, ObjectKey{Resource: resourceContents, Name: current.Metadata.Name},
-		replaceFinalizersPatch(current.Metadata, without(current.Metadata.Finalizers, snapshotFinalizer)))
+	err = p.Snapshots.Write(ctx, http.MethodPatch, contentKey(current.Metadata.Name),
+		replaceFinalizersPatch(current.Metadata, without(current.Metadata.Finalizers, snapshotFinalizer, sidecarFinalizer)))
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
@@ -108,16 +116,21 @@ func (p *Provisioner) deleteSnapshot(ctx context.Context, content *VolumeSnapsho
 	return err
 }
 
-// contentNeedsSync reports whether a VolumeSnapshotContent may need reconciling.
-func contentNeedsSync(o *metav1.PartialObjectMetadata) bool {
-	return o.DeletionTimestamp != nil && hasFinalizer(o.ObjectMeta, snapshotFinalizer)
+// awaitsFinalizing reports whether a content is being deleted and has a finalizer that its driver must remove.
+func awaitsFinalizing(m metav1.ObjectMeta) bool {
+	return m.DeletionTimestamp != nil && (hasFinalizer(m, snapshotFinalizer) || hasFinalizer(m, sidecarFinalizer))
 }
 
-// syncContent finalizes a retained content that is deleted after its VolumeSnapshot. If the VolumeSnapshot still
-// exists, the content is finalized together with it.
+// contentNeedsSync reports whether a VolumeSnapshotContent may need reconciling.
+func contentNeedsSync(o *metav1.PartialObjectMetadata) bool { return awaitsFinalizing(o.ObjectMeta) }
+
+// syncContent finalizes a content of this driver that is being deleted, unless its VolumeSnapshot remains in use.
 func (p *Provisioner) syncContent(ctx context.Context, o *metav1.PartialObjectMetadata) error {
+	p.snapshotMu.Lock()
+	defer p.snapshotMu.Unlock()
+
 	content, err := p.getContent(ctx, o.Name)
-	if err != nil || content == nil || content.Metadata.DeletionTimestamp == nil {
+	if err != nil || content == nil || content.Spec.Driver != csidriver.DriverName || !awaitsFinalizing(content.Metadata) {
 		return err
 	}
 
@@ -127,12 +140,15 @@ func (p *Provisioner) syncContent(ctx context.Context, o *metav1.PartialObjectMe
 	}
 
 	if s != nil && s.Metadata.UID == content.Spec.Ref.UID {
-		if s.Metadata.DeletionTimestamp != nil {
-			// Requeue: the content gets no watch event when the VolumeSnapshot disappears.
-			return errAwaitingDeletion
+		// finalizeSnapshot finalizes the content when the VolumeSnapshot is deleted.
+		if s.Metadata.DeletionTimestamp == nil {
+			return nil
 		}
 
-		return nil
+		// Do not wait for the VolumeSnapshot to disappear: the snapshot-controller keeps it until the content has.
+		if err := p.holdSnapshot(ctx, s); err != nil {
+			return err
+		}
 	}
 
 	return p.finalizeContent(ctx, content)

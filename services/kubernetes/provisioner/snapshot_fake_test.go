@@ -28,7 +28,7 @@ func (f fakeSnapshots) Get(_ context.Context, key ObjectKey, into any) error {
 		items := []tree{}
 
 		for other, o := range f {
-			if other.Resource == key.Resource {
+			if other.Resource == key.Resource && other.Namespace == key.Namespace {
 				items = append(items, o)
 			}
 		}
@@ -127,14 +127,18 @@ func metadataOf(o tree) tree { return o["metadata"].(tree) }
 
 func merge(into, change tree) {
 	for key, value := range change {
-		inner, ok := value.(tree)
-		if existing, was := into[key].(tree); ok && was {
-			merge(existing, inner)
+		switch value := value.(type) {
+		case nil:
+			delete(into, key)
+		case tree:
+			if _, exists := into[key].(tree); !exists {
+				into[key] = tree{}
+			}
 
-			continue
+			merge(into[key].(tree), value)
+		default:
+			into[key] = value
 		}
-
-		into[key] = value
 	}
 }
 
@@ -154,7 +158,7 @@ func newSnapshotFixture(class string) (*fixture, fakeSnapshots, *metav1.PartialO
 			"spec":     tree{"volumeSnapshotClassName": class, "source": tree{"persistentVolumeClaimName": "db"}},
 		},
 	}
-	fx.Snapshots = objects
+	fx.Snapshots, fx.SnapshotsEnabled = objects, true
 
 	return fx, objects, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "monday", Namespace: "shop", UID: "s1"}}
 }

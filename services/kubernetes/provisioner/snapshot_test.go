@@ -71,7 +71,6 @@ func TestFailedSnapshotCanBeDeleted(t *testing.T) {
 	fx.driver.fail = errBadParameter
 
 	require.ErrorIs(t, fx.syncSnapshot(t.Context(), monday), errBadParameter)
-	require.Nil(t, objects.snapshot()["status"])
 
 	// The VolumeSnapshot can still be deleted once the driver recovers.
 	fx.driver.fail = nil
@@ -122,9 +121,6 @@ func TestRetainedSnapshot(t *testing.T) {
 		require.NotNil(t, objects.content())
 		require.Len(t, fx.driver.snapshots, 1)
 
-		objects.markContentDeleted(content.Name)
-		require.ErrorIs(t, fx.syncContent(t.Context(), content), errAwaitingDeletion, "the content is requeued")
-
 		delete(objects, ObjectKey{resourceSnapshots, "shop", "monday"})
 		objects.content()["spec"].(tree)["deletionPolicy"] = policy
 		objects.markContentDeleted(content.Name)
@@ -162,10 +158,11 @@ func TestSnapshotBindsPreProvisionedContent(t *testing.T) {
 	} {
 		preProvision(change)
 		require.ErrorContains(t, fx.syncSnapshot(t.Context(), monday), reason)
-		require.Nil(t, objects.snapshot()["status"])
+		require.Contains(t, errorOf(objects.snapshot()), reason)
 		require.Nil(t, content()["status"])
 	}
 
+	delete(objects.snapshot(), "status")
 	preProvision(func(s tree) { s["driver"] = "else" })
 	require.NoError(t, fx.syncSnapshot(t.Context(), monday))
 	require.Nil(t, objects.snapshot()["status"])
@@ -296,11 +293,8 @@ func TestRestore(t *testing.T) {
 	})
 
 	for want, change := range map[string]func(snapshot, content tree){
-		"":             func(tree, tree) {},
-		"is not ready": func(s, _ tree) { s["status"].(tree)["readyToUse"] = false },
-		"is being deleted": func(s, _ tree) {
-			s["metadata"].(tree)["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-		},
+		"":                       func(tree, tree) {},
+		"is not ready":           func(s, _ tree) { s["status"].(tree)["readyToUse"] = false },
 		"is not bound to":        func(_, c tree) { c["spec"].(tree)["volumeSnapshotRef"] = tree{"uid": "other"} },
 		"belongs to driver else": func(_, c tree) { c["spec"].(tree)["driver"] = "else" },
 	} {

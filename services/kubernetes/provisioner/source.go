@@ -14,34 +14,23 @@ import (
 
 // contentSource returns the volume or snapshot to copy into the claim's volume, or nil for an empty volume.
 func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*csi.VolumeContentSource, error) {
-	ref := claim.Spec.DataSourceRef
-
-	// Current API servers fill in dataSourceRef from dataSource themselves.
-	if old := claim.Spec.DataSource; ref == nil && old != nil {
-		ref = &corev1.TypedObjectReference{APIGroup: old.APIGroup, Kind: old.Kind, Name: old.Name}
-	}
-
+	ref := dataSource(claim)
 	if ref == nil {
 		return nil, nil
 	}
 
-	if ref.Namespace != nil && *ref.Namespace != "" && *ref.Namespace != claim.Namespace {
+	if !isLocalSource(claim, ref) {
 		return nil, fmt.Errorf("claim.spec.dataSourceRef.namespace: cannot copy from another namespace (%s): use a source in the claim's namespace", *ref.Namespace)
 	}
 
-	group := ""
-	if ref.APIGroup != nil {
-		group = *ref.APIGroup
-	}
-
 	switch {
-	case group == "" && ref.Kind == "PersistentVolumeClaim":
+	case sourceGroup(ref) == "" && ref.Kind == "PersistentVolumeClaim":
 		handle, err := p.claimVolumeHandle(ctx, claim.Namespace, ref.Name)
 
 		return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{
 			Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: handle},
 		}}, wrapError(err, "copy", "claim.spec.dataSourceRef")
-	case group == snapshotGroup && ref.Kind == "VolumeSnapshot":
+	case isSnapshotSource(ref):
 		handle, err := p.snapshotHandle(ctx, claim.Namespace, ref.Name)
 
 		return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{
@@ -50,6 +39,32 @@ func (p *Provisioner) contentSource(ctx context.Context, claim *corev1.Persisten
 	default:
 		return nil, fmt.Errorf("claim.spec.dataSourceRef: kind %s is not supported: use a PersistentVolumeClaim or a VolumeSnapshot", ref.Kind)
 	}
+}
+
+// dataSource returns the object from which a claim's volume is to be populated, or nil.
+func dataSource(claim *corev1.PersistentVolumeClaim) *corev1.TypedObjectReference {
+	// Current API servers fill in dataSourceRef from dataSource themselves.
+	if old := claim.Spec.DataSource; claim.Spec.DataSourceRef == nil && old != nil {
+		return &corev1.TypedObjectReference{APIGroup: old.APIGroup, Kind: old.Kind, Name: old.Name}
+	}
+
+	return claim.Spec.DataSourceRef
+}
+
+func isLocalSource(claim *corev1.PersistentVolumeClaim, ref *corev1.TypedObjectReference) bool {
+	return ref.Namespace == nil || *ref.Namespace == "" || *ref.Namespace == claim.Namespace
+}
+
+func isSnapshotSource(ref *corev1.TypedObjectReference) bool {
+	return sourceGroup(ref) == snapshotGroup && ref.Kind == "VolumeSnapshot"
+}
+
+func sourceGroup(ref *corev1.TypedObjectReference) string {
+	if ref.APIGroup == nil {
+		return ""
+	}
+
+	return *ref.APIGroup
 }
 
 // errOtherDriver means that the volume belongs to another driver, so this driver has no handle for it.
@@ -76,8 +91,13 @@ func (p *Provisioner) claimVolumeHandle(ctx context.Context, namespace, name str
 		return "", fmt.Errorf("persistent volume %s is not bound to claim %s/%s", pv.Name, namespace, name)
 	}
 
+	return volumeHandle(pv)
+}
+
+// volumeHandle returns the handle of a persistent volume, which must have a claim reference.
+func volumeHandle(pv *corev1.PersistentVolume) (string, error) {
 	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != csidriver.DriverName {
-		return "", fmt.Errorf("claim %s/%s has %w: copy it with a pod", namespace, name, errOtherDriver)
+		return "", fmt.Errorf("claim %s/%s has %w: copy it with a pod", pv.Spec.ClaimRef.Namespace, pv.Spec.ClaimRef.Name, errOtherDriver)
 	}
 
 	return pv.Spec.CSI.VolumeHandle, nil
