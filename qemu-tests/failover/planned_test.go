@@ -87,8 +87,9 @@ func (s *scenario) checkKilledAfter(kernel string) {
 			found = line.At
 		}
 
+		// Several causes share this event kind; only the message names the file system.
 		event, ok := lab.ParseEvent(line.Text)
-		if !ok || event.Kind != "metadata.master-killed" || found.IsZero() {
+		if !ok || event.Kind != "metadata.master-killed" || !strings.Contains(event.Message, "file system") || found.IsZero() {
 			continue
 		}
 

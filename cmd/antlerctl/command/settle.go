@@ -11,6 +11,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/client"
+	"antler/api/reasons"
 )
 
 const (
@@ -65,7 +66,14 @@ func (s *settleWaiter) compare(now []*antlerv1.Problem) settleResult {
 
 // isNew reports whether problem was absent before the operation.
 func (s *settleWaiter) isNew(problem *antlerv1.Problem) bool {
-	return !slices.ContainsFunc(s.before, func(old *antlerv1.Problem) bool { return client.SameProblem(old, problem) })
+	return !slices.ContainsFunc(s.before, func(old *antlerv1.Problem) bool {
+		// One such problem lists all starting services of a node, so a different list is a different problem.
+		if problem.GetReason() == string(reasons.ServicesStarting) {
+			return old.GetSummary() == problem.GetSummary()
+		}
+
+		return client.SameProblem(old, problem)
+	})
 }
 
 // wait polls until no new problem remains, and prints the remaining ones whenever they change. A timeout is not an

@@ -141,3 +141,13 @@ func TestSettleStopsOnCancel(t *testing.T) {
 	require.ErrorIs(t, s.wait(ctx), context.Canceled)
 	require.Contains(t, out.String(), "the cluster has not settled yet: ")
 }
+
+func TestOtherStartingServicesAreNew(t *testing.T) {
+	starting := func(services string) *antlerv1.Problem {
+		return &antlerv1.Problem{Reason: "SERVICES_STARTING", Node: "n2", Summary: "n2 is starting " + services}
+	}
+	waiter := &settleWaiter{before: []*antlerv1.Problem{starting("mfsmetalogger")}}
+
+	require.False(t, waiter.isNew(starting("mfsmetalogger")))
+	require.True(t, waiter.isNew(starting("mfsmetalogger, mfsmount")))
+}
