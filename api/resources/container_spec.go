@@ -65,7 +65,8 @@ type ContainerSpecSpec struct {
 	Nice int `yaml:"nice,omitempty"`
 	// TimerSlack is how much the kernel may delay the process's timers. Default: 50ms.
 	TimerSlack time.Duration `yaml:"timerSlack,omitempty"`
-	// OOMScoreAdj is the OOM score adjustment, from -1000 to 1000. Default: 0.
+	// OOMScoreAdj is the initial OOM score adjustment, from -1000 to 1000. If it is negative, antlerd lowers the running
+	// process further, below all pods: to -1000 with `fuse`, and to -998 otherwise. Default: 0.
 	OOMScoreAdj int `yaml:"oomScoreAdj,omitempty"`
 	// OpenFiles is the limit on open files (`RLIMIT_NOFILE`). Default: 131072.
 	OpenFiles uint64 `yaml:"openFiles,omitempty"`

@@ -47,6 +47,8 @@ type supervisor struct {
 
 	// Owned by run.
 	task *Task
+	// protected is the task whose OOM score has been lowered.
+	protected *Task
 	// known is set once Find has established whether a task is running.
 	known bool
 	// exitedVersion identifies the spec whose process last exited on its own, until another is started.
@@ -153,6 +155,8 @@ func (sv *supervisor) run(ctx context.Context) {
 		if err == nil {
 			err = sv.reconcile(ctx, want)
 		}
+
+		sv.protect(want)
 
 		sv.endPass(err)
 

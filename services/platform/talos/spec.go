@@ -33,7 +33,7 @@ func Paths() containers.Paths {
 var droppedCapabilities = map[string]bool{"CAP_SYS_BOOT": true, "CAP_SYS_MODULE": true}
 
 // oomScore makes the OOM killer choose the supervised processes before antlerd, as on the appliance.
-const oomScore = -900
+const oomScore = -999
 
 // openFiles is antlerd's RLIMIT_NOFILE.
 const openFiles = 1 << 20
