@@ -16,5 +16,7 @@ func (c *Config) Secrets() []Secret {
 		{"cluster.chunkserverSecret", &c.Cluster.ChunkserverSecret},
 		{"pki.key", &c.PKI.Key},
 		{"node.k3s.token", &c.Node.K3s.Token},
+		{"node.k3s.registries", &c.Node.K3s.Registries},
+		{"node.k3s.config", &c.Node.K3s.Config},
 	}
 }

@@ -18,7 +18,7 @@ func TestSecretsListsEverySecret(t *testing.T) {
 		listed[secret.Path] = true
 	}
 
-	secretName := regexp.MustCompile(`(?i)password|secret|token|key$`)
+	secretName := regexp.MustCompile(`(?i)password|secret|token|key$|k3s\.(registries|config)$`)
 
 	var walk func(kind reflect.Type, path string)
 

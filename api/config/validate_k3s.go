@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,8 +14,12 @@ import (
 // bytes.
 const maxTokenLength = 512
 
-func (k K3s) validate(p *Problems) {
+func (c *Config) validateK3s(p *Problems) {
 	const path = "node.k3s"
+
+	c.validateK3sServers(p)
+
+	k := c.Node.K3s
 
 	switch k.Role {
 	case K3sServer, K3sAgent:
@@ -28,16 +33,35 @@ func (k K3s) validate(p *Problems) {
 		p.add(path+".role", fmt.Sprintf("%q is not a k3s role", k.Role), fmt.Sprintf("use %s or %s", K3sServer, K3sAgent))
 	}
 
-	k.validateJoining(p, path)
+	k.validateJoining(p, path, len(c.Cluster.K3sServers) > 0)
+	k.validateFiles(p, path)
 
 	if reason := checkToken(k.Token); reason != "" {
 		p.add(path+".token", reason, "copy the whole line of "+constants.K3sDataDir+"/server/token from a server, or choose a long random string")
 	}
 }
 
-func (k K3s) validateJoining(p *Problems, path string) {
+func (c *Config) validateK3sServers(p *Problems) {
+	const path = "cluster.k3sServers"
+
+	for i, name := range c.Cluster.K3sServers {
+		if _, known := c.Cluster.Member(name); !known || slices.Index(c.Cluster.K3sServers, name) != i {
+			p.add(index(path, i), fmt.Sprintf("%q is not a node, or is listed twice", name), genHint)
+		}
+	}
+
+	ownServer := c.Node.K3s.Role == K3sServer && c.Node.K3s.Server == ""
+	if len(c.Cluster.K3sServers) > 0 && c.IsEtcdServer() != ownServer {
+		p.add(path, "does not match the k3s settings of "+c.Node.Name, genHint)
+	}
+}
+
+func (k K3s) validateJoining(p *Problems, path string, severalServers bool) {
 	if k.Server == "" {
-		if k.Role == K3sAgent {
+		switch {
+		case severalServers && k.Token == "":
+			p.add(path+".token", "is required with several servers", "use the same long random string on all nodes")
+		case !severalServers && k.Role == K3sAgent:
 			p.add(path+".server", "is required for an agent", "use, for example, https://192.168.1.11:6443")
 		}
 

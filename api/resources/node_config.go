@@ -35,7 +35,7 @@ func (s NodeConfigSpec) MarshalYAML() (any, error) {
 	public := *s.Config
 	public.PKI = config.PKI{}
 	public.Cluster.Password, public.Cluster.AdminPassword, public.Cluster.ChunkserverSecret = "", "", ""
-	public.Node.K3s.Token = ""
+	public.Node.K3s.Token, public.Node.K3s.Registries, public.Node.K3s.Config = "", "", ""
 
 	return public, nil
 }

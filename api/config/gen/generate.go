@@ -39,6 +39,7 @@ func Generate(file *ClusterFile, secrets *Secrets, now time.Time) (*Files, error
 		Storage:           file.storage(members),
 		Metadata:          file.Metadata,
 		Kubernetes:        file.Kubernetes,
+		K3sServers:        file.k3sServers(),
 		Password:          secrets.Password,
 		AdminPassword:     secrets.AdminPassword,
 		ChunkserverSecret: secrets.ChunkserverSecret,
@@ -166,6 +167,10 @@ func validate(nodes []*config.Config, now time.Time) error {
 				all = append(all, problem)
 			}
 		}
+	}
+
+	if len(all) == 0 {
+		all = checkK3s(nodes)
 	}
 
 	if len(all) == 0 {

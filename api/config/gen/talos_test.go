@@ -184,7 +184,7 @@ nodes:
   address: 10.5.0.1
   replica: {device: /dev/vdb}
   chunks: [{path: /var/mnt/chunks}, {path: /var/lib/antler/chunks}]
-  network: {addresses: [10.5.0.1/24]}
+  network: {addresses: [10.5.0.1/24], gateway: 10.5.0.254, dns: [10.5.0.254]}
   k3s: {role: server}
   debug: {consoleShell: true}
 `

@@ -115,7 +115,12 @@ func (d *device) requireClean(cfg *config.Config) {
 		require.NotContains(d.t, text, "PRIVATE KEY", entry.Name())
 
 		for _, secret := range cfg.Secrets() {
-			require.NotEmpty(d.t, *secret.Value, secret.Path)
+			if *secret.Value == "" {
+				require.Contains(d.t, []string{"node.k3s.registries", "node.k3s.config"}, secret.Path)
+
+				continue
+			}
+
 			require.NotContains(d.t, text, *secret.Value, "%s in %s", secret.Path, entry.Name())
 		}
 	}

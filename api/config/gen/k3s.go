@@ -1,0 +1,189 @@
+package gen
+
+import (
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"antler/api/config"
+)
+
+// sharedK3sKeys must be equal on all servers. k3s refuses to join otherwise (CriticalControlArgs in its
+// pkg/daemons/config), and servers that differ in "disable" delete each other's components.
+var sharedK3sKeys = []string{
+	"cluster-cidr", "cluster-dns", "cluster-domain", "service-cidr", "disable", "disable-cloud-controller",
+	"disable-helm-controller", "disable-network-policy", "egress-selector-mode", "embedded-registry", "flannel-backend",
+	"flannel-external-ip", "flannel-ipv6-masq", "secrets-encryption", "secrets-encryption-provider", "supervisor-metrics",
+}
+
+// k3sServers returns the servers that share an embedded etcd. A single server uses SQLite, and a server with a URL
+// belongs to another cluster.
+func (f *ClusterFile) k3sServers() []string {
+	var names []string
+
+	for _, n := range f.Nodes {
+		if isOwnServer(n.K3s) {
+			names = append(names, n.Name)
+		}
+	}
+
+	if len(names) < 2 {
+		return nil
+	}
+
+	// The first server creates the cluster, so the order must not depend on that of the file.
+	slices.Sort(names)
+
+	return names
+}
+
+func isOwnServer(k config.K3s) bool { return k.Role == config.K3sServer && k.Server == "" }
+
+// k3sCheck compares the k3s settings of nodes that are each valid on their own.
+type k3sCheck struct {
+	nodes []*config.Config
+	// first is the first of the cluster's own servers, or nil.
+	first     *config.Config
+	byAddress map[netip.Addr]*config.Config
+	problems  config.Problems
+}
+
+// checkK3s returns the k3s settings with which no pod could run, or the nodes would not form one cluster.
+func checkK3s(nodes []*config.Config) config.Problems {
+	c := k3sCheck{nodes: nodes, byAddress: map[netip.Addr]*config.Config{}}
+
+	for i, node := range nodes {
+		c.byAddress[node.Cluster.Nodes[i].Address] = node
+
+		if c.first == nil && isOwnServer(node.Node.K3s) {
+			c.first = node
+		}
+	}
+
+	for i, node := range nodes {
+		if node.Node.K3s.Enabled() {
+			c.checkNetwork(i)
+			c.checkJoin(i)
+			c.checkEtcdServer(i)
+		}
+	}
+
+	return c.problems
+}
+
+func (c *k3sCheck) add(i int, key, reason, hint string) {
+	c.problems = append(c.problems, config.Problem{Path: fmt.Sprintf("nodes[%d].%s", i, key), Reason: reason, Hint: hint})
+}
+
+// k3sSettings returns the extra settings of a node that has passed validation.
+func k3sSettings(node *config.Config) map[string][]string {
+	settings, _ := node.Node.K3s.Settings()
+
+	return settings
+}
+
+// checkNetwork checks a static network. Validate covers DHCP.
+func (c *k3sCheck) checkNetwork(i int) {
+	node := c.nodes[i].Node
+	if node.Network.DHCP || !node.Network.Configured() {
+		return
+	}
+
+	if len(node.Network.DNS) == 0 && node.K3s.Registries == "" {
+		c.add(i, "network.dns", "is required for k3s, which cannot pull images without a name server",
+			"use, for example, dns: [192.168.1.1], or give a mirror's address in k3s.registries")
+	}
+
+	// flannel uses the interface of the default route (k3s, LookupExtInterface in pkg/agent/flannel).
+	if !node.Network.Gateway.IsValid() && k3sSettings(c.nodes[i])["flannel-iface"] == nil {
+		c.add(i, "network.gateway", "is required for k3s, whose pod network uses the interface of the default route",
+			"use, for example, gateway: 192.168.1.1, or set flannel-iface in k3s.config")
+	}
+}
+
+// checkJoin checks that a node which joins this cluster names a server, and has its token.
+func (c *k3sCheck) checkJoin(i int) {
+	k3s := c.nodes[i].Node.K3s
+	target := c.first
+
+	if k3s.Server != "" {
+		target = c.nodeAt(k3s.Server)
+	}
+
+	switch {
+	case target == nil:
+		// The server is outside this cluster.
+	case target.Node.K3s.Role != config.K3sServer:
+		c.add(i, "k3s.server", fmt.Sprintf("is the address of %s, which is not a k3s server", target.Node.Name), "use the address of a node with role: server")
+	case k3s.Role == config.K3sServer && k3s.Server != "":
+		c.add(i, "k3s.server", "is not allowed on a server of this cluster", "remove it; three servers with the same token find each other")
+	case target.Node.K3s.Token != "" && k3sPassword(k3s.Token) != k3sPassword(target.Node.K3s.Token) && !mayUseOtherToken(k3s, target):
+		c.add(i, "k3s.token", "differs from the token of "+target.Node.Name, "use the same token on all nodes")
+	}
+}
+
+// nodeAt returns the node whose address is the host of the URL, or nil.
+func (c *k3sCheck) nodeAt(server string) *config.Config {
+	parsed, err := url.Parse(server)
+	if err != nil {
+		return nil
+	}
+
+	address, err := netip.ParseAddr(parsed.Hostname())
+	if err != nil {
+		return nil
+	}
+
+	return c.byAddress[address]
+}
+
+// k3sPassword returns the password of a token, which is either that password or K10HASH::USER:PASSWORD.
+func k3sPassword(token string) string {
+	if _, credentials, found := strings.Cut(token, "::"); found && strings.HasPrefix(token, "K10") {
+		if _, password, found := strings.Cut(credentials, ":"); found {
+			return password
+		}
+	}
+
+	return token
+}
+
+// mayUseOtherToken reports whether an agent uses the server's agent-token, or a token that the server has issued for
+// agents: K10HASH::node:PASSWORD, or K10HASH::ID.SECRET from `k3s token create`.
+func mayUseOtherToken(k3s config.K3s, server *config.Config) bool {
+	issued := strings.HasPrefix(k3s.Token, "K10") && strings.Contains(k3s.Token, "::") && !strings.Contains(k3s.Token, "::server:")
+
+	return k3s.Role == config.K3sAgent && (issued || slices.Contains(k3sSettings(server)["agent-token"], k3s.Token))
+}
+
+func (c *k3sCheck) checkEtcdServer(i int) {
+	node := c.nodes[i]
+	if !node.IsEtcdServer() {
+		return
+	}
+
+	if servers := node.Cluster.K3sServers; len(servers)%2 == 0 && node.Node.Name == servers[len(servers)-1] {
+		c.add(i, "k3s.role", fmt.Sprintf("makes %d k3s servers, and etcd needs an odd number", len(servers)), "use one, three or five servers")
+	}
+
+	own, first := k3sSettings(node), k3sSettings(c.first)
+
+	for _, key := range []string{"datastore-endpoint", "https-listen-port", "supervisor-port"} {
+		if own[key] != nil {
+			c.add(i, "k3s.config", fmt.Sprintf("sets %s, which Antler manages if there are several servers", key), "remove it")
+		}
+	}
+
+	for _, key := range sharedK3sKeys {
+		if !slices.Equal(sortedItems(own[key]), sortedItems(first[key])) {
+			c.add(i, "k3s.config", fmt.Sprintf("differs from that of %s in %s", c.first.Node.Name, key), "use the same value on all servers")
+		}
+	}
+}
+
+// sortedItems makes the spellings "a,b" and [b, a] equal.
+func sortedItems(values []string) []string {
+	return slices.Sorted(strings.SplitSeq(strings.Join(values, ","), ","))
+}

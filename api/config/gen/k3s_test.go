@@ -1,0 +1,92 @@
+package gen_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+)
+
+// k3sCluster returns a cluster file with one node for each k3s section.
+func k3sCluster(sections ...string) string {
+	text := "name: home\nfloating: [10.5.0.250/24]\nnodes:\n"
+
+	for i, section := range sections {
+		replica := ""
+		if i < 2 {
+			replica = "replica: {device: /dev/vdb}, "
+		}
+
+		text += fmt.Sprintf("- {name: n%[1]d, address: 10.5.0.%[1]d, %[2]schunks: [{device: /dev/vdc}], k3s: {%[3]s},\n"+
+			"   network: {addresses: [10.5.0.%[1]d/24], gateway: 10.5.0.254, dns: [10.5.0.254]}}\n", i+1, replica, section)
+	}
+
+	return text
+}
+
+const (
+	k3sServer    = "role: server, token: hunter2"
+	k3sAgentOfN1 = `role: agent, server: "https://10.5.0.1:6443", token: hunter2`
+)
+
+func TestSeveralK3sServersShareEtcd(t *testing.T) {
+	files, err := generate(t, t.TempDir(), k3sCluster(
+		k3sServer+`, config: "disable: [traefik, servicelb]"`, k3sServer+`, config: "disable: servicelb,traefik"`,
+		"role: agent, token: hunter2", k3sServer+`, config: "{disable: [servicelb, traefik], node-label: a=b}"`))
+	require.NoError(t, err)
+
+	for i, node := range files.Nodes {
+		require.Equal(t, []string{"n1", "n2", "n4"}, node.Cluster.K3sServers)
+		require.Equal(t, i != 2, node.IsEtcdServer())
+	}
+}
+
+// Released nodes reject unknown keys.
+func TestReleasedK3sLayoutsGetNoNewKeys(t *testing.T) {
+	const external = `role: server, server: "https://10.9.0.1:6443", token: other`
+
+	for _, sections := range [][]string{
+		{k3sServer, k3sAgentOfN1, k3sAgentOfN1},
+		{"role: server", k3sAgentOfN1, ""},
+		{k3sServer, `role: agent, server: "https://10.5.0.1:6443", token: "K10ab::server:hunter2"`, ""},
+		{k3sServer, `role: agent, server: "https://10.5.0.1:6443", token: "K10ab::abcdef.0123456789abcdef"`, ""},
+		{external, external, external},
+	} {
+		files, err := generate(t, t.TempDir(), k3sCluster(sections...))
+		require.NoError(t, err, sections)
+
+		text, err := yaml.Marshal(files.Nodes)
+		require.NoError(t, err)
+		require.NotRegexp(t, `k3sServers:|registries:|config:`, string(text))
+	}
+}
+
+func TestK3sIsCheckedAcrossNodes(t *testing.T) {
+	single := k3sCluster(k3sServer, "", "")
+
+	for want, text := range map[string]string{
+		"nodes[1].k3s.role: makes 2 k3s servers":               k3sCluster(k3sServer, k3sServer, k3sAgentOfN1),
+		"nodes[2].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sServer, k3sServer+"x"),
+		"nodes[1].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sAgentOfN1+"x", ""),
+		"nodes[2].k3s.token: is required with several servers": k3sCluster(k3sServer, k3sServer, "role: server"),
+		"nodes[1].k3s.server: is not allowed on a server":      k3sCluster(k3sServer, strings.Replace(k3sAgentOfN1, "agent", "server", 1), ""),
+		"is the address of n1, which is not a k3s server":      k3sCluster("", k3sServer, k3sAgentOfN1),
+		"differs from that of n1 in cluster-cidr":              k3sCluster(k3sServer, k3sServer, k3sServer+`, config: "cluster-cidr: 10.8.0.0/16"`),
+		"sets datastore-endpoint":                              k3sCluster(k3sServer, k3sServer, k3sServer+`, config: "datastore-endpoint: hunter2"`),
+		"nodes[0].network.dns: is required for k3s":            strings.ReplaceAll(single, ", dns: [10.5.0.254]", ""),
+		"nodes[0].network.gateway: is required for k3s":        strings.ReplaceAll(single, ", gateway: 10.5.0.254", ""),
+	} {
+		_, err := generate(t, t.TempDir(), text)
+		require.ErrorContains(t, err, want)
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}
+
+func TestK3sWorksOnAnIsolatedNetwork(t *testing.T) {
+	text := k3sCluster(k3sServer+`, config: "flannel-iface: end0", registries: "mirrors: {docker.io: {endpoint: ['http://10.5.0.9']}}"`, "", "")
+
+	_, err := generate(t, t.TempDir(), strings.ReplaceAll(text, ", gateway: 10.5.0.254, dns: [10.5.0.254]", ""))
+	require.NoError(t, err)
+}
