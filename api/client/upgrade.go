@@ -46,7 +46,7 @@ type UpgradeResult struct {
 // UpgradeOptions configures [Client.Upgrade] and [Client.UpgradeNode].
 type UpgradeOptions = Options[UpgradeResult]
 
-// Upgrade performs a rolling upgrade: one node at a time, the active node last.
+// Upgrade performs a rolling upgrade: one node at a time, k3s servers first, and otherwise the active node last.
 //
 // It starts a node only when the previous one has committed its new system and the cluster is healthy again, so the
 // two replicas are never down together. It stops at the first node that fails or rolls back. It skips nodes that
@@ -57,7 +57,7 @@ func (c *Client) Upgrade(ctx context.Context, open OpenImage, options UpgradeOpt
 		return err
 	}
 
-	for _, node := range upgradeOrder(cluster) {
+	for _, node := range c.k3sServersFirst(ctx, cluster, upgradeOrder(cluster)) {
 		err = c.WithNode(node).upgradeWhenHealthy(ctx, open, options)
 		if err != nil {
 			return fmt.Errorf("%s: %w", node, err)

@@ -45,6 +45,9 @@ func All() []Info {
 		{UnsafeDurability, InStatus, "storage.durability allows a power cut to lose acknowledged operations"},
 
 		{K3sDown, InStatus, "k3s is configured but cannot run on the node"},
+		{K3sNotReady, InStatus, "kubelet or the Kubernetes API server on the node fails its health check"},
+		{K3sCertificateExpiring, InStatus, "a certificate of k3s expires within 30 days, or has expired"},
+		{KubeconfigExpiring, InStatus, "the certificate in the provisioner's kubeconfig expires within 30 days, or has expired"},
 		{ProvisionerFailed, InStatus, "the provisioner cannot provision PersistentVolumeClaims"},
 		{SnapshotsFailed, InStatus, "the provisioner cannot process VolumeSnapshots"},
 		{TaintFailed, InStatus, "the provisioner cannot update the taints of dead nodes"},

@@ -55,10 +55,13 @@ const (
 
 // Status problems: Kubernetes.
 const (
-	K3sDown           Reason = "K3S_DOWN"
-	ProvisionerFailed Reason = "PROVISIONER_FAILED"
-	SnapshotsFailed   Reason = "SNAPSHOTS_FAILED"
-	TaintFailed       Reason = "TAINT_FAILED"
+	K3sDown                Reason = "K3S_DOWN"
+	K3sNotReady            Reason = "K3S_NOT_READY"
+	K3sCertificateExpiring Reason = "K3S_CERTIFICATE_EXPIRING"
+	KubeconfigExpiring     Reason = "KUBECONFIG_EXPIRING"
+	ProvisionerFailed      Reason = "PROVISIONER_FAILED"
+	SnapshotsFailed        Reason = "SNAPSHOTS_FAILED"
+	TaintFailed            Reason = "TAINT_FAILED"
 )
 
 // Errors that any call can return.

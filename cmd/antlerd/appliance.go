@@ -60,6 +60,25 @@ responds. On a node without the client role, exit immediately.`,
 	}
 }
 
+func joinK3sCommand(load loader) *cobra.Command {
+	return &cobra.Command{
+		Use:   "join-k3s",
+		Short: "Decide which k3s server this node joins (run by the appliance before k3s)",
+		Long: `In a cluster with several k3s servers, wait, without a timeout, until this node can
+join one of them or may create the Kubernetes cluster, and write the decision to k3s's
+configuration. In other clusters, exit immediately.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := load()
+			if err != nil {
+				return err
+			}
+
+			return appliance.JoinK3s(cmd.Context(), cfg, cmd.ErrOrStderr())
+		},
+	}
+}
+
 func ledCommand(load loader) *cobra.Command {
 	return &cobra.Command{
 		Use:   "led",

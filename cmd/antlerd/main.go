@@ -63,6 +63,7 @@ func command() *cobra.Command {
 	root.AddCommand(
 		runCommand(path, load), validateCommand(load), talosCommand(load), exportCommand(),
 		prepareCommand(&configPath, load), trialCommand(load), awaitMountCommand(load), ledCommand(load), checkHardwareCommand(load),
+		joinK3sCommand(load),
 	)
 
 	return root

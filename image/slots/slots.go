@@ -138,10 +138,17 @@ func ParseEntry(data []byte) (string, error) {
 }
 
 // HasK3s reports whether the system with these kernel arguments includes k3s.
-func HasK3s(arguments string) bool {
-	return slices.ContainsFunc(strings.Fields(arguments), func(word string) bool {
-		return len(word) > len(K3sArgument) && strings.HasPrefix(word, K3sArgument)
-	})
+func HasK3s(arguments string) bool { return K3sVersion(arguments) != "" }
+
+// K3sVersion returns the k3s version of the system with these kernel arguments, or "" if it has no k3s.
+func K3sVersion(arguments string) string {
+	for word := range strings.FieldsSeq(arguments) {
+		if version, found := strings.CutPrefix(word, K3sArgument); found && version != "" {
+			return version
+		}
+	}
+
+	return ""
 }
 
 // BootInfo describes how the system was booted, according to the kernel command line.

@@ -45,6 +45,8 @@ func TestK3sStartsAfterMooseFSIsMounted(t *testing.T) {
 	require.Contains(t, log, "stand-in: the mount is FUSE: true, error: <nil>\n")
 	require.NotContains(t, log, "stand-in: received SIGTERM\n")
 
+	requireK3sReadyAndMooseFSProtected(ctx, t, c)
+
 	cleared, err := m.ReadBoot(ctx, bootconfig.File)
 	require.NoError(t, err)
 	require.NotContains(t, cleared, "a-long-word-of-your-own", "the token must be removed from the boot partition")

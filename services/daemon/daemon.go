@@ -126,6 +126,14 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 		group.Go(func() error { return d.journal.Run(inner) })
 	}
 
+	if d.config.Node.K3s.Enabled() {
+		group.Go(func() error {
+			appliance.NewK3sMonitor(d.config).Run(inner, d.state, d.logger)
+
+			return nil
+		})
+	}
+
 	if d.orphans != nil {
 		group.Go(func() error { return d.kubeletSockets().Run(inner) })
 		group.Go(func() error { return d.orphans.Run(inner) })

@@ -66,11 +66,11 @@ func (v View) kubernetesProblems(list *problemList) {
 	if v.K3s != nil && v.K3s.Error != "" {
 		list.addWarning(reasons.K3sDown, v.Self, fmt.Sprintf("k3s is not running on %s: %s", v.Self, v.K3s.Error),
 			"upgrade the node to an image with k3s, or remove k3s from its configuration")
+	}
 
-		// The provisioner gets its kubeconfig from the local k3s server, so it fails as a consequence.
-		if v.K3s.Role == config.K3sServer {
-			return
-		}
+	// The provisioner uses the local k3s server, so it fails as a consequence.
+	if v.K3s != nil && v.K3s.Role == config.K3sServer && (v.K3s.Error != "" || v.K3s.Unready != "") {
+		return
 	}
 
 	advice := fmt.Sprintf("antlerd retries automatically; see `antlerctl get provisioner -n %s`", v.Self)

@@ -46,7 +46,7 @@ func mergePeer(into, peer *antlerv1.ClusterStatus) {
 
 	for i, node := range into.Nodes {
 		if node.Name == name {
-			node.Error = peer.Nodes[i].Error
+			node.Error, node.K3S = peer.Nodes[i].Error, K3sOf(peer, name)
 		}
 	}
 

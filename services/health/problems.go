@@ -54,6 +54,7 @@ func (v View) Problems() []*antlerv1.Problem {
 	v.clockProblems(&list)
 	v.storageProblems(&list)
 	v.localProblems(&list)
+	v.k3sProblems(&list)
 	v.configProblems(&list)
 	v.clusterSectionProblem(&list)
 

@@ -54,7 +54,7 @@ func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
 		}
 	}
 
-	return checkChunkservers(status, status.GetSpace().GetChunkserversExpected())
+	return cmp.Or(checkChunkservers(status, status.GetSpace().GetChunkserversExpected()), etcdBlocker(status, name))
 }
 
 // checkMember requires that the node is reachable and has no error. A node with an error may be unable to vote.

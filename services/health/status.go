@@ -120,6 +120,7 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 		Serving:      v.ActiveNode() == member.Name,
 		ServicesDown: servicesDown(report.Report),
 		Version:      report.Report.Version,
+		K3S:          v.k3sStatus(member.Name),
 	}
 
 	if !report.Alive {

@@ -12,6 +12,7 @@ import (
 	"antler/api/reasons"
 	"antler/api/resources"
 	"antler/image/slots"
+	"antler/services/health"
 	"antler/services/operations/apierror"
 	"antler/services/platform/appliance/upgrade"
 )
@@ -71,6 +72,11 @@ func (n *nodeService) Upgrade(stream antlerv1.NodeService_UpgradeServer) error {
 		return err
 	}
 
+	err = n.checkK3sVersion(stream.Context(), begin.GetArguments())
+	if err != nil {
+		return err
+	}
+
 	// Writing takes minutes, and the cluster may need this node by then.
 	mayTry := func(ctx context.Context) error {
 		return n.server.operations.CheckRestart(ctx, "the new system was written, but no trial boot is scheduled: ")
@@ -110,6 +116,21 @@ func (n *nodeService) checkKeepsK3s(ctx context.Context, arguments string) error
 
 	return apierror.Precondition(reasons.UpgradeRefused, "this node runs k3s, but the new system does not declare that it includes k3s; nothing was changed",
 		"build the image with K3S=, or remove node.k3s from this node's antler.yaml and restart the node first")
+}
+
+// checkK3sVersion rejects a system whose k3s version violates the Kubernetes version skew policy.
+func (n *nodeService) checkK3sVersion(ctx context.Context, arguments string) error {
+	status, err := n.server.observer.Status(ctx)
+	if err != nil {
+		return apierror.Wrap(err, "get status")
+	}
+
+	cause, advice := health.K3sVersionBlocker(status, n.server.options.Config.Node.Name, slots.K3sVersion(arguments))
+	if cause == "" {
+		return nil
+	}
+
+	return apierror.Precondition(reasons.UpgradeRefused, cause+"; nothing was changed", advice)
 }
 
 func systemFromAPI(begin *antlerv1.UpgradeRequest_Begin) upgrade.Image {

@@ -221,6 +221,20 @@ func TestUpgradeKeepsK3s(t *testing.T) {
 	require.Equal(t, sum, got["n3"])
 }
 
+func TestUpgradeRefusesToSkipAK3sVersion(t *testing.T) {
+	c, got, _ := newUpgradable(t, nil)
+	c.serve("n1", 5)
+
+	k3s := appliance.InspectK3s(&config.Config{}, t.TempDir())
+	k3s.TypedSpec().Role, k3s.TypedSpec().Version, k3s.TypedSpec().Joined = config.K3sServer, "v1.33.1+k3s1", true
+	c.put(c.node("n2"), k3s)
+
+	_, _, err := sendUpgradeWith(t.Context(), c.dial("n2", c.files.Admin), "antler.root=1:ab antler.k3s=v1.35.0+k3s1")
+	require.Equal(t, "UPGRADE_REFUSED", reasonOf(t, err))
+	require.ErrorContains(t, err, "cannot skip a minor version")
+	require.Empty(t, got)
+}
+
 func TestGetSystem(t *testing.T) {
 	c, _, _ := newUpgradable(t, nil)
 

@@ -130,7 +130,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9, 0}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // GetStatusRequest requests the cluster status.
@@ -597,7 +597,9 @@ type NodeStatus struct {
 	// error is an error that the node reports about itself, with the next step.
 	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
 	// metalogger is set for nodes with the metalogger role.
-	Metalogger    *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
+	Metalogger *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
+	// k3s is set for nodes that run k3s and report it, which older versions do not.
+	K3S           *K3S `protobuf:"bytes,13,opt,name=k3s,proto3" json:"k3s,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +718,105 @@ func (x *NodeStatus) GetMetalogger() *Metalogger {
 	return nil
 }
 
+func (x *NodeStatus) GetK3S() *K3S {
+	if x != nil {
+		return x.K3S
+	}
+	return nil
+}
+
+// K3s is the state of k3s on a node.
+type K3S struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// role is "server" or "agent".
+	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	// version is the version of k3s. It is empty if the node's image has no k3s.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// ready is true if kubelet, and on a server the API server with its datastore, pass their health checks.
+	Ready bool `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	// error describes why k3s is not ready.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// datastore is the Kubernetes state that the node stores: "none", "sqlite", "etcd", or "removed" for the
+	// data of a former etcd member. It is empty if it is unknown.
+	Datastore string `protobuf:"bytes,5,opt,name=datastore,proto3" json:"datastore,omitempty"`
+	// joined is true if k3s has joined or created a cluster on this node at some time.
+	Joined        bool `protobuf:"varint,6,opt,name=joined,proto3" json:"joined,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *K3S) Reset() {
+	*x = K3S{}
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *K3S) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*K3S) ProtoMessage() {}
+
+func (x *K3S) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use K3S.ProtoReflect.Descriptor instead.
+func (*K3S) Descriptor() ([]byte, []int) {
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *K3S) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *K3S) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *K3S) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *K3S) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *K3S) GetDatastore() string {
+	if x != nil {
+		return x.Datastore
+	}
+	return ""
+}
+
+func (x *K3S) GetJoined() bool {
+	if x != nil {
+		return x.Joined
+	}
+	return false
+}
+
 // Metalogger describes how current the metadata of a node's metalogger is. antlerd checks it every few
 // seconds.
 type Metalogger struct {
@@ -731,7 +832,7 @@ type Metalogger struct {
 
 func (x *Metalogger) Reset() {
 	*x = Metalogger{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +844,7 @@ func (x *Metalogger) String() string {
 func (*Metalogger) ProtoMessage() {}
 
 func (x *Metalogger) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +857,7 @@ func (x *Metalogger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metalogger.ProtoReflect.Descriptor instead.
 func (*Metalogger) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Metalogger) GetMetaVersion() uint64 {
@@ -803,7 +904,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +916,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +929,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Replica) GetPhase() string {
@@ -913,7 +1014,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1026,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1039,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Space) GetTotalBytes() uint64 {
@@ -1000,7 +1101,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1113,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1126,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Problem) GetSeverity() Problem_Severity {
@@ -1088,7 +1189,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1201,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1214,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WatchEventsRequest) GetSince() *timestamppb.Timestamp {
@@ -1154,7 +1255,7 @@ type WatchEventsResponse struct {
 
 func (x *WatchEventsResponse) Reset() {
 	*x = WatchEventsResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1267,7 @@ func (x *WatchEventsResponse) String() string {
 func (*WatchEventsResponse) ProtoMessage() {}
 
 func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1280,7 @@ func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WatchEventsResponse) GetEvent() *Event {
@@ -1210,7 +1311,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1323,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1336,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Event) GetTime() *timestamppb.Timestamp {
@@ -1294,7 +1395,7 @@ type SwitchoverRequest struct {
 
 func (x *SwitchoverRequest) Reset() {
 	*x = SwitchoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1407,7 @@ func (x *SwitchoverRequest) String() string {
 func (*SwitchoverRequest) ProtoMessage() {}
 
 func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1420,7 @@ func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverRequest.ProtoReflect.Descriptor instead.
 func (*SwitchoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SwitchoverRequest) GetTarget() string {
@@ -1346,7 +1447,7 @@ type SwitchoverResponse struct {
 
 func (x *SwitchoverResponse) Reset() {
 	*x = SwitchoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1358,7 +1459,7 @@ func (x *SwitchoverResponse) String() string {
 func (*SwitchoverResponse) ProtoMessage() {}
 
 func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1371,7 +1472,7 @@ func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverResponse.ProtoReflect.Descriptor instead.
 func (*SwitchoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SwitchoverResponse) GetProgress() *Progress {
@@ -1396,7 +1497,7 @@ type FailoverRequest struct {
 
 func (x *FailoverRequest) Reset() {
 	*x = FailoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1509,7 @@ func (x *FailoverRequest) String() string {
 func (*FailoverRequest) ProtoMessage() {}
 
 func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1522,7 @@ func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRequest.ProtoReflect.Descriptor instead.
 func (*FailoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FailoverRequest) GetTarget() string {
@@ -1455,7 +1556,7 @@ type FailoverResponse struct {
 
 func (x *FailoverResponse) Reset() {
 	*x = FailoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1568,7 @@ func (x *FailoverResponse) String() string {
 func (*FailoverResponse) ProtoMessage() {}
 
 func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1581,7 @@ func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverResponse.ProtoReflect.Descriptor instead.
 func (*FailoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailoverResponse) GetProgress() *Progress {
@@ -1512,7 +1613,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1625,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1638,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Progress) GetEvent() *Event {
@@ -1597,7 +1698,7 @@ type ReplaceNodeRequest struct {
 
 func (x *ReplaceNodeRequest) Reset() {
 	*x = ReplaceNodeRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1710,7 @@ func (x *ReplaceNodeRequest) String() string {
 func (*ReplaceNodeRequest) ProtoMessage() {}
 
 func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1723,7 @@ func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplaceNodeRequest) GetNode() string {
@@ -1668,7 +1769,7 @@ type ReplaceNodeResponse struct {
 
 func (x *ReplaceNodeResponse) Reset() {
 	*x = ReplaceNodeResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1781,7 @@ func (x *ReplaceNodeResponse) String() string {
 func (*ReplaceNodeResponse) ProtoMessage() {}
 
 func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1794,7 @@ func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplaceNodeResponse) GetNode() string {
@@ -1751,7 +1852,7 @@ type ChangeVotersRequest struct {
 
 func (x *ChangeVotersRequest) Reset() {
 	*x = ChangeVotersRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1864,7 @@ func (x *ChangeVotersRequest) String() string {
 func (*ChangeVotersRequest) ProtoMessage() {}
 
 func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1877,7 @@ func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeVotersRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeVotersRequest) GetApply() bool {
@@ -1813,7 +1914,7 @@ type ChangeVotersResponse struct {
 
 func (x *ChangeVotersResponse) Reset() {
 	*x = ChangeVotersResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1926,7 @@ func (x *ChangeVotersResponse) String() string {
 func (*ChangeVotersResponse) ProtoMessage() {}
 
 func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1939,7 @@ func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeVotersResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeVotersResponse) GetVoters() []string {
@@ -1889,7 +1990,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2002,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2015,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MoveReplicaRequest) GetApply() bool {
@@ -1953,7 +2054,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2066,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2079,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MoveReplicaResponse) GetReplicas() []string {
@@ -2038,7 +2139,7 @@ type ResolveSplitBrainRequest struct {
 
 func (x *ResolveSplitBrainRequest) Reset() {
 	*x = ResolveSplitBrainRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2151,7 @@ func (x *ResolveSplitBrainRequest) String() string {
 func (*ResolveSplitBrainRequest) ProtoMessage() {}
 
 func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2164,7 @@ func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainRequest.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResolveSplitBrainRequest) GetKeep() string {
@@ -2108,7 +2209,7 @@ type ResolveSplitBrainResponse struct {
 
 func (x *ResolveSplitBrainResponse) Reset() {
 	*x = ResolveSplitBrainResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2221,7 @@ func (x *ResolveSplitBrainResponse) String() string {
 func (*ResolveSplitBrainResponse) ProtoMessage() {}
 
 func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2234,7 @@ func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainResponse.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResolveSplitBrainResponse) GetKeep() *SplitBrainSide {
@@ -2188,7 +2289,7 @@ type SplitBrainSide struct {
 
 func (x *SplitBrainSide) Reset() {
 	*x = SplitBrainSide{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2301,7 @@ func (x *SplitBrainSide) String() string {
 func (*SplitBrainSide) ProtoMessage() {}
 
 func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2314,7 @@ func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrainSide.ProtoReflect.Descriptor instead.
 func (*SplitBrainSide) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SplitBrainSide) GetNode() string {
@@ -2284,7 +2385,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"up_to_date\x18\x06 \x03(\tR\bupToDate\x12\x16\n" +
 	"\x06voters\x18\a \x01(\rR\x06voters\x12!\n" +
-	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\x8d\x03\n" +
+	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xaf\x03\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2302,7 +2403,15 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\x05error\x18\v \x01(\tR\x05error\x125\n" +
 	"\n" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
-	"metalogger\"l\n" +
+	"metalogger\x12 \n" +
+	"\x03k3s\x18\r \x01(\v2\x0e.antler.v1.K3sR\x03k3s\"\x95\x01\n" +
+	"\x03K3s\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
+	"\x05ready\x18\x03 \x01(\bR\x05ready\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1c\n" +
+	"\tdatastore\x18\x05 \x01(\tR\tdatastore\x12\x16\n" +
+	"\x06joined\x18\x06 \x01(\bR\x06joined\"l\n" +
 	"\n" +
 	"Metalogger\x12!\n" +
 	"\fmeta_version\x18\x01 \x01(\x04R\vmetaVersion\x12;\n" +
@@ -2448,7 +2557,7 @@ func file_antler_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_antler_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_antler_v1_cluster_proto_goTypes = []any{
 	(Health)(0),                       // 0: antler.v1.Health
 	(Problem_Severity)(0),             // 1: antler.v1.Problem.Severity
@@ -2458,77 +2567,79 @@ var file_antler_v1_cluster_proto_goTypes = []any{
 	(*Serving)(nil),                   // 5: antler.v1.Serving
 	(*Authority)(nil),                 // 6: antler.v1.Authority
 	(*NodeStatus)(nil),                // 7: antler.v1.NodeStatus
-	(*Metalogger)(nil),                // 8: antler.v1.Metalogger
-	(*Replica)(nil),                   // 9: antler.v1.Replica
-	(*Space)(nil),                     // 10: antler.v1.Space
-	(*Problem)(nil),                   // 11: antler.v1.Problem
-	(*WatchEventsRequest)(nil),        // 12: antler.v1.WatchEventsRequest
-	(*WatchEventsResponse)(nil),       // 13: antler.v1.WatchEventsResponse
-	(*Event)(nil),                     // 14: antler.v1.Event
-	(*SwitchoverRequest)(nil),         // 15: antler.v1.SwitchoverRequest
-	(*SwitchoverResponse)(nil),        // 16: antler.v1.SwitchoverResponse
-	(*FailoverRequest)(nil),           // 17: antler.v1.FailoverRequest
-	(*FailoverResponse)(nil),          // 18: antler.v1.FailoverResponse
-	(*Progress)(nil),                  // 19: antler.v1.Progress
-	(*ReplaceNodeRequest)(nil),        // 20: antler.v1.ReplaceNodeRequest
-	(*ReplaceNodeResponse)(nil),       // 21: antler.v1.ReplaceNodeResponse
-	(*ChangeVotersRequest)(nil),       // 22: antler.v1.ChangeVotersRequest
-	(*ChangeVotersResponse)(nil),      // 23: antler.v1.ChangeVotersResponse
-	(*MoveReplicaRequest)(nil),        // 24: antler.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),       // 25: antler.v1.MoveReplicaResponse
-	(*ResolveSplitBrainRequest)(nil),  // 26: antler.v1.ResolveSplitBrainRequest
-	(*ResolveSplitBrainResponse)(nil), // 27: antler.v1.ResolveSplitBrainResponse
-	(*SplitBrainSide)(nil),            // 28: antler.v1.SplitBrainSide
-	(*timestamppb.Timestamp)(nil),     // 29: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 30: google.protobuf.Duration
+	(*K3S)(nil),                       // 8: antler.v1.K3s
+	(*Metalogger)(nil),                // 9: antler.v1.Metalogger
+	(*Replica)(nil),                   // 10: antler.v1.Replica
+	(*Space)(nil),                     // 11: antler.v1.Space
+	(*Problem)(nil),                   // 12: antler.v1.Problem
+	(*WatchEventsRequest)(nil),        // 13: antler.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),       // 14: antler.v1.WatchEventsResponse
+	(*Event)(nil),                     // 15: antler.v1.Event
+	(*SwitchoverRequest)(nil),         // 16: antler.v1.SwitchoverRequest
+	(*SwitchoverResponse)(nil),        // 17: antler.v1.SwitchoverResponse
+	(*FailoverRequest)(nil),           // 18: antler.v1.FailoverRequest
+	(*FailoverResponse)(nil),          // 19: antler.v1.FailoverResponse
+	(*Progress)(nil),                  // 20: antler.v1.Progress
+	(*ReplaceNodeRequest)(nil),        // 21: antler.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),       // 22: antler.v1.ReplaceNodeResponse
+	(*ChangeVotersRequest)(nil),       // 23: antler.v1.ChangeVotersRequest
+	(*ChangeVotersResponse)(nil),      // 24: antler.v1.ChangeVotersResponse
+	(*MoveReplicaRequest)(nil),        // 25: antler.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),       // 26: antler.v1.MoveReplicaResponse
+	(*ResolveSplitBrainRequest)(nil),  // 27: antler.v1.ResolveSplitBrainRequest
+	(*ResolveSplitBrainResponse)(nil), // 28: antler.v1.ResolveSplitBrainResponse
+	(*SplitBrainSide)(nil),            // 29: antler.v1.SplitBrainSide
+	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 31: google.protobuf.Duration
 }
 var file_antler_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: antler.v1.GetStatusResponse.cluster:type_name -> antler.v1.ClusterStatus
-	29, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
+	30, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
 	0,  // 2: antler.v1.ClusterStatus.health:type_name -> antler.v1.Health
 	5,  // 3: antler.v1.ClusterStatus.serving:type_name -> antler.v1.Serving
 	6,  // 4: antler.v1.ClusterStatus.authority:type_name -> antler.v1.Authority
 	7,  // 5: antler.v1.ClusterStatus.nodes:type_name -> antler.v1.NodeStatus
-	10, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
-	11, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
-	29, // 8: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
-	29, // 9: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
-	9,  // 10: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
-	8,  // 11: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
-	29, // 12: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
-	1,  // 13: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
-	29, // 14: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
-	14, // 15: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
-	29, // 16: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
-	19, // 17: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
-	19, // 18: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
-	14, // 19: antler.v1.Progress.event:type_name -> antler.v1.Event
-	30, // 20: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
-	9,  // 21: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
-	28, // 22: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
-	28, // 23: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
-	29, // 24: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
-	2,  // 25: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
-	12, // 26: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
-	15, // 27: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
-	17, // 28: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
-	20, // 29: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
-	22, // 30: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
-	24, // 31: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
-	26, // 32: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
-	3,  // 33: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
-	13, // 34: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
-	16, // 35: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
-	18, // 36: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
-	21, // 37: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
-	23, // 38: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
-	25, // 39: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
-	27, // 40: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	11, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
+	12, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
+	30, // 8: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
+	30, // 9: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
+	10, // 10: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
+	9,  // 11: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
+	8,  // 12: antler.v1.NodeStatus.k3s:type_name -> antler.v1.K3s
+	30, // 13: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
+	1,  // 14: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
+	30, // 15: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
+	15, // 16: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
+	30, // 17: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
+	20, // 18: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
+	20, // 19: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
+	15, // 20: antler.v1.Progress.event:type_name -> antler.v1.Event
+	31, // 21: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
+	10, // 22: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
+	29, // 23: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
+	29, // 24: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
+	30, // 25: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
+	2,  // 26: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
+	13, // 27: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
+	16, // 28: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
+	18, // 29: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
+	21, // 30: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
+	23, // 31: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
+	25, // 32: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
+	27, // 33: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
+	3,  // 34: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
+	14, // 35: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
+	17, // 36: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
+	19, // 37: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
+	22, // 38: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
+	24, // 39: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
+	26, // 40: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
+	28, // 41: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
+	34, // [34:42] is the sub-list for method output_type
+	26, // [26:34] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_cluster_proto_init() }
@@ -2542,7 +2653,7 @@ func file_antler_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_cluster_proto_rawDesc), len(file_antler_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

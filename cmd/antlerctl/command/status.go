@@ -228,6 +228,8 @@ func servicesState(node *antlerv1.NodeStatus) string {
 		return "unknown"
 	case len(node.GetServicesDown()) > 0:
 		return "not running: " + strings.Join(node.GetServicesDown(), ",")
+	case node.GetK3S() != nil && !node.GetK3S().GetReady():
+		return "k3s not ready"
 	default:
 		return "ok"
 	}

@@ -15,8 +15,8 @@ import (
 
 const upgradeNodeHelp = `Write the system from an image (.img or .img.xz) to the inactive slot of the node's
 card, verify it, and reboot the node into it on trial. The node commits the new system
-once the cluster finds the node healthy (quorum, replica, chunkservers). If it does not
-become healthy, or does not boot, it rolls back to the current system automatically.
+once the cluster finds the node healthy (quorum, replica, chunkservers, k3s). If it
+does not become healthy, or does not boot, it rolls back to the current system automatically.
 
 The upgrade is refused unless the cluster is healthy and can tolerate the node's
 absence. On the active node it is also refused until an online verify of the replicas
@@ -28,7 +28,7 @@ If the command is interrupted after the reboot has been requested, the node cont
 on its own. Run the command again to see the result or to retry.`
 
 const upgradeHelp = `Perform a rolling upgrade: run "antlerctl node upgrade" on one node at a time, the
-active node last.
+active node last. k3s servers go before all other nodes, even if one of them is active.
 
 A node is upgraded only when the previous one has committed its new system and the
 cluster is healthy again, so the two replicas are never down together. The upgrade stops

@@ -34,6 +34,12 @@ func main() {
 	err = unix.Statfs(constants.MountPath, &mount)
 	fmt.Printf("stand-in: the mount is FUSE: %t, error: %v\n", mount.Type == unix.FUSE_SUPER_MAGIC, err)
 
+	err = serveHealth()
+	if err != nil {
+		fmt.Println("stand-in:", err)
+		os.Exit(1)
+	}
+
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
 	<-signals

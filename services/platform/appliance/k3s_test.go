@@ -42,7 +42,10 @@ func TestPrepareWritesK3sDropIn(t *testing.T) {
 	require.NoError(t, yaml.Unmarshal([]byte(read(t, root, dropIn)), &got))
 	require.Equal(t, map[string]any{
 		"node-name": "n1", "node-ip": "10.5.0.1", "data-dir": "/var/lib/rancher/k3s",
-		"server": "https://10.5.0.2:6443", "token": "0123: '456'", "kubelet-arg+": []any{"root-dir=/var/lib/pods"},
+		"server": "https://10.5.0.2:6443", "token": "0123: '456'", "kubelet-arg+": []any{
+			"system-reserved=memory=512Mi", "eviction-hard=memory.available<100Mi,nodefs.available<5%,imagefs.available<5%",
+			"root-dir=/var/lib/pods",
+		},
 	}, got)
 
 	before, err := os.Stat(filepath.Join(root, dropIn))
@@ -66,7 +69,7 @@ func TestPrepareRemovesDropInWhenK3sIsDisabled(t *testing.T) {
 	dropIn := read(t, root, constants.K3sDropIn)
 	require.NotContains(t, dropIn, "token")
 	require.NotContains(t, dropIn, "server:")
-	require.NotContains(t, dropIn, "kubelet-arg")
+	require.NotContains(t, dropIn, "root-dir")
 
 	require.NoError(t, appliance.Prepare(withK3s(config.K3s{}), root))
 	require.NoFileExists(t, filepath.Join(root, constants.K3sDropIn))

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -90,7 +91,7 @@ func (t Trial) unmetCondition(ctx context.Context) string {
 		return fmt.Sprintf("antlerd is unreachable: %v", err)
 	}
 
-	return health.NodeProblem(status, t.Node)
+	return cmp.Or(health.NodeProblem(status, t.Node), health.K3sProblem(status, t.Node))
 }
 
 // Commit makes the running slot the default.
