@@ -7,6 +7,7 @@ const (
 	NodeConfigured Kind = "node.configured"
 	NodeKubeconfig Kind = "node.kubeconfig"
 	NodeUpgrade    Kind = "node.upgrade"
+	DiskWiped      Kind = "disk.wiped"
 	ClockSet       Kind = "clock.set"
 	NodeFence      Kind = "node.fence"
 
@@ -95,6 +96,7 @@ func Kinds() []Info {
 		{NodeConfigured, "an operator replaced the node's configuration"},
 		{NodeKubeconfig, "an operator replaced the node's kubeconfig"},
 		{NodeUpgrade, "a new image was written to the inactive slot; the node reboots into a trial boot"},
+		{DiskWiped, "an operator wiped a disk or partition of the node"},
 		{ClockSet, "the node's wall clock was behind and was stepped forward"},
 		{NodeFence, "the node is self-fencing (resetting): it could not stop mfsmaster in time, or its guard expired"},
 

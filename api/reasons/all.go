@@ -95,6 +95,9 @@ func All() []Info {
 		{UpgradeRefused, InAPIError, "the node cannot be upgraded to this image"},
 		{KubeconfigRefused, InAPIError, "the node did not accept the kubeconfig"},
 		{NoKubeconfig, InAPIError, "the node has no kubeconfig from a k3s server"},
+		{DiskInUse, InAPIError, "the device to be wiped is in use, or belongs to the system"},
+		{DiskChanged, InAPIError, "the device to be wiped does not have the content that the request confirms"},
+		{LastReplica, InAPIError, "the device to be wiped may hold the only current copy of the metadata"},
 
 		{Invalid, InAPIError, "a volume name or parameter is invalid"},
 		{VolumeNotFound, InAPIError, "the volume does not exist"},

@@ -118,6 +118,9 @@ const (
 	UpgradeRefused         Reason = "UPGRADE_REFUSED"
 	KubeconfigRefused      Reason = "KUBECONFIG_REFUSED"
 	NoKubeconfig           Reason = "NO_KUBECONFIG"
+	DiskInUse              Reason = "DISK_IN_USE"
+	DiskChanged            Reason = "DISK_CHANGED"
+	LastReplica            Reason = "LAST_REPLICA"
 )
 
 // Errors of volume calls.

@@ -8,18 +8,25 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/term"
+
 	"antler/cmd/antlerctl/command"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 
-	code := command.Execute(ctx, command.Environment{
+	env := command.Environment{
 		Out:    os.Stdout,
 		Err:    os.Stderr,
 		Getenv: os.Getenv,
 		Now:    time.Now,
-	}, os.Args[1:])
+	}
+	if term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
+		env.Terminal = os.Stdin
+	}
+
+	code := command.Execute(ctx, env, os.Args[1:])
 
 	stop()
 	os.Exit(code)

@@ -13,6 +13,8 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/constants"
 	"antler/services/containers"
+	"antler/services/host/blockdev"
+	"antler/services/host/command"
 	"antler/services/metadata"
 	"antler/services/mfs/files"
 	"antler/services/platform/appliance"
@@ -27,6 +29,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
 		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.exporter, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
 		Volumes: d.volumeStore(), EndSessions: d.endSessions,
+		Disks: blockdev.Disks{Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Taken: d.platform.taken, Runner: command.Exec{}},
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

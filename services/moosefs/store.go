@@ -194,8 +194,8 @@ func (h HostStores) inspect(ctx context.Context, device, flag string) (bool, err
 	}
 
 	if len(found) > 0 {
-		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if that data is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
-			device, found[0].Type, found[0].Label, found[0].Offset, device, device)
+		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if that data is not needed, run `antlerctl disk wipe -n NODE %s`",
+			device, found[0].Type, found[0].Label, found[0].Offset, device)
 	}
 
 	_, err = os.Stat(flag)
@@ -209,7 +209,7 @@ func (h HostStores) inspect(ctx context.Context, device, flag string) (bool, err
 	}
 
 	if !blank {
-		return false, fmt.Errorf("chunk store %s is refused: it holds data without a known signature; if that data is not needed, run \"blkdiscard -z %s\"", device, device)
+		return false, fmt.Errorf("chunk store %s is refused: it holds data without a known signature; if that data is not needed, run `antlerctl disk wipe -n NODE %s`", device, device)
 	}
 
 	return true, nil
@@ -306,7 +306,7 @@ func (h HostStores) checkOwner(device, point string) error {
 	}
 
 	if owner := strings.TrimSpace(string(text)); owner != h.Cluster {
-		return fmt.Errorf("chunk store %s is refused: its chunks belong to the cluster with ID %s; a cluster restored from that cluster's metadata must use the same ID (docs/runbooks/restore.md); if the chunks are not needed, run \"wipefs -a %s\"", device, owner, device)
+		return fmt.Errorf("chunk store %s is refused: its chunks belong to the cluster with ID %s; a cluster restored from that cluster's metadata must use the same ID (docs/runbooks/restore.md); if the chunks are not needed, run `antlerctl disk wipe -n NODE %s`", device, owner, device)
 	}
 
 	return nil

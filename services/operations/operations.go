@@ -113,6 +113,7 @@ type Options struct {
 	Metadata    Metadata
 	Volumes     Volumes
 	EndSessions EndSessions
+	Disks       Disks
 	// StagePath is the directory to which a restore copies its source.
 	StagePath string
 	// Now is the wall clock.

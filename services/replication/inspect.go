@@ -92,16 +92,16 @@ func (i inspector) classify(path, consent string, record marker, signatures []si
 
 	switch {
 	case hasDRBD && record.ConsentID != "" && staleMarker:
-		return refuse("replica device %s holds a replica that this node created for another cluster, or before its replica was moved to another node: if its data is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
-			path, path, path), nil
+		return refuse("replica device %s holds a replica that this node created for another cluster, or before its replica was moved to another node: if its data is not needed, run `antlerctl disk wipe -n NODE %s`",
+			path, path), nil
 	case hasDRBD && record.ConsentID == "":
-		return refuse("replica device %s holds a DRBD replica that this installation did not create (it belongs to another cluster, or this node was reinstalled): if its data is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
-			path, path, path), nil
+		return refuse("replica device %s holds a DRBD replica that this installation did not create (it belongs to another cluster, or this node was reinstalled): if its data is not needed, run `antlerctl disk wipe -n NODE %s`",
+			path, path), nil
 	case hasDRBD:
 		return inspection{phase: resources.ReplicaPhaseDown}, nil
 	case len(signatures) > 0:
-		return refuse("replica device %s holds %s: if it is not needed, run \"wipefs -a %s\" and \"blkdiscard -z %s\"",
-			path, describeSignatures(signatures), path, path), nil
+		return refuse("replica device %s holds %s: if it is not needed, run `antlerctl disk wipe -n NODE %s`",
+			path, describeSignatures(signatures), path), nil
 	}
 
 	// A crash during creation can leave partial DRBD metadata, which may be overwritten.
@@ -115,7 +115,7 @@ func (i inspector) classify(path, consent string, record marker, signatures []si
 	}
 
 	if !blank {
-		return refuse("replica device %s holds data without a known signature: if it is not needed, run \"blkdiscard -z %s\"", path, path), nil
+		return refuse("replica device %s holds data without a known signature: if it is not needed, run `antlerctl disk wipe -n NODE %s`", path, path), nil
 	}
 
 	return inspection{phase: resources.ReplicaPhaseBlank}, nil

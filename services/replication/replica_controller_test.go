@@ -120,7 +120,7 @@ func TestRefusedDeviceIsNotWritten(t *testing.T) {
 	f.setSpec(func(s *resources.ReplicaSpecSpec) { s.Role, s.Epoch, s.First = resources.RolePrimary, 1, true })
 	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.ReplicaPhaseRefused, s.Phase)
-		a.Contains(s.Error, "wipefs -a /dev/vdb")
+		a.Contains(s.Error, "run `antlerctl disk wipe -n NODE /dev/vdb`")
 	})
 	assert.Empty(t, f.drbd.commands())
 }

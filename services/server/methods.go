@@ -60,6 +60,10 @@ func methodPolicies() map[string]policy {
 		antlerv1.MetadataService_Fetch_FullMethodName:       {RoleAdmin, anyNode},
 		antlerv1.MetadataService_Restore_FullMethodName:     {RoleAdmin, anyNode},
 
+		// Listing claims each unused device for a moment, so it is not for readers.
+		antlerv1.DiskService_ListDisks_FullMethodName: {RoleAdmin, anyNode},
+		antlerv1.DiskService_WipeDisk_FullMethodName:  {RoleAdmin, anyNode},
+
 		antlerv1.NodeService_ListServices_FullMethodName:  {RoleReader, anyNode},
 		antlerv1.NodeService_StreamLogs_FullMethodName:    {RoleReader, anyNode},
 		antlerv1.NodeService_GetResources_FullMethodName:  {RoleReader, anyNode},

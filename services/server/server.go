@@ -54,6 +54,7 @@ type Options struct {
 	// Configuration is nil if the host system manages the configuration.
 	Configuration Configuration
 	Kubeconfigs   Kubeconfigs
+	Disks         operations.Disks
 	// Interrupt resets all connections to the local chunkserver and returns their number.
 	Interrupt func() (int, error)
 
@@ -111,7 +112,7 @@ func New(options Options) (*Server, error) {
 	s.operations = operations.New(operations.Options{
 		Config: options.Config, State: options.State, Events: options.Events, Now: options.Now, Cluster: s.observer, Peers: peers,
 		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
-		Volumes: options.Volumes, EndSessions: options.EndSessions,
+		Volumes: options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
 	})
 
 	s.grpc = grpc.NewServer(
@@ -132,6 +133,7 @@ func New(options Options) (*Server, error) {
 	antlerv1.RegisterVolumeServiceServer(s.grpc, &volumeService{server: s})
 	antlerv1.RegisterMetadataServiceServer(s.grpc, &metadataService{server: s})
 	antlerv1.RegisterNodeServiceServer(s.grpc, &nodeService{server: s})
+	antlerv1.RegisterDiskServiceServer(s.grpc, &diskService{server: s})
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
 

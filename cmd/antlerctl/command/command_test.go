@@ -320,6 +320,7 @@ func clusterWith(t *testing.T, node *fakeNode) string {
 	antlerv1.RegisterNodeServiceServer(server, node)
 	antlerv1.RegisterVolumeServiceServer(server, node)
 	antlerv1.RegisterMetadataServiceServer(server, fakeSources{})
+	antlerv1.RegisterDiskServiceServer(server, fakeDisks{})
 	healthv1.RegisterHealthServer(server, health.NewServer())
 
 	go func() { _ = server.Serve(listener) }()

@@ -17,6 +17,8 @@ type Environment struct {
 	Out, Err io.Writer
 	Getenv   func(string) string
 	Now      func() time.Time
+	// Terminal is the standard input if a user can answer questions there, and nil otherwise.
+	Terminal io.Reader
 }
 
 // Exit codes.
@@ -179,7 +181,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	}{
 		{"Inspect:", []*cobra.Command{a.statusCommand(), a.eventsCommand(), a.servicesCommand(), a.logsCommand(), a.getCommand()}},
 		{"Storage:", []*cobra.Command{a.volumeCommand()}},
-		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.votersCommand()}},
+		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.diskCommand(), a.votersCommand()}},
 		{"Set up:", []*cobra.Command{a.genCommand(), a.flashCommand(), a.kubeconfigCommand()}},
 		{"Recover:", []*cobra.Command{a.failoverCommand(), a.metadataCommand(), a.replicationCommand()}},
 	} {
