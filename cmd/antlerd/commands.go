@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,10 @@ func runCommand(path func() string, load loader) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			platform, err := daemon.NewPlatform(name, path())
+			if err == nil {
+				err = platform.PrepareClock()
+			}
+
 			if err != nil {
 				return err
 			}
@@ -71,7 +76,10 @@ that the floating addresses are in one of its networks. Nothing is changed.`,
 	return cmd
 }
 
-func talosCommand(load loader) *cobra.Command {
+func talosCommand(path func() string) *cobra.Command {
+	// An unset clock is no reason to reject the configuration: the daemon steps it before it starts.
+	load := func() (*config.Config, error) { return config.LoadFile(path(), config.PlausibleTime(time.Now())) }
+
 	return &cobra.Command{
 		Use:   "talos",
 		Short: "Run the Talos extension service, which starts the daemon in its own container",

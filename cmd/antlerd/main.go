@@ -61,7 +61,7 @@ func command() *cobra.Command {
 	load := func() (*config.Config, error) { return config.LoadFile(path(), time.Now()) }
 
 	root.AddCommand(
-		runCommand(path, load), validateCommand(load), talosCommand(load), exportCommand(),
+		runCommand(path, load), validateCommand(load), talosCommand(path), exportCommand(),
 		prepareCommand(&configPath, load), trialCommand(load), awaitMountCommand(load), ledCommand(load), checkHardwareCommand(load),
 		joinK3sCommand(load),
 	)

@@ -34,6 +34,9 @@ type Platform struct {
 	configuration server.Configuration
 	// taken returns the host's use of a device that it reserves; nil if no such devices are known.
 	taken func(path string) string
+	// bootsWithUnsetClock is set if nothing but NTP sets the clock of a board without a battery. systemd starts such a
+	// board at the build time of its image.
+	bootsWithUnsetClock bool
 }
 
 // shutdownTimeouts bound the consecutive steps of a host shutdown.
@@ -81,7 +84,7 @@ func NewPlatform(name, configPath string) (Platform, error) {
 		loader := node.PreloadedModules{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
 
 		return Platform{
-			helper: talos.Helper, containerPaths: talos.Paths(), loader: loader, taken: taken.Lookup, shortGracePeriod: true,
+			helper: talos.Helper, containerPaths: talos.Paths(), loader: loader, taken: taken.Lookup, shortGracePeriod: true, bootsWithUnsetClock: true,
 			timeouts: shutdownTimeouts{
 				handOver: talos.HandoverTimeout, save: talos.SaveTimeout, services: talos.ExitTimeout,
 				containers: talos.ContainersTimeout, container: talos.ContainerTimeout,

@@ -24,10 +24,6 @@ const (
 	clientLifetime = 365 * 24 * time.Hour
 )
 
-// validFrom returns the NotBefore of all certificates. It is in the past because a board without a clock battery boots
-// with the build time of its image, and must still be able to form a cluster.
-func validFrom() time.Time { return time.Date(2025, time.January, 1, 0, 0, 0, 0, time.UTC) }
-
 // CA is a cluster's certificate authority.
 type CA struct {
 	cert *x509.Certificate
@@ -176,7 +172,7 @@ func template(subject pkix.Name, notAfter time.Time) (*x509.Certificate, error) 
 	return &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      subject,
-		NotBefore:    validFrom(),
+		NotBefore:    config.CertificatesValidFrom(),
 		NotAfter:     notAfter,
 	}, nil
 }
