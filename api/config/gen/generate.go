@@ -23,6 +23,8 @@ type Files struct {
 	Admin *config.Client
 	// Reader is the client configuration with read-only access.
 	Reader *config.Client
+	// TalosVersion selects the format of the Talos patches. The caller sets it; the default is Talos113.
+	TalosVersion TalosVersion
 }
 
 // Generate builds and validates all files of a cluster. It returns all validation errors at once, as config.Problems

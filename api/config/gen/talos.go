@@ -85,7 +85,7 @@ type TalosPatches struct {
 }
 
 // NewTalosPatches generates a node's patches, in the format that `talosctl patch mc --patch @FILE` accepts.
-func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) {
+func NewTalosPatches(node *config.Config, version TalosVersion, drbd TalosDRBD) (TalosPatches, error) {
 	err := validateTalos(node)
 	if err != nil {
 		return TalosPatches{}, err
@@ -125,7 +125,7 @@ func NewTalosPatches(node *config.Config, drbd TalosDRBD) (TalosPatches, error) 
 		ConfigFiles: []talosFile{{Content: string(content), MountPath: config.DefaultPath}},
 	})
 	if err == nil {
-		out.Machine, err = yaml.Marshal(machine)
+		out.Machine, err = machine.encode(version)
 	}
 
 	if err == nil {
@@ -247,7 +247,7 @@ func (f *Files) talosPatches(drbd TalosDRBD) ([]TalosPatches, error) {
 	}
 
 	for _, node := range f.Nodes {
-		patch, err := NewTalosPatches(node, drbd)
+		patch, err := NewTalosPatches(node, f.TalosVersion, drbd)
 
 		var problems config.Problems
 		if err != nil && !errors.As(err, &problems) {

@@ -45,7 +45,7 @@ func selectedAddresses(t *testing.T, subnets []string) []netip.Addr {
 func TestTalosExcludesFloatingAddresses(t *testing.T) {
 	files, err := generate(t, t.TempDir(), lowFloating)
 	require.NoError(t, err)
-	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.TalosDRBD9)
+	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.Talos113, gen.TalosDRBD9)
 	require.NoError(t, err)
 
 	both := []netip.Addr{netip.MustParseAddr("10.5.0.11"), netip.MustParseAddr("fd00:5::11")}
@@ -66,7 +66,7 @@ func TestTalosExcludesFloatingAddresses(t *testing.T) {
 func TestWorkerRejectsControlPlanePatch(t *testing.T) {
 	files, err := generate(t, t.TempDir(), lowFloating)
 	require.NoError(t, err)
-	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.TalosDRBD9)
+	patches, err := gen.NewTalosPatches(files.Nodes[0], gen.Talos113, gen.TalosDRBD9)
 	require.NoError(t, err)
 
 	_, err = loaded(t, patched(t, talosConfig(t, machine.TypeWorker), patches.ControlPlane)).Validate(metal{})

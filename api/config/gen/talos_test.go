@@ -123,9 +123,9 @@ func TestTalosAcceptsPatches(t *testing.T) {
 // TestRenewedServicePatchReplacesOldOne covers certificate renewal on Talos.
 func TestRenewedServicePatchReplacesOldOne(t *testing.T) {
 	dir := t.TempDir()
-	first, err := gen.NewTalosPatches(write(t, dir, small).Nodes[0], gen.TalosDRBD9)
+	first, err := gen.NewTalosPatches(write(t, dir, small).Nodes[0], gen.Talos113, gen.TalosDRBD9)
 	require.NoError(t, err)
-	second, err := gen.NewTalosPatches(write(t, dir, small).Nodes[0], gen.TalosDRBD9)
+	second, err := gen.NewTalosPatches(write(t, dir, small).Nodes[0], gen.Talos113, gen.TalosDRBD9)
 	require.NoError(t, err)
 	require.False(t, bytes.Equal(first.Service, second.Service), "each run must issue a new certificate")
 
@@ -152,7 +152,7 @@ func TestTalosLoadsDRBDOnMetadataNodesOnly(t *testing.T) {
 	require.NoError(t, err)
 
 	modules := func(node int, drbd gen.TalosDRBD) map[string][]string {
-		patches, err := gen.NewTalosPatches(files.Nodes[node], drbd)
+		patches, err := gen.NewTalosPatches(files.Nodes[node], gen.Talos113, drbd)
 		require.NoError(t, err)
 
 		provider := loaded(t, applied(t, talosConfig(t, machine.TypeWorker), patches.Machine))

@@ -73,6 +73,10 @@ With --talos, the command also writes Talos machine configuration patches for ea
 
   talosctl -n 192.168.1.11 patch mc --patch @home/n1.talos-service.yaml
 
+--talos-version is the version of the "talosctl gen config" that created the machine
+configurations. Talos 1.13 and 1.14 reject each other's form of kubelet's settings. A cluster
+that was upgraded to 1.14 keeps its 1.13 configurations, and so needs the patches for 1.13.
+
 docs/support.md lists what has been tested on Talos.`
 
 func (a *app) genConfigCommand() *cobra.Command {
@@ -101,6 +105,7 @@ func (a *app) genConfigCommand() *cobra.Command {
 	cmd.Flags().StringVarP(&dir, "output", "o", ".", "output directory; created if it does not exist")
 	cmd.Flags().BoolVar(&options.talos, "talos", false, "also generate Talos machine configuration patches")
 	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "DRBD version of the Talos nodes: 9 (the Talos extension) or 8.4 (a custom kernel) (default: as in the last run, or 9)")
+	cmd.Flags().StringVar((*string)(&options.version), "talos-version", "", "Talos `VERSION` that generated the machine configurations: 1.13 or 1.14 (default: as in the last run, or 1.13)")
 	cmd.Flags().BoolVar(&options.force, "force", false, "create a new cluster with a new CA and secrets, and keep a copy of the old files")
 	cmd.Flags().BoolVar(&options.check, "check", false, "validate the cluster file and the output directory, and write nothing")
 	_ = cmd.MarkFlagDirname("output")
@@ -110,13 +115,14 @@ func (a *app) genConfigCommand() *cobra.Command {
 
 // genOptions holds the flags of `gen config`.
 type genOptions struct {
-	check bool
+	check        bool
 	force, talos bool
 	drbd         gen.TalosDRBD
+	version      gen.TalosVersion
 }
 
 // resolve checks the options against the Talos patches that an earlier run left in dir, and fills in the default DRBD
-// version. Otherwise, patches with old certificates or for another DRBD version would fail only on a node.
+// and Talos versions. Otherwise, patches with old certificates or for another version would fail only on a node.
 func (w genOptions) resolve(dir string) (genOptions, error) {
 	last, err := gen.LastTalosDRBD(dir)
 
@@ -125,10 +131,23 @@ func (w genOptions) resolve(dir string) (genOptions, error) {
 		return w, err
 	case w.drbd != "" && !w.talos:
 		return w, usageError{errors.New("--talos-drbd requires --talos")}
+	case w.version != "" && !w.talos:
+		return w, usageError{errors.New("--talos-version requires --talos")}
 	case last != "" && !w.talos:
 		return w, fmt.Errorf("%s contains Talos patches, which would keep their old certificates: add --talos, or remove *.talos-*.yaml from it", dir)
 	case w.drbd == "":
 		w.drbd = cmp.Or(last, gen.TalosDRBD9)
+	}
+
+	if w.version == "" {
+		w.version, err = gen.LastTalosVersion(dir)
+
+		return w, err
+	}
+
+	w.version, err = gen.ParseTalosVersion(string(w.version))
+	if err != nil {
+		return w, usageError{fmt.Errorf("--talos-version: %w", err)}
 	}
 
 	return w, nil
@@ -161,6 +180,7 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 
 	files, err := gen.Generate(file, secrets, a.Now())
 	if err == nil && options.talos {
+		files.TalosVersion = options.version
 		err = files.CheckTalos(options.drbd)
 	}
 
