@@ -118,6 +118,12 @@ func (b build) run(ctx context.Context, out *os.File) error {
 	if err := writeImages(b.out, b.tag(), images); err != nil {
 		return err
 	}
+	// The profiles add Talos's DRBD 9, which conflicts with included modules.
+	if b.modules == "" {
+		if err := writeProfiles(b.out, b.archs); err != nil {
+			return err
+		}
+	}
 	return report(out, b.out, images)
 }
 
