@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/cosi-project/runtime/pkg/controller"
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -28,8 +29,8 @@ type ModuleController struct {
 	// SysModule is /sys/module except in tests. Helper is the program that the kernel runs as DRBD's usermode helper.
 	SysModule string
 	Helper    string
-	// FenceHandlerUnused reports whether the loaded DRBD version needs no usermode helper. If it is nil, the helper is
-	// required.
+	// FenceHandlerUnused reports whether the loaded DRBD is version 9, which needs no usermode helper. If it is nil,
+	// the helper is required.
 	FenceHandlerUnused func() bool
 }
 
@@ -46,13 +47,20 @@ func (*ModuleController) Outputs() []controller.Output {
 	return []controller.Output{{Type: resources.ModuleStatusType, Kind: controller.OutputExclusive}}
 }
 
+// moduleRetryInterval is how often a missing DRBD module is looked for. Talos loads modules concurrently with antlerd's
+// start, and when the operator applies a patch.
+const moduleRetryInterval = 10 * time.Second
+
 // Run implements controller.Controller.
 func (c *ModuleController) Run(ctx context.Context, r controller.Runtime, logger *zap.Logger) error {
+	var retry <-chan time.Time
+
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.EventCh():
+		case <-retry:
 		}
 
 		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
@@ -60,13 +68,19 @@ func (c *ModuleController) Run(ctx context.Context, r controller.Runtime, logger
 			return fmt.Errorf("read configuration: %w", err)
 		}
 
+		retry = nil
+
 		for _, module := range c.needed(cfg.TypedSpec().Self()) {
 			loadErr := c.ensure(ctx, module)
-			if loadErr != nil {
-				logger.Warn("kernel module is missing", zap.String("module", module.name), zap.Error(loadErr))
+			if loadErr != nil && strings.HasPrefix(module.name, "drbd") {
+				retry = time.After(moduleRetryInterval)
 			}
 
 			err = safe.WriterModify(ctx, r, resources.NewModuleStatus(module.name), func(status *resources.ModuleStatus) error {
+				if loadErr != nil && status.TypedSpec().Error == "" {
+					logger.Warn("kernel module is missing", zap.String("module", module.name), zap.Error(loadErr))
+				}
+
 				status.TypedSpec().Loaded = loadErr == nil
 				status.TypedSpec().Error = errorText(loadErr)
 
@@ -101,6 +115,12 @@ func (c *ModuleController) needed(self config.Member) []module {
 			// Antler uses only one minor. The helper is the fence-peer handler.
 			parameters: map[string]string{"usermode_helper": c.Helper, "minor_count": "4"},
 		})
+
+		// DRBD 9 has its transport in a module that it cannot load itself on Talos 1.14. The version is known only once
+		// DRBD is loaded; where antlerd loads it, the kernel loads the transport on demand.
+		if c.FenceHandlerUnused != nil && c.FenceHandlerUnused() {
+			modules = append(modules, module{name: "drbd_transport_tcp"})
+		}
 	}
 
 	return modules

@@ -60,6 +60,13 @@ func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 				a.True(s.TypedSpec().Loaded)
 				a.Empty(s.TypedSpec().Error)
 			})
+
+			if c.handlerUnused != nil && c.handlerUnused() {
+				rtestutils.AssertResource(ctx, t, store, "drbd_transport_tcp", func(s *resources.ModuleStatus, a *assert.Assertions) {
+					a.True(s.TypedSpec().Loaded)
+				})
+			}
+
 			cancel()
 			require.NoError(t, <-done)
 

@@ -35,6 +35,12 @@ func (r PreloadedModules) Load(_ context.Context, module string, parameters ...s
 		return err
 	}
 
+	// The parameters are those of DRBD 8.4, and would break DRBD 9's resync. The patch has the right ones for either.
+	if strings.HasPrefix(module, "drbd") {
+		return fmt.Errorf("kernel module %s is not loaded: apply this node's NODE.talos-machine.yaml from `antlerctl gen config --talos`, "+
+			"and check with `talosctl get extensions` that the node's image includes DRBD", module)
+	}
+
 	with := ""
 	if len(parameters) > 0 {
 		with = " with the parameters " + strings.Join(parameters, " ")
