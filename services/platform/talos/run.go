@@ -68,7 +68,7 @@ func runningConfig() (*config.Config, error) {
 	return config.Load(raw)
 }
 
-// switchoverOnDrain switches over to the peer when Talos starts to drain the node, while pods are still using their
+// switchoverOnDrain switches over to the peer when Talos starts to shut down, while pods may still be using their
 // volumes. Talos's 10 s stop timeout is then needed only for exiting. This is an ordinary switchover, so a node that
 // is drained but stays up can become active again. When the service is stopped, antlerd hands over in any case.
 func switchoverOnDrain(ctx context.Context, shutdownStarted <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, target string) error) error {

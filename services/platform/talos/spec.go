@@ -46,7 +46,8 @@ const (
 )
 
 // Spec returns the OCI spec of antlerd's container with the given ID. The container shares the host's processes,
-// network, devices and mounts, and its mounts below the state directory propagate to the host.
+// network, devices and mounts, and its mounts below the state directory propagate to the host. With Talos 1.14's
+// workload isolation, the processes and mounts are those of containerd's sandbox.
 func Spec(id string, args []string, kubelet string) *specs.Spec {
 	var capabilities []string
 

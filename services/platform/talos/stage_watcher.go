@@ -99,8 +99,8 @@ func isShutdownEvent(event state.Event) (shuttingDown bool, err error) {
 	return shutdownStages[status.Stage], err
 }
 
-// ShutdownStarted returns a channel that is closed when machined reports a host shutdown. That happens when Talos
-// starts to drain the node, before it stops the service.
+// ShutdownStarted returns a channel that is closed when machined reports a host shutdown. That happens before Talos
+// stops the pods and the service, but after the drain of `talosctl upgrade`, which the client performs.
 func (s *StageWatcher) ShutdownStarted() <-chan struct{} { return s.shutdownStarted }
 
 // HostShuttingDown is like Machine.HostShuttingDown, but returns immediately if the watch has seen the shutdown.
