@@ -201,6 +201,8 @@ type Node struct {
 	// Network configures the network on the appliance image. Default: DHCP on the wired port. Leave it empty on other
 	// systems, such as Talos.
 	Network Network `yaml:"network,omitempty"`
+	// USB configures USB disks on the appliance image. It is not allowed on Talos.
+	USB USB `yaml:"usb,omitempty"`
 	// K3s configures k3s on the appliance image. It is disabled by default, and not allowed on Talos.
 	K3s K3s `yaml:"k3s,omitempty"`
 	// Debug holds options for tests and troubleshooting.

@@ -23,6 +23,7 @@ func (c *Config) validateNode(p *Problems) {
 
 	c.Node.validateReplica(p, self)
 	c.Node.validateChunks(p, self)
+	c.Node.USB.validate(p)
 	c.Node.Network.validate(p, self)
 	c.validateK3s(p)
 	c.Node.validateDNS(p)

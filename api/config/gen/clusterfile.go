@@ -68,6 +68,8 @@ type Node struct {
 	// Network configures the network on the appliance image. Default: DHCP on the wired port. Leave it empty on other
 	// systems, such as Talos.
 	Network config.Network `yaml:"network"`
+	// USB configures USB disks on the appliance image. It is not allowed on Talos.
+	USB config.USB `yaml:"usb"`
 	// K3s configures k3s on the appliance image. It is disabled by default, and not allowed on Talos.
 	K3s config.K3s `yaml:"k3s"`
 	// Debug holds options for tests and troubleshooting.

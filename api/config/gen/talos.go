@@ -207,6 +207,10 @@ func validateTalos(node *config.Config) error {
 		refuse("k3s", "Talos provides its own Kubernetes", "remove it")
 	}
 
+	if len(node.Node.USB.StorageQuirks) > 0 {
+		refuse("usb.storageQuirks", "is managed by Talos", "use the kernel argument usb-storage.quirks instead")
+	}
+
 	if node.Node.Debug.ConsoleShell {
 		refuse("debug.consoleShell", "Talos has no shell", "remove it")
 	}

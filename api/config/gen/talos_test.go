@@ -186,6 +186,7 @@ nodes:
   chunks: [{path: /var/mnt/chunks}, {path: /var/lib/antler/chunks}]
   network: {addresses: [10.5.0.1/24], gateway: 10.5.0.254, dns: [10.5.0.254]}
   k3s: {role: server}
+  usb: {storageQuirks: [152d:0578:u]}
   debug: {consoleShell: true}
 `
 
@@ -196,7 +197,8 @@ nodes:
 
 	var problems config.Problems
 	require.ErrorAs(t, err, &problems)
-	require.Len(t, problems, 5)
+	require.Len(t, problems, 6)
+	require.ErrorContains(t, err, "n1.usb.storageQuirks: is managed by Talos")
 	require.ErrorContains(t, err, "kubernetes.kubeconfig: /etc/kubernetes/admin.conf is not visible")
 	require.ErrorContains(t, err, "n1.network: is managed by Talos")
 	require.ErrorContains(t, err, "n1.k3s: Talos provides its own Kubernetes")
