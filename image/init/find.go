@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,9 @@ import (
 	"antler/image/layout"
 )
 
+// errNoDisk reports that the system disk did not appear in time.
+var errNoDisk = errors.New("no disk")
+
 // waitForParts polls until one disk has all of Antler's partitions.
 func waitForParts(block string, timeout time.Duration) (map[string]string, error) {
 	for end := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
@@ -19,7 +23,7 @@ func waitForParts(block string, timeout time.Duration) (map[string]string, error
 			return parts, err
 		}
 		if time.Now().After(end) {
-			return nil, fmt.Errorf("no disk with partitions %s after %v: flash the image again", strings.Join(layout.Labels(), ", "), timeout)
+			return nil, fmt.Errorf("%w with partitions %s after %v: flash the image again", errNoDisk, strings.Join(layout.Labels(), ", "), timeout)
 		}
 	}
 }

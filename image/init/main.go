@@ -6,7 +6,7 @@
 // seconds on a small board, and because its decisions (find.go, state.go) can be unit-tested.
 //
 // On failure it prints the error and exits. The kernel then panics and, with panic=5 on its command line, reboots, so
-// a card that is inserted in the meantime is found.
+// a card that is inserted in the meantime is found. A Raspberry Pi 4 can reboot only once its first module is loaded.
 package main
 
 import (
@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"antler/api/constants"
 	"antler/image/layout"
 	"antler/image/slots"
 	"antler/image/verity"
@@ -27,9 +28,9 @@ import (
 const (
 	newRoot = "/root"
 	systemd = "/usr/lib/systemd/systemd"
-	// timeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes
+	// diskTimeout is how long to wait for disks after their drivers are loaded. A USB disk behind a hub takes
 	// up to 10 s.
-	timeout = 20 * time.Second
+	diskTimeout = 20 * time.Second
 )
 
 func main() {
@@ -47,19 +48,12 @@ func boot() error {
 	if err := mountKernel(); err != nil {
 		return err
 	}
-	if isPi("/proc/device-tree/model") {
-		if err := loadModules("/modules-pi"); err != nil {
-			return err
-		}
-	}
-	if err := loadModules("/modules"); err != nil {
-		return err
-	}
-	parts, err := waitForParts("/sys/class/block", timeout)
+	cmdline, err := os.ReadFile("/proc/cmdline")
 	if err != nil {
 		return err
 	}
-	cmdline, err := os.ReadFile("/proc/cmdline")
+	disks := newDiskDrivers(string(cmdline), isPi("/proc/device-tree/model"))
+	parts, err := disks.findSystem()
 	if err != nil {
 		return err
 	}
@@ -89,6 +83,10 @@ func boot() error {
 		reportBootFailure(fat, err)
 		return err
 	}
+	if err := disks.startUSB(filepath.Join(newRoot, storedConfig), "/run"); err != nil {
+		// The system disk works, and antlerd reports the disks that are missing.
+		fmt.Fprintln(os.Stderr, "antler init: cannot start the USB disks:", err)
+	}
 	if err := seed("/run", runNodes); err != nil {
 		return err
 	}
@@ -98,6 +96,9 @@ func boot() error {
 	}
 	if err := seed(filepath.Join(newRoot, "var"), stateNodes); err != nil {
 		return err
+	}
+	if err := pruneK3sVersions(filepath.Join(newRoot, constants.K3sDataDir, "data")); err != nil {
+		fmt.Fprintln(os.Stderr, "antler init: cannot remove old k3s versions:", err)
 	}
 	if err := setSysctls(filepath.Join(newRoot, "etc/sysctl.d/antler.conf"), "/proc/sys"); err != nil {
 		return err
@@ -152,37 +153,10 @@ func mount(what, where, kind string, flags uintptr, options string) error {
 	return nil
 }
 
-// loadModules loads every module in dir in name order. A driver that finds no device is not an error.
-func loadModules(dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, "*.ko"))
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		if err := loadModule(file); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func loadModule(file string) error {
-	f, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	err = unix.FinitModule(int(f.Fd()), "", 0)
-	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENODEV) {
-		return fmt.Errorf("load module %s: %w", file, err)
-	}
-	return nil
-}
-
 // switchRoot moves the mounts into the new root, makes that the root directory and executes systemd.
 func switchRoot() error {
 	// Free the memory that init and the modules occupy in the initramfs.
-	if err := errors.Join(os.RemoveAll("/modules"), os.RemoveAll("/modules-pi"), os.Remove("/init")); err != nil {
+	if err := errors.Join(os.RemoveAll(modulesDir), os.RemoveAll(piModulesDir), os.Remove("/init")); err != nil {
 		return err
 	}
 	for _, dir := range []string{"/dev", "/proc", "/sys", "/run", "/tmp"} {
