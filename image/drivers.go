@@ -34,6 +34,9 @@ func (v variant) checkDrivers(root, release string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", board, err)
 		}
+		if err := d.checkRestart(tree); err != nil {
+			errs = append(errs, fmt.Errorf("%s cannot reboot after a failure in the initrd: %w", board, err))
+		}
 		if err := d.checkCard(tree); err != nil {
 			errs = append(errs, fmt.Errorf("%s cannot read its SD card: %w", board, err))
 		}
@@ -49,6 +52,7 @@ type drivers struct {
 	vmlinuz []byte
 	modules map[string][]string // by compatible string
 	initrd  []string            // modules loaded before the root is mounted
+	builtin map[string]bool     // modules that are built into the kernel
 }
 
 func readDrivers(root, release string, initrd []string) (drivers, error) {
@@ -61,11 +65,40 @@ func readDrivers(root, release string, initrd []string) (drivers, error) {
 	if err != nil {
 		return drivers{}, err
 	}
+	builtin, err := kernel.Builtin(dir)
+	if err != nil {
+		return drivers{}, err
+	}
 	files, err := kernel.LoadOrder(dir, initrd)
 	for i, file := range files {
 		files[i] = kernel.ModuleName(file)
 	}
-	return drivers{vmlinuz: vmlinuz, modules: modules, initrd: files}, err
+	return drivers{vmlinuz: vmlinuz, modules: modules, initrd: files, builtin: builtin}, err
+}
+
+// checkRestart fails if the board cannot reboot before the root is mounted. A board restarts through its firmware
+// (PSCI) or through its watchdog.
+func (d drivers) checkRestart(tree devicetree.Tree) error {
+	if slices.ContainsFunc(tree, compatibleWith("arm,psci-0.2", "arm,psci-1.0")) {
+		return nil
+	}
+	watchdog := slices.IndexFunc(tree, compatibleWith("brcm,bcm2835-pm-wdt", "brcm,bcm2835-pm", "brcm,bcm2711-pm"))
+	if watchdog < 0 {
+		return errors.New("the device tree has neither PSCI nor a known watchdog")
+	}
+	// The node's own driver (drivers/mfd/bcm2835-pm.c) only creates the device to which restartModule binds, so no
+	// compatible string leads to that module.
+	if !d.builtin[restartModule] && !slices.Contains(d.initrd, restartModule) {
+		return fmt.Errorf("%s needs the module %s: add it to the initrd modules (modules.go)", tree[watchdog].Name, restartModule)
+	}
+	return d.checkDependencies(tree, tree[watchdog], true)
+}
+
+// compatibleWith returns a predicate for enabled devices that have one of the compatible strings.
+func compatibleWith(names ...string) func(*devicetree.Node) bool {
+	return func(n *devicetree.Node) bool {
+		return !n.Disabled() && slices.ContainsFunc(n.Strings("compatible"), func(name string) bool { return slices.Contains(names, name) })
+	}
 }
 
 // checkCard returns an error for each device that the board's SD card slot needs and that has no driver.
@@ -77,7 +110,9 @@ func (d drivers) checkCard(tree devicetree.Tree) error {
 	return d.checkDependencies(tree, tree[slot], true)
 }
 
-// checkNetwork is like checkCard for the Ethernet port, whose modules are loaded from the root.
+// checkNetwork is like checkCard for the Ethernet port, whose modules are loaded from the root. The dependencies of a
+// built-in driver on the way to it must be in the initrd: the kernel waits for them only 10 s
+// (CONFIG_DRIVER_DEFERRED_PROBE_TIMEOUT) and then probes without them, and mkfs.ext4 or e2fsck can take longer.
 func (d drivers) checkNetwork(tree devicetree.Tree) error {
 	port := slices.IndexFunc(tree, isNetwork)
 	if port < 0 {
@@ -86,7 +121,28 @@ func (d drivers) checkNetwork(tree devicetree.Tree) error {
 	if onUSB(tree[port]) {
 		return nil // USB devices identify themselves
 	}
-	return d.checkDependencies(tree, tree[port], false)
+	if err := d.checkDependencies(tree, tree[port], false); err != nil {
+		return err
+	}
+	for _, device := range tree.Dependencies(tree[port]) {
+		if !d.probedAtBoot(device) {
+			continue
+		}
+		if err := d.checkDependencies(tree, device, true); err != nil {
+			return fmt.Errorf("%s has a built-in driver: %w", device.Name, err)
+		}
+	}
+	return nil
+}
+
+// probedAtBoot reports whether neither the device nor a bus above it is driven by a module.
+func (d drivers) probedAtBoot(device *devicetree.Node) bool {
+	for n := device; n != nil; n = n.Parent {
+		if slices.ContainsFunc(n.Strings("compatible"), func(name string) bool { return len(d.modules[name]) > 0 }) {
+			return false
+		}
+	}
+	return true
 }
 
 // checkDependencies returns an error for each device without a driver among to and its dependencies. early means that

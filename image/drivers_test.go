@@ -54,3 +54,47 @@ func TestCheckNetworkPi5(t *testing.T) {
 	require.NoError(t, d.checkNetwork(tree), "USB devices are not checked")
 	require.ErrorContains(t, d.checkNetwork(tree[:2]), "no Ethernet port")
 }
+
+// TestCheckRestart covers the Pi 4, which has no PSCI. QEMU's virt machine has it, and hides a missing driver.
+func TestCheckRestart(t *testing.T) {
+	board := &devicetree.Node{}
+	watchdog := &devicetree.Node{Name: "watchdog@7e100000", Parent: board, Properties: map[string][]byte{
+		"compatible": []byte("brcm,bcm2711-pm\x00brcm,bcm2835-pm-wdt\x00"),
+	}}
+	psci := &devicetree.Node{Name: "psci", Parent: board, Properties: map[string][]byte{"compatible": []byte("arm,psci-1.0\x00")}}
+	pi4 := devicetree.Tree{board, watchdog}
+
+	d := drivers{vmlinuz: []byte("...brcm,bcm2711-pm\x00..."), initrd: piModules[:1]}
+	require.NoError(t, d.checkRestart(pi4), "the driver must be the first module")
+
+	d.initrd = piModules[1:]
+	require.ErrorContains(t, d.checkRestart(pi4), "watchdog@7e100000 needs the module bcm2835_wdt")
+	require.NoError(t, d.checkRestart(devicetree.Tree{board, watchdog, psci}))
+	require.ErrorContains(t, d.checkRestart(pi4[:1]), "neither PSCI nor a known watchdog")
+
+	d.builtin = map[string]bool{restartModule: true}
+	require.NoError(t, d.checkRestart(pi4))
+
+	d.vmlinuz = nil
+	require.ErrorContains(t, d.checkRestart(pi4), "no driver for watchdog@7e100000")
+}
+
+// TestCheckNetworkBehindBuiltInDriver covers the Pi 5's PCIe controller, which does not wait for modules from the root.
+func TestCheckNetworkBehindBuiltInDriver(t *testing.T) {
+	board := &devicetree.Node{}
+	node := func(name, compatible string, parent *devicetree.Node) *devicetree.Node {
+		return &devicetree.Node{Name: name, Parent: parent, Properties: map[string][]byte{"compatible": []byte(compatible + "\x00")}}
+	}
+	msi, pcie := node("msi-controller", "brcm,bcm2712-mip", board), node("pcie", "brcm,bcm2712-pcie", board)
+	msi.Properties["phandle"], pcie.Properties["msi-parent"] = []byte{0, 0, 0, 1}, []byte{0, 0, 0, 1}
+	tree := devicetree.Tree{board, msi, pcie, node("ethernet@40100000", "raspberrypi,rp1-gem", pcie)}
+
+	d := drivers{
+		vmlinuz: []byte("...brcm,bcm2712-pcie\x00..."),
+		modules: map[string][]string{"raspberrypi,rp1-gem": {"macb"}, "brcm,bcm2712-mip": {"irq_bcm2712_mip"}},
+	}
+	require.ErrorContains(t, d.checkNetwork(tree), "pcie has a built-in driver: msi-controller (brcm,bcm2712-mip) needs the module irq_bcm2712_mip")
+
+	d.initrd = pi5Modules
+	require.NoError(t, d.checkNetwork(tree))
+}

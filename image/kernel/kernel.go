@@ -68,7 +68,7 @@ func LoadOrder(modules string, wanted []string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	builtin, err := readBuiltin(filepath.Join(modules, "modules.builtin"))
+	builtin, err := Builtin(modules)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +137,9 @@ func order(mods map[string]moduleFile, builtin map[string]bool, wanted []string)
 	return files, nil
 }
 
-// readBuiltin reads a modules.builtin file.
-func readBuiltin(path string) (map[string]bool, error) {
-	data, err := os.ReadFile(path)
+// Builtin returns the names of the modules that are built into the kernel.
+func Builtin(modules string) (map[string]bool, error) {
+	data, err := os.ReadFile(filepath.Join(modules, "modules.builtin"))
 	if err != nil {
 		return nil, err
 	}
