@@ -23,8 +23,8 @@ import (
 type k3s struct {
 	// from is a file path, or an http or https URL.
 	from, version, sha256 string
-	// ca is a PEM file with the CA certificates that the system trusts. Pod images are pulled over https, and the
-	// image does not include Debian's CA bundle.
+	// ca is a PEM file with the CA certificates that the system trusts. If it is "", the system trusts the public CAs
+	// (publicCAs), because k3s pulls even its pause image over https.
 	ca string
 }
 
@@ -54,10 +54,10 @@ func (k k3s) check() error {
 	return err
 }
 
-// certificates returns the contents of ca, or nil if ca is not set.
+// certificates returns the contents of ca, or the public CAs if ca is not set.
 func (k k3s) certificates() ([]byte, error) {
 	if k.ca == "" {
-		return nil, nil
+		return publicCAs(), nil
 	}
 	text, err := os.ReadFile(k.ca)
 	if err != nil {
@@ -160,11 +160,8 @@ func (k k3s) install(path, root string) error {
 	if err != nil {
 		return err
 	}
-	if ca != nil {
-		err = put(filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"), ca, 0o644)
-	}
 	errs := []error{
-		err,
+		put(filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"), ca, 0o644),
 		install(path, filepath.Join(root, constants.K3sBinary)),
 		put(filepath.Join(root, constants.K3sVersionFile), []byte(k.version+"\n"), 0o644),
 	}

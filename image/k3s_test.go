@@ -2,9 +2,11 @@ package main
 
 import (
 	"crypto/sha256"
+	"crypto/x509"
 	"debug/elf"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -146,11 +148,29 @@ func TestK3sInstall(t *testing.T) {
 	version, err := os.ReadFile(filepath.Join(root, "usr/local/share/k3s/version"))
 	require.NoError(t, err)
 	require.Equal(t, testK3s+"\n", string(version))
-	require.FileExists(t, filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"))
+	trusted, err := os.ReadFile(filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"))
+	require.NoError(t, err)
+	require.Equal(t, "-----BEGIN CERTIFICATE-----\n", string(trusted), "the given file replaces the public CAs")
 
 	parts, err := measure(root)
 	require.NoError(t, err)
 	require.Equal(t, int64(len(good)), parts[componentOf("usr/local/bin/k3s")])
+}
+
+func TestK3sTrustsPublicCAsByDefault(t *testing.T) {
+	root := t.TempDir()
+	k := localK3s(t, program(t, elf.EM_AARCH64))
+	require.NoError(t, k.install(k.from, root))
+
+	rest, err := os.ReadFile(filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"))
+	require.NoError(t, err)
+	var names []string
+	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
+		certificate, err := x509.ParseCertificate(block.Bytes)
+		require.NoError(t, err)
+		names = append(names, certificate.Subject.CommonName)
+	}
+	require.Subset(t, names, []string{"ISRG Root X1", "Amazon Root CA 1"})
 }
 
 // Unit tests cannot run systemd, so this test only checks that the unit refers to the right paths.

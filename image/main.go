@@ -49,7 +49,7 @@ func main() {
 	flag.StringVar(&b.k3s.from, "k3s", "", "file or URL of an arm64 k3s binary to include (default: no k3s)")
 	flag.StringVar(&b.k3s.version, "k3s-version", "", "expected version of -k3s")
 	flag.StringVar(&b.k3s.sha256, "k3s-sha256", "", "expected SHA-256 of -k3s")
-	flag.StringVar(&b.k3s.ca, "k3s-ca", "", "PEM file with the CA certificates that k3s uses to verify registries")
+	flag.StringVar(&b.k3s.ca, "k3s-ca", "", "PEM file with the CA certificates that k3s uses to verify registries (default: Mozilla's public CAs)")
 	flag.BoolVar(&b.update, "update-lock", false, "update the package locks of all variants from the current Debian archive, without building")
 	flag.Parse()
 

@@ -41,5 +41,8 @@ func (b build) thirdPartySBOM(set lock) *sbom.Document {
 			Comment: "Given to the build with this version and SHA-256. It packs other programs, which are not listed here.",
 		})
 	}
+	if b.k3s.enabled() && b.k3s.ca == "" {
+		doc.AddPrebuilt(publicCAsEntry())
+	}
 	return doc
 }

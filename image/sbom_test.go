@@ -21,5 +21,6 @@ func TestSBOMListsThirdPartyComponents(t *testing.T) {
 
 	with := text(k3s{from: "/tmp/k3s", version: testK3s, sha256: hexSum(nil)})
 	require.Contains(t, with, testK3s)
+	require.Contains(t, with, hexSum(publicCAs()))
 	require.NotContains(t, with, "/tmp/k3s", "the SBOM must not depend on the path of k3s")
 }
