@@ -26,6 +26,9 @@ func (v variant) makeBoot(ctx context.Context, base, out string, hash verity.Roo
 	if err := v.checkDrivers(root, release); err != nil {
 		return err
 	}
+	if err := checkK3sKernel(root, release); err != nil {
+		return err
+	}
 	vmlinuz, err := os.ReadFile(filepath.Join(root, "boot", "vmlinuz-"+release))
 	if err != nil {
 		return err

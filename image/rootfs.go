@@ -52,10 +52,16 @@ var links = map[string]string{
 
 	"etc/antler":            "/var/lib/antler/etc",
 	"etc/rancher":           "/var/lib/rancher/etc",
+	"etc/localtime":         "../" + utcZone,
 	"etc/mtab":              "../proc/self/mounts",
 	"etc/resolv.conf":       "../run/antler/resolv.conf",
 	"usr/sbin/drbdadm-84":   "../lib/drbd/drbdadm-84",
 	"usr/sbin/drbdsetup-84": "../lib/drbd/drbdsetup-84",
+
+	// kubelet, CNI plugins and charts write to these directories. image/init creates the targets.
+	"etc/cni":                "/var/lib/cni/etc",
+	"opt":                    "/var/opt",
+	"usr/libexec/kubernetes": "/var/libexec/kubernetes",
 }
 
 // busyboxApplets are for the operator's debug shell. Antler does not call them.
@@ -96,6 +102,8 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 		makeSkeleton(filepath.Join(root, skeleton.Path)),
 		copyOverlay(root),
 		makeLinks(root),
+		installTimeZone(root),
+		installKernelConfig(from, root),
 		installPrograms(bin, root),
 		installLibraries(ctx, root),
 		os.Chmod(filepath.Join(root, "root"), 0o700),

@@ -28,13 +28,18 @@ func stateNodes() []node {
 		{name: "lib", mode: 0o755},
 		{name: "lib/antler", mode: 0o755},
 		{name: "lib/antler/etc", mode: 0o700},
+		{name: "lib/cni", mode: 0o755},
+		{name: "lib/cni/etc", mode: 0o755}, // /etc/cni
 		{name: "lib/containerd", mode: 0o711},
 		{name: "lib/drbd", mode: 0o755},
 		{name: "lib/rancher", mode: 0o755},
 		{name: "lib/rancher/etc", mode: 0o700}, // /etc/rancher
 		{name: "lib/mfs", mode: 0o750, owner: mfsUID},
 		{name: "lib/systemd", mode: 0o755},
+		{name: "libexec", mode: 0o755},
+		{name: "libexec/kubernetes", mode: 0o755}, // /usr/libexec/kubernetes
 		{name: "log", mode: 0o755},
+		{name: "opt", mode: 0o755}, // /opt
 		{name: "tmp", mode: 0o777 | fs.ModeSticky},
 		{name: "run", link: "../run"},
 		{name: "lock", link: "../run/lock"},
