@@ -156,7 +156,7 @@ func TestExtensionIncludesProgramsThatAntlerdRuns(t *testing.T) {
 	// Talos loads modules itself (machine.kernel.modules); a service may not.
 	delete(found, "modprobe")
 	for program := range found {
-		inside := slices.ContainsFunc(programs, func(pattern string) bool {
+		inside := slices.ContainsFunc(slices.Concat(programs, antlerPrograms), func(pattern string) bool {
 			matches, err := filepath.Match(filepath.Base(pattern), program)
 			return err == nil && matches
 		})
