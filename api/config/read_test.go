@@ -50,6 +50,7 @@ func TestReadAcceptsOrdinarySpellings(t *testing.T) {
 			"\ufeff" + name, "name: home\r\n", "name: home\rcount:\r", name + "\x1a", "# K\xfcche\n" + name, "name: \x93home\x94", "“name”: ‘home’",
 			inUTF16("\ufeff"+name, binary.LittleEndian), inUTF16("\ufeff"+name, binary.BigEndian), inUTF16(name, binary.LittleEndian),
 			"---\n" + name + "---\n", "---\n---\n" + name + "...\n", name + "---\n# end\n", "name:\thome # a\u00a0b", `{"name": "home"}`,
+			"```yaml\n" + name + "```\n",
 		}},
 		{sample{Count: 16}, []string{"count: 16", `count: "16"`, "count: +16", "count: 16.0", "count: 1_6", "count: 0x10", "count: 1.6e1"}},
 		{sample{Count: 2}, []string{"count: 02"}},

@@ -61,7 +61,17 @@ func toText(raw []byte) (text string, guessed bool, err error) {
 	// DOS programs end a file with Ctrl-Z.
 	text = strings.TrimSuffix(strings.TrimLeft(text, "\ufeff"), "\x1a")
 
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), guessed, nil
+	return withoutFence(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)), guessed, nil
+}
+
+// withoutFence removes the Markdown code fence around text that was copied from a page. Line numbers stay the same.
+func withoutFence(text string) string {
+	body, closed := strings.CutSuffix(strings.TrimRight(text, " \n"), "\n```")
+	if end := strings.IndexByte(body, '\n'); closed && end >= 0 && strings.HasPrefix(body, "```") {
+		return body[end:] + "\n"
+	}
+
+	return text
 }
 
 // utf16Order returns the byte order of UTF-16 text, or nil for anything else. Without a byte order mark, it recognizes

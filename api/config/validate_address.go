@@ -12,6 +12,12 @@ func (c Cluster) validateAddresses(p *Problems) {
 	for i, m := range c.Nodes {
 		path := index("cluster.nodes", i) + ".address"
 
+		if !m.Address.IsValid() {
+			p.add(path, "is missing", "use the node's IPv4 address")
+
+			continue
+		}
+
 		if !isRoutable(m.Address) {
 			p.add(path, fmt.Sprintf("%s is not reachable from other nodes", formatAddr(m.Address)), "use the node's IPv4 address")
 

@@ -23,9 +23,17 @@ const (
 	genHint  = "use the file that `antlerctl gen config` generated"
 )
 
+func invalidName(name string) string {
+	if name == "" {
+		return "is missing"
+	}
+
+	return fmt.Sprintf("%q is not a valid name", name)
+}
+
 func (c Cluster) validate(p *Problems) {
 	if !dnsLabel.MatchString(c.Name) {
-		p.add("cluster.name", fmt.Sprintf("%q is not a valid name", c.Name), nameHint)
+		p.add("cluster.name", invalidName(c.Name), nameHint)
 	}
 
 	if uuid.Validate(c.ID) != nil {
@@ -122,7 +130,7 @@ func (c Cluster) validateMembers(p *Problems) {
 		path := index("cluster.nodes", i)
 
 		if !dnsLabel.MatchString(m.Name) {
-			p.add(path+".name", fmt.Sprintf("%q is not a valid name", m.Name), nameHint)
+			p.add(path+".name", invalidName(m.Name), nameHint)
 		} else if first, taken := seen[m.Name]; taken {
 			p.add(path+".name", fmt.Sprintf("%q is already the name of %s", m.Name, first), "use a unique value for each node")
 		} else {

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"net"
 	posix "path"
 	"slices"
@@ -57,6 +56,7 @@ func (n Node) validateChunks(p *Problems, self Member) {
 	}
 
 	taken := map[string]string{n.Replica.Device: "node.replica.device"}
+	locations := []string{n.Replica.Device}
 
 	for i, store := range n.Chunks {
 		at := index(path, i)
@@ -76,13 +76,17 @@ func (n Node) validateChunks(p *Problems, self Member) {
 			p.add(at+".path", store.Path+" is reserved for antlerd", "use "+constants.ChunksDir+" or a directory below it")
 		}
 
-		for _, first := range slices.Sorted(maps.Keys(taken)) {
+		for _, first := range locations {
 			switch {
 			case location == first:
 				p.add(at, fmt.Sprintf("%s is already used by %s", location, taken[first]), "use each device or path only once")
 			case isPartition(first, location) || isPartition(location, first):
 				p.add(at, fmt.Sprintf("%s and %s (%s) are a disk and one of its partitions", location, first, taken[first]), "use separate partitions")
 			}
+		}
+
+		if taken[location] == "" {
+			locations = append(locations, location)
 		}
 
 		taken[location] = at

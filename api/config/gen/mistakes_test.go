@@ -109,7 +109,8 @@ func TestOneMistakeGivesOneError(t *testing.T) {
 		{"  - name: n2", "    name: n2", `line 10: nodes[0]: the key "name" is already set on line 4`},
 		{"address: 192.168.1.11", "address: 192.168.2.11", "line 7: nodes[0].network.addresses: does not include"},
 		{"address: 192.168.1.11", "address: fd00::11", "line 5: nodes[0].address: fd00::11 is an IPv6 address, but MooseFS supports only IPv4"},
-		{"    address: 192.168.1.11\n", "", "line 4: nodes[0].address: "},
+		{"    address: 192.168.1.11\n", "", "line 4: nodes[0].address: is missing"},
+		{"name: home", "name:", "line 1: name: is missing"},
 		{"gateway: 192.168.1.1", "gateway: 192.168.0.1", "line 7: nodes[0].network.gateway: 192.168.0.1 is outside"},
 		{"192.168.1.10/24", "192.168.1.1/24", "line 2: floating[0]: 192.168.1.1 is the gateway"},
 	} {
