@@ -16,7 +16,7 @@ const MaxTrashTime = 65535 * time.Hour
 // ValidateNew is Validate with the additional checks for a configuration that no node runs yet.
 func (c *Config) ValidateNew(now time.Time) error {
 	// Only the appliance image applies these settings.
-	onImage := c.Node.Network.Configured() || c.Node.K3s.Enabled() || c.Node.Debug.ConsoleShell
+	onImage := c.Node.Network.Configured() || c.Node.K3s.Enabled() || c.Node.Debug.ConsoleShell || len(c.Node.USB.StorageQuirks) > 0
 
 	return c.validateNew(now, onImage)
 }

@@ -11,7 +11,7 @@ type USB struct {
 	// StorageQuirks lists workarounds for faulty USB disk adapters, each as `VENDOR:PRODUCT:FLAGS` with the IDs that
 	// `lsusb` shows. `152d:0578:u` turns UAS off for that adapter; the flags are those of the kernel parameter
 	// `usb-storage.quirks`. Joined by commas, the entries may take at most 127 characters. Default: none.
-	StorageQuirks []string `yaml:"storageQuirks,omitempty"`
+	StorageQuirks []string `yaml:"storageQuirks,omitempty" form:"word"`
 }
 
 const (
