@@ -38,6 +38,7 @@ func (k *testCase) bindSequentially() {
 		require.NoError(k, err)
 		require.EqualValues(k, 1<<30, v.Size)
 		require.Equal(k, pv.Name, v.Name)
+		require.Equal(k, volume.Claim{Namespace: namespace, Name: name}, v.Claim())
 	}
 
 	k.result.Figures["bound_p50_ms"], k.result.Figures["bound_p99_ms"] = percentile(took, 0.5), percentile(took, 0.99)

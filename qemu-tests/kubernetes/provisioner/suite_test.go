@@ -42,6 +42,8 @@ type testCase struct {
 
 	ctx    context.Context
 	result lab.Case
+	// controller is set while the snapshot-controller runs.
+	controller bool
 }
 
 func TestProvisioner(t *testing.T) {
@@ -66,6 +68,14 @@ func TestProvisioner(t *testing.T) {
 		{"Clone", "a claim with another claim as its data source starts as a copy of it", (*testCase).clone},
 		{"Snapshot", "a VolumeSnapshot is taken, restored by a claim, and deleted", (*testCase).snapshot},
 		{"SnapshotRetained", "a retained snapshot is imported as a static snapshot, and restored", (*testCase).snapshotRetained},
+		{"SnapshotHeld", "a deleted VolumeSnapshot stays until the pending claim that names it is restored", (*testCase).snapshotHeld},
+		{"SnapshotOfDeletedClaim", "a snapshot is taken although its claim was deleted right after the request", (*testCase).snapshotOfDeletedClaim},
+		{"SnapshotError", "a failed VolumeSnapshot has a status.error until it succeeds", (*testCase).snapshotError},
+		{"ControllerHeld", "SnapshotHeld beside the snapshot-controller", withController((*testCase).snapshotHeld)},
+		{"ControllerDeletedClaim", "SnapshotOfDeletedClaim beside the snapshot-controller", withController((*testCase).snapshotOfDeletedClaim)},
+		{"ControllerError", "SnapshotError beside the snapshot-controller", withController((*testCase).snapshotError)},
+		{"ControllerRetained", "a retained content that the snapshot-controller created is deleted, and its snapshot imported", withController((*testCase).controllerRetained)},
+		{"ControllerOnly", "a VolumeSnapshot that only the snapshot-controller has acted on can be deleted", withController((*testCase).controllerOnly)},
 		{"DeadNode", "a dead node gets the out-of-service taint once Kubernetes reports it as not ready, and loses it when it recovers", (*testCase).deadNode},
 		{"Kubeconfig", "a missing or invalid kubeconfig is reported, and a corrected one is used immediately", (*testCase).lateKubeconfig},
 		{"APIServer", "an unreachable API server is reported, and provisioning resumes when it is back", (*testCase).apiServerRestarted},

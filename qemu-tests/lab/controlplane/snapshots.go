@@ -162,7 +162,7 @@ func (c *ControlPlane) RemoveRetained(ctx context.Context, name string) error {
 		return err
 	}
 
-	return c.awaitNoSnapshots(ctx)
+	return c.AwaitNoSnapshots(ctx)
 }
 
 // contentOf returns the name of the content to which a VolumeSnapshot is bound.
@@ -189,10 +189,11 @@ func (c *ControlPlane) RemoveSnapshot(ctx context.Context, name string) error {
 		return err
 	}
 
-	return c.awaitNoSnapshots(ctx)
+	return c.AwaitNoSnapshots(ctx)
 }
 
-func (c *ControlPlane) awaitNoSnapshots(ctx context.Context) error {
+// AwaitNoSnapshots waits until no VolumeSnapshot and no VolumeSnapshotContent exists.
+func (c *ControlPlane) AwaitNoSnapshots(ctx context.Context) error {
 	return Await(ctx, "no VolumeSnapshot is left", func() error {
 		var snapshots, contents struct {
 			Items []json.RawMessage `json:"items"`
