@@ -69,7 +69,7 @@ type Node struct {
 	// systems, such as Talos.
 	Network config.Network `yaml:"network"`
 	// USB configures USB disks on the appliance image. It is not allowed on Talos.
-	USB config.USB `yaml:"usb"`
+	USB config.USB `yaml:"usb,omitempty"`
 	// K3s configures k3s on the appliance image. It is disabled by default, and not allowed on Talos.
 	K3s config.K3s `yaml:"k3s"`
 	// Debug holds options for tests and troubleshooting.
