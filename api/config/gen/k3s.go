@@ -50,7 +50,7 @@ type k3sCheck struct {
 	problems  config.Problems
 }
 
-// checkK3s returns the k3s settings with which no pod could run, or the nodes would not form one cluster.
+// checkK3s returns the k3s settings with which the nodes would not form one cluster.
 func checkK3s(nodes []*config.Config) config.Problems {
 	c := k3sCheck{nodes: nodes, byAddress: map[netip.Addr]*config.Config{}}
 
@@ -64,7 +64,6 @@ func checkK3s(nodes []*config.Config) config.Problems {
 
 	for i, node := range nodes {
 		if node.Node.K3s.Enabled() {
-			c.checkNetwork(i)
 			c.checkJoin(i)
 			c.checkEtcdServer(i)
 		}
@@ -84,32 +83,13 @@ func k3sSettings(node *config.Config) map[string][]string {
 	return settings
 }
 
-// checkNetwork checks a static network. Validate covers DHCP.
-func (c *k3sCheck) checkNetwork(i int) {
-	node := c.nodes[i].Node
-	if node.Network.DHCP || !node.Network.Configured() {
-		return
-	}
-
-	if len(node.Network.DNS) == 0 && node.K3s.Registries == "" {
-		c.add(i, "network.dns", "is required for k3s, which cannot pull images without a name server",
-			"use, for example, dns: [192.168.1.1], or give a mirror's address in k3s.registries")
-	}
-
-	// flannel uses the interface of the default route (k3s, LookupExtInterface in pkg/agent/flannel).
-	if !node.Network.Gateway.IsValid() && k3sSettings(c.nodes[i])["flannel-iface"] == nil {
-		c.add(i, "network.gateway", "is required for k3s, whose pod network uses the interface of the default route",
-			"use, for example, gateway: 192.168.1.1, or set flannel-iface in k3s.config")
-	}
-}
-
 // checkJoin checks that a node which joins this cluster names a server, and has its token.
 func (c *k3sCheck) checkJoin(i int) {
 	k3s := c.nodes[i].Node.K3s
 	target := c.first
 
 	if k3s.Server != "" {
-		target = c.nodeAt(k3s.Server)
+		target = c.byAddress[serverAddress(k3s.Server)]
 	}
 
 	switch {
@@ -117,26 +97,21 @@ func (c *k3sCheck) checkJoin(i int) {
 		// The server is outside this cluster.
 	case target.Node.K3s.Role != config.K3sServer:
 		c.add(i, "k3s.server", fmt.Sprintf("is the address of %s, which is not a k3s server", target.Node.Name), "use the address of a node with role: server")
-	case k3s.Role == config.K3sServer && k3s.Server != "":
-		c.add(i, "k3s.server", "is not allowed on a server of this cluster", "remove it; three servers with the same token find each other")
 	case target.Node.K3s.Token != "" && k3sPassword(k3s.Token) != k3sPassword(target.Node.K3s.Token) && !mayUseOtherToken(k3s, target):
 		c.add(i, "k3s.token", "differs from the token of "+target.Node.Name, "use the same token on all nodes")
 	}
 }
 
-// nodeAt returns the node whose address is the host of the URL, or nil.
-func (c *k3sCheck) nodeAt(server string) *config.Config {
+// serverAddress returns the host of a k3s server URL, or the zero value if that is not an IP address.
+func serverAddress(server string) netip.Addr {
 	parsed, err := url.Parse(server)
 	if err != nil {
-		return nil
+		return netip.Addr{}
 	}
 
-	address, err := netip.ParseAddr(parsed.Hostname())
-	if err != nil {
-		return nil
-	}
+	address, _ := netip.ParseAddr(parsed.Hostname())
 
-	return c.byAddress[address]
+	return address
 }
 
 // k3sPassword returns the password of a token, which is either that password or K10HASH::USER:PASSWORD.

@@ -64,19 +64,14 @@ func TestReleasedK3sLayoutsGetNoNewKeys(t *testing.T) {
 }
 
 func TestK3sIsCheckedAcrossNodes(t *testing.T) {
-	single := k3sCluster(k3sServer, "", "")
-
 	for want, text := range map[string]string{
 		"nodes[1].k3s.role: makes 2 k3s servers":               k3sCluster(k3sServer, k3sServer, k3sAgentOfN1),
 		"nodes[2].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sServer, k3sServer+"x"),
 		"nodes[1].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sAgentOfN1+"x", ""),
 		"nodes[2].k3s.token: is required with several servers": k3sCluster(k3sServer, k3sServer, "role: server"),
-		"nodes[1].k3s.server: is not allowed on a server":      k3sCluster(k3sServer, strings.Replace(k3sAgentOfN1, "agent", "server", 1), ""),
 		"is the address of n1, which is not a k3s server":      k3sCluster("", k3sServer, k3sAgentOfN1),
 		"differs from that of n1 in cluster-cidr":              k3sCluster(k3sServer, k3sServer, k3sServer+`, config: "cluster-cidr: 10.8.0.0/16"`),
 		"sets datastore-endpoint":                              k3sCluster(k3sServer, k3sServer, k3sServer+`, config: "datastore-endpoint: hunter2"`),
-		"nodes[0].network.dns: is required for k3s":            strings.ReplaceAll(single, ", dns: [10.5.0.254]", ""),
-		"nodes[0].network.gateway: is required for k3s":        strings.ReplaceAll(single, ", gateway: 10.5.0.254", ""),
 	} {
 		_, err := generate(t, t.TempDir(), text)
 		require.ErrorContains(t, err, want)
@@ -87,6 +82,24 @@ func TestK3sIsCheckedAcrossNodes(t *testing.T) {
 func TestK3sWorksOnAnIsolatedNetwork(t *testing.T) {
 	text := k3sCluster(k3sServer+`, config: "flannel-iface: end0", registries: "mirrors: {docker.io: {endpoint: ['http://10.5.0.9']}}"`, "", "")
 
-	_, err := generate(t, t.TempDir(), strings.ReplaceAll(text, ", gateway: 10.5.0.254, dns: [10.5.0.254]", ""))
+	_, warnings, err := fromText(t, strings.ReplaceAll(text, ", gateway: 10.5.0.254, dns: [10.5.0.254]", ""))
 	require.NoError(t, err)
+	require.Empty(t, warnings)
+}
+
+// On the release, these work with a hand-written /etc/rancher/k3s/config.yaml or registries.yaml.
+func TestHandConfiguredK3sGetsOnlyAWarning(t *testing.T) {
+	single := k3sCluster(k3sServer, "", "")
+
+	for path, text := range map[string]string{
+		"nodes[0].network.dns":     strings.ReplaceAll(single, ", dns: [10.5.0.254]", ""),
+		"nodes[0].network.gateway": strings.ReplaceAll(single, ", gateway: 10.5.0.254", ""),
+		"nodes[1].k3s.server":      k3sCluster(k3sServer, strings.Replace(k3sAgentOfN1, "agent", "server", 1), k3sAgentOfN1),
+	} {
+		files, warnings, err := fromText(t, text)
+		require.NoError(t, err, path)
+		require.Empty(t, files.Nodes[0].Cluster.K3sServers, path)
+		require.Len(t, warnings, 1, path)
+		require.Equal(t, path, warnings[0].Path)
+	}
 }

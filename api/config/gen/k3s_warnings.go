@@ -1,0 +1,51 @@
+package gen
+
+import (
+	"fmt"
+	"net/netip"
+
+	"antler/api/config"
+)
+
+// k3sWarnings returns the k3s settings that work only with files that the operator has written on the node. They are
+// not errors, because a cluster that has such files must still be able to renew its certificates.
+func (f *ClusterFile) k3sWarnings() config.Problems {
+	var warnings config.Problems
+
+	members := map[netip.Addr]bool{}
+	for _, n := range f.Nodes {
+		members[n.Address] = n.Address.IsValid()
+	}
+
+	for i, n := range f.Nodes {
+		if !n.K3s.Enabled() {
+			continue
+		}
+
+		warn := func(key, reason, hint string) {
+			warnings = append(warnings, config.Problem{Path: fmt.Sprintf("nodes[%d].%s", i, key), Reason: reason, Hint: hint})
+		}
+
+		// Validation covers DHCP, and reports settings that cannot be read.
+		static := n.Network.Configured() && !n.Network.DHCP
+		settings, _ := n.K3s.Settings()
+
+		if static && len(n.Network.DNS) == 0 && n.K3s.Registries == "" {
+			warn("network.dns", "is not set, so k3s cannot pull images unless a mirror is configured on the node",
+				"use, for example, dns: [192.168.1.1], or give a mirror's address in k3s.registries")
+		}
+
+		// flannel uses the interface of the default route (k3s, LookupExtInterface in pkg/agent/flannel).
+		if static && !n.Network.Gateway.IsValid() && settings["flannel-iface"] == nil {
+			warn("network.gateway", "is not set, so the pod network of k3s does not start unless its interface is configured on the node",
+				"use, for example, gateway: 192.168.1.1, or set flannel-iface in k3s.config")
+		}
+
+		if n.K3s.Role == config.K3sServer && members[serverAddress(n.K3s.Server)] {
+			warn("k3s.server", "names a node of this cluster, so this server cannot join unless that node already runs etcd (cluster-init)",
+				"in a new cluster, remove it; three servers with the same token find each other")
+		}
+	}
+
+	return warnings
+}
