@@ -65,7 +65,7 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 		return reply, s.planConfigure(ctx, reply, next, request.GetForce())
 	}
 
-	err = s.operations.CheckConfigChange(ctx, next, request.GetForce())
+	err = s.checkConfigChange(ctx, next, request.GetForce())
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +84,28 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 	context.AfterFunc(ctx, func() { n.restart(reply.GetRestartsMachine()) })
 
 	return reply, nil
+}
+
+// checkConfigChange returns why the node cannot apply next now. Even force does not allow a change during a trial boot:
+// after a rollback, the previous system would not start with a stored key that it does not know.
+func (s *Server) checkConfigChange(ctx context.Context, next *config.Config, force bool) error {
+	err := s.operations.CheckConfigChange(ctx, next, force)
+	if err != nil || s.options.Systems == nil {
+		return err
+	}
+
+	// Outside a trial boot the state of the slots does not matter, so neither does a failure to read it.
+	info, err := s.options.Systems.Inspect()
+
+	switch {
+	case !info.Boot.Trial || info.State.Slot == info.Boot.Slot:
+		return nil
+	case err != nil:
+		return apierror.Wrap(err, "inspect the system")
+	default:
+		return apierror.Precondition(reasons.NotHealthy, s.options.Config.Node.Name+" is in the trial boot of an upgrade",
+			"wait until the upgrade is committed or rolled back, then retry")
+	}
 }
 
 // restart applies the new configuration by restarting antlerd, or by rebooting the machine.

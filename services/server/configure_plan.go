@@ -23,7 +23,7 @@ func (s *Server) planConfigure(ctx context.Context, reply *antlerv1.ConfigureRes
 		reply.Changes = append(reply.Changes, &antlerv1.ConfigChange{Path: change.Path, From: change.From, To: change.To})
 	}
 
-	err = s.operations.CheckConfigChange(ctx, next, force)
+	err = s.checkConfigChange(ctx, next, force)
 
 	switch {
 	case status.Code(err) != codes.FailedPrecondition:

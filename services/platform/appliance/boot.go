@@ -36,10 +36,15 @@ func importBootConfig(console io.Writer, device, storedPath string) error {
 		storedPath = config.DefaultPath
 	}
 
+	importConfig := bootconfig.Import
+	if info, err := NewUpgrader().Paths.BootInfo(); err == nil && info.Trial {
+		importConfig = bootconfig.ImportInTrial
+	}
+
 	var result bootconfig.Result
 
 	err := bootconfig.Mount(device, bootMount, func(boot bootconfig.Partition) error {
-		result = bootconfig.Import(boot, storedPath, time.Now(), k3sNote)
+		result = importConfig(boot, storedPath, time.Now(), k3sNote)
 
 		return nil
 	})

@@ -53,11 +53,24 @@ type Note func(*config.Config) string
 
 // Import validates antler.yaml and stores it at storedPath. Its certificates must be valid at now.
 func Import(boot Partition, storedPath string, now time.Time, note Note) Result {
-	return importFile(boot, storedPath, now, note, len(forceRequests(boot.Dir())) > 0)
+	return importFile(boot, storedPath, now, note, importMode{force: len(forceRequests(boot.Dir())) > 0})
 }
 
-// importFile implements Import. force allows another CA or floating address.
-func importFile(boot Partition, storedPath string, now time.Time, note Note, force bool) Result {
+// ImportInTrial is Import for a trial boot. It leaves a change to the stored configuration for the next boot, because
+// the previous image has to read that file after a rollback, and rejects keys that it does not know.
+func ImportInTrial(boot Partition, storedPath string, now time.Time, note Note) Result {
+	return importFile(boot, storedPath, now, note, importMode{force: len(forceRequests(boot.Dir())) > 0, trial: true})
+}
+
+type importMode struct {
+	// force allows another CA or floating address.
+	force bool
+	// trial defers a change to the stored configuration.
+	trial bool
+}
+
+// importFile implements Import.
+func importFile(boot Partition, storedPath string, now time.Time, note Note, mode importMode) Result {
 	raw, err := read(boot.Dir(), File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return handleMissingFile(boot, storedPath, note)
@@ -71,7 +84,7 @@ func importFile(boot Partition, storedPath string, now time.Time, note Note, for
 
 	next, err := loadWithSecrets(raw, last, now)
 	if err == nil {
-		err = checkSuccessor(last, next, force)
+		err = checkSuccessor(last, next, mode.force)
 	}
 
 	if err != nil {
@@ -81,6 +94,10 @@ func importFile(boot Partition, storedPath string, now time.Time, note Note, for
 	// Do not rewrite an equivalent configuration. An image in a trial boot may write settings unknown to the previous
 	// image, which has to read the file again after a rollback.
 	changed := last == nil || !last.Equal(next)
+	if changed && last != nil && mode.trial {
+		return deferImport(boot, raw)
+	}
+
 	if changed {
 		err = store(storedPath, last, next)
 	}
@@ -95,6 +112,18 @@ func importFile(boot Partition, storedPath string, now time.Time, note Note, for
 	}
 
 	return result
+}
+
+// deferImport reports that a valid file waits for the next boot. The file and ForceFile stay as they are.
+func deferImport(boot Partition, raw []byte) Result {
+	const message = File + " has changed, but this is the trial boot of an upgrade: it is applied at the next boot"
+
+	text := message + ".\n\nThis node continues with its previous configuration. Reboot it once the upgrade has finished.\n"
+	if holdsKey(raw) {
+		text += "Until then the file contains secrets, which anyone who has this card can read.\n"
+	}
+
+	return Result{Message: message, Incomplete: writeStatus(boot, text)}
 }
 
 // handleMissingFile handles a boot partition without antler.yaml. That is valid on a configured node, and also occurs

@@ -36,7 +36,7 @@ func Replace(boot Partition, raw []byte, storedPath string, now time.Time, note 
 		return fmt.Errorf("write %s: %w", File, err)
 	}
 
-	result := importFile(boot, storedPath, now, note, true)
+	result := importFile(boot, storedPath, now, note, importMode{force: true})
 
 	return errors.Join(result.Rejected, result.Incomplete)
 }
