@@ -192,6 +192,7 @@ func newFixture(objects ...runtime.Object) *fixture {
 			Claims:  func(namespace string) Claims { return noWatchListClaims{core.PersistentVolumeClaims(namespace)} },
 			Volumes: core.PersistentVolumes(), Classes: storage.StorageClasses(),
 			AttributesClasses: storage.VolumeAttributesClasses(), Nodes: core.Nodes(), CSINodes: storage.CSINodes(),
+			Snapshots: fakeSnapshots{},
 		},
 		Driver: fx.driver, Cluster: "cluster-1", Recorder: fx.events, Counts: &Counts{}, Backoff: DefaultBackoff(),
 		Now: func() time.Time { return time.Unix(1000, 0) }, OnWatchError: func(error) {},

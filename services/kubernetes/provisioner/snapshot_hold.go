@@ -49,18 +49,14 @@ func awaitsRestore(claim *corev1.PersistentVolumeClaim, snapshot string) bool {
 
 // holdVolume returns errWaiting while a snapshot that was requested before the volume's claim was deleted has not been
 // taken. The snapshot-controller puts a finalizer on the claim instead, which comes too late if the claim is deleted
-// right after the request or during a failover.
+// right after the request or during a failover. It ignores SnapshotsEnabled, which a transient error also clears.
 func (p *Provisioner) holdVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
-	if !p.SnapshotsEnabled {
-		return nil
-	}
-
 	var all struct {
 		Items []VolumeSnapshot `json:"items"`
 	}
 
 	err := p.Snapshots.Get(ctx, ObjectKey{Resource: resourceSnapshots, Namespace: pv.Spec.ClaimRef.Namespace}, &all)
-	if err != nil && !apierrors.IsNotFound(err) {
+	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err) {
 		return wrapError(err, "list VolumeSnapshots of namespace", pv.Spec.ClaimRef.Namespace)
 	}
 
