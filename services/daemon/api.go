@@ -29,7 +29,10 @@ func (d *antlerd) newServer() (*server.Server, error) {
 		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
 		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.exporter, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
 		Volumes: d.volumeStore(), EndSessions: d.endSessions,
-		Disks: blockdev.Disks{Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Taken: d.platform.taken, Runner: command.Exec{}},
+		Disks: blockdev.Disks{
+			Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Runner: command.Exec{},
+			Taken: d.platform.taken, Talos: d.platform.talosPartitions,
+		},
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

@@ -34,6 +34,8 @@ type Platform struct {
 	configuration server.Configuration
 	// taken returns the host's use of a device that it reserves; nil if no such devices are known.
 	taken func(path string) string
+	// talosPartitions is set if partitions with Talos's names must not be wiped, even if taken does not know them.
+	talosPartitions bool
 	// bootsWithUnsetClock is set if nothing but NTP sets the clock of a board without a battery. systemd starts such a
 	// board at the build time of its image.
 	bootsWithUnsetClock bool
@@ -84,7 +86,8 @@ func NewPlatform(name, configPath string) (Platform, error) {
 		loader := node.PreloadedModules{SysModule: sysModule, Builtin: builtin, OnDemand: []string{"tcp_diag", "vsock"}}
 
 		return Platform{
-			helper: talos.Helper, containerPaths: talos.Paths(), loader: loader, taken: taken.Lookup, shortGracePeriod: true, bootsWithUnsetClock: true,
+			helper: talos.Helper, containerPaths: talos.Paths(), loader: loader, taken: taken.Lookup, talosPartitions: true,
+			shortGracePeriod: true, bootsWithUnsetClock: true,
 			timeouts: shutdownTimeouts{
 				handOver: talos.HandoverTimeout, save: talos.SaveTimeout, services: talos.ExitTimeout,
 				containers: talos.ContainersTimeout, container: talos.ContainerTimeout,

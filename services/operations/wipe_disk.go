@@ -210,8 +210,14 @@ func wipeLosses(disk blockdev.Disk, current string) []string {
 		}
 	}
 
+	const unrecognized = "data without a known signature on "
+
+	for _, partition := range disk.Unrecognized {
+		losses = append(losses, unrecognized+partition)
+	}
+
 	if len(losses) == 0 && !disk.Blank {
-		return []string{"data without a known signature on " + disk.Path}
+		return []string{unrecognized + disk.Path}
 	}
 
 	return losses
@@ -229,9 +235,9 @@ func (r *Runner) diskMessage(disk blockdev.Disk) *antlerv1.Disk {
 	}
 
 	switch node := r.options.Config.Node; {
-	case disk.Is(node.Replica.Device):
+	case disk.Contains(node.Replica.Device):
 		out.ConfiguredAs = "replica"
-	case slices.ContainsFunc(node.Chunks, func(store config.ChunkStore) bool { return disk.Is(store.Device) }):
+	case slices.ContainsFunc(node.Chunks, func(store config.ChunkStore) bool { return disk.Contains(store.Device) }):
 		out.ConfiguredAs = "chunks"
 	}
 

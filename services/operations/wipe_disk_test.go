@@ -87,3 +87,31 @@ func TestWipeProtectsLastReplica(t *testing.T) {
 	require.Equal(t, "LAST_REPLICA", reason(replicas["DRBD metadata"], unformatted), "all nodes may have been reinstalled")
 	require.Empty(t, reason(replicas["damaged"], unformatted), "a first install must be able to use a second-hand disk")
 }
+
+func TestWipePlanShowsPartitions(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	require.NoError(t, err)
+
+	partition, link := filepath.Join(dir, "disk1"), filepath.Join(dir, "by-partlabel")
+	require.NoError(t, os.WriteFile(partition, nil, 0o600))
+	require.NoError(t, os.Symlink(partition, link))
+
+	disk := blockdev.Disk{
+		Path: "disk", Partitions: []string{partition, "disk2", "disk3"}, Unrecognized: []string{partition, "disk3"},
+		Signatures: []blockdev.Signature{{Device: "disk", Type: "gpt"}},
+	}
+
+	for want, node := range map[string]config.Node{
+		"replica": {Replica: config.Replica{Device: link}},
+		"chunks":  {Chunks: []config.ChunkStore{{Device: link}}},
+		"":        {Replica: config.Replica{Device: dir}},
+	} {
+		runner := New(Options{Config: &config.Config{Node: node}, Cluster: fixedView{view: healthtest.View()}})
+		plan, err := runner.planWipe(t.Context(), disk)
+		require.NoError(t, err)
+		require.Equal(t, want, plan.GetDisk().GetConfiguredAs())
+		require.Equal(t, []string{
+			"gpt on disk", "data without a known signature on " + partition, "data without a known signature on disk3",
+		}, plan.GetDestroyed())
+	}
+}

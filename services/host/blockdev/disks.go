@@ -33,7 +33,9 @@ type Disks struct {
 	// System lists directories whose file systems are on the system disk.
 	System []string
 	// Taken is as in Host.
-	Taken  func(path string) string
+	Taken func(path string) string
+	// Talos protects the partitions that have one of Talos's names, and their disks. Taken may be incomplete.
+	Talos  bool
 	Runner command.Runner
 }
 
@@ -50,8 +52,10 @@ type Disk struct {
 	Unavailable string
 	// Signatures includes those of the partitions.
 	Signatures []Signature
-	Blank      bool
-	// Digest covers the path, the size, the signatures, and the first and last mebibyte.
+	// Unrecognized lists the partitions that have no signature but are not blank.
+	Unrecognized []string
+	Blank        bool
+	// Digest covers the path, the size, the signatures, and the first and last mebibyte of the device and each partition.
 	Digest string
 }
 
@@ -70,6 +74,13 @@ func (d Disk) Is(path string) bool {
 	resolved, err := filepath.EvalSymlinks(path)
 
 	return err == nil && resolved == d.Path
+}
+
+// Contains reports whether path, which may be a symbolic link, names the device or one of its partitions.
+func (d Disk) Contains(path string) bool {
+	resolved, err := filepath.EvalSymlinks(path)
+
+	return err == nil && (resolved == d.Path || slices.Contains(d.Partitions, resolved))
 }
 
 // List describes all disks and partitions, sorted by path. It omits empty drives and devices in memory.
@@ -168,35 +179,51 @@ func (d Disks) claim(name string, mode int, users map[string]string) (Disk, *os.
 
 // readContent fills in the fields that describe the device's content.
 func (d Disks) readContent(ctx context.Context, disk *Disk) error {
+	digest, allBlank := sha256.New(), true
+
 	for _, device := range append([]string{disk.Path}, disk.Partitions...) {
 		found, err := d.signatures(ctx, device)
 		if err != nil {
 			return err
 		}
 
-		disk.Signatures = append(disk.Signatures, found...)
-	}
+		size := d.size(filepath.Base(device))
+		_, _ = fmt.Fprintf(digest, "%s %d %q", device, size, found)
 
-	file, err := os.Open(disk.Path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-
-	digest := sha256.New()
-	_, _ = fmt.Fprintf(digest, "%s %d %q", disk.Path, disk.Size, disk.Signatures)
-
-	for _, offset := range []int64{0, max(0, disk.Size-mebibyte)} {
-		_, err = io.Copy(digest, io.NewSectionReader(file, offset, mebibyte))
+		blank, err := readEnds(digest, device, size)
 		if err != nil {
 			return err
 		}
+
+		if device != disk.Path && !blank && len(found) == 0 {
+			disk.Unrecognized = append(disk.Unrecognized, device)
+		}
+
+		disk.Signatures = append(disk.Signatures, found...)
+		allBlank = allBlank && blank
 	}
 
-	blank, err := blankEnds(file, disk.Size)
-	disk.Blank, disk.Digest = blank && len(disk.Signatures) == 0, hex.EncodeToString(digest.Sum(nil))
+	disk.Blank, disk.Digest = allBlank && len(disk.Signatures) == 0, hex.EncodeToString(digest.Sum(nil))
 
-	return err
+	return nil
+}
+
+// readEnds copies the device's first and last mebibyte to digest, and reports whether they are all zero.
+func readEnds(digest io.Writer, device string, size int64) (bool, error) {
+	file, err := os.Open(device)
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+
+	for _, offset := range []int64{0, max(0, size-mebibyte)} {
+		_, err = io.Copy(digest, io.NewSectionReader(file, offset, mebibyte))
+		if err != nil {
+			return false, err
+		}
+	}
+
+	return blankEnds(file, size)
 }
 
 // signatures lists a device's own signatures with wipefs, in read-only mode.

@@ -18,6 +18,22 @@ const sectorSize = 512
 // that is meant for Antler.
 func isTalosRawVolume(uevent string) bool { return strings.Contains(uevent, "\nPARTNAME=r-") }
 
+// talosPartitionName returns the partition name in a sysfs uevent file if Talos gives that name to a system, user or
+// swap volume, and "" otherwise. The names are from pkg/machinery/constants in Talos.
+func talosPartitionName(uevent string) string {
+	_, name, _ := strings.Cut(uevent, "\nPARTNAME=")
+	name, _, _ = strings.Cut(name, "\n")
+
+	// Since Talos 1.14, the last four can be partitions.
+	system := []string{"EFI", "BIOS", "BOOT", "META", "STATE", "EPHEMERAL", "IMAGECACHE", "ETCD", "CRI", "KUBELET", "LOG"}
+	if slices.Contains(system, name) ||
+		strings.HasPrefix(name, "u-") || strings.HasPrefix(name, "s-") {
+		return name
+	}
+
+	return ""
+}
+
 // kernelName returns the name in sysfs of the device at path. It does not open the path: opening a character device
 // such as the watchdog has effects.
 func (d Disks) kernelName(path string) (string, error) {
@@ -82,6 +98,17 @@ func (d Disks) owner(name string, paths []string, users map[string]string) strin
 	// The boot partition and the inactive slot are not mounted, but the node needs them.
 	if d.onSystemDisk(name) && !isTalosRawVolume(d.attribute(name, "uevent")) {
 		return "is on the system disk"
+	}
+
+	for _, path := range paths {
+		if label := talosPartitionName(d.attribute(filepath.Base(path), "uevent")); d.Talos && label != "" {
+			return fmt.Sprintf("is reserved for Talos (%s is named %q)", path, label)
+		}
+	}
+
+	// The user of a whole disk has access to each of its partitions.
+	if d.attribute(name, "partition") != "" {
+		paths = append(slices.Clone(paths), "/dev/"+filepath.Base(wholeDisk(filepath.Join(d.Class, name))))
 	}
 
 	for _, path := range paths {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -32,7 +33,12 @@ func mustRun(t *testing.T, args ...string) string {
 func attach(t *testing.T, file string) string {
 	t.Helper()
 
-	device := mustRun(t, "losetup", "--find", "--show", "--partscan", file)
+	output, err := command.Exec{}.Run(t.Context(), "losetup", "--find", "--show", "--partscan", file)
+	if err != nil {
+		t.Skip("cannot attach a loop device:", err)
+	}
+
+	device := strings.TrimSpace(output)
 
 	t.Cleanup(func() {
 		control, err := os.Open(device)
@@ -47,8 +53,14 @@ func attach(t *testing.T, file string) string {
 func loopDisks(t *testing.T, partitions int) (Disks, string) {
 	t.Helper()
 
-	if unix.Access("/dev/loop-control", unix.W_OK) != nil {
+	if os.Geteuid() != 0 || unix.Access("/dev/loop-control", unix.W_OK) != nil {
 		t.Skip("loop devices require root")
+	}
+
+	for _, tool := range []string{"losetup", "partx", "wipefs", "mkfs.ext4"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip(err)
+		}
 	}
 
 	mbr := make([]byte, sectorSize)
@@ -68,7 +80,16 @@ func loopDisks(t *testing.T, partitions int) (Disks, string) {
 	device := attach(t, file)
 	if partitions > 0 {
 		// The kernel may have been built without the parser of this partition table.
-		mustRun(t, "partx", "--update", device)
+		if _, err := (command.Exec{}).Run(t.Context(), "partx", "--update", device); err != nil {
+			t.Skip("cannot add partitions:", err)
+		}
+	}
+
+	// A container's /dev may be a copy that gets no new nodes.
+	for i := range partitions {
+		if _, err := os.Stat(fmt.Sprintf("%sp%d", device, i+1)); err != nil {
+			t.Skip("the partition has no device node:", err)
+		}
 	}
 
 	disks := Disks{Class: t.TempDir(), Runner: command.Exec{}}
@@ -94,10 +115,29 @@ func mount(t *testing.T, device string) string {
 	t.Helper()
 
 	dir := t.TempDir()
-	require.NoError(t, unix.Mount(device, dir, "ext4", 0, ""))
+
+	err := unix.Mount(device, dir, "ext4", 0, "")
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.ENODEV) {
+		t.Skip("cannot mount ext4:", err)
+	}
+
+	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(dir, 0)) })
 
 	return dir
+}
+
+// openInProcess keeps the device open in another process, without claiming it.
+func openInProcess(t *testing.T, device string) {
+	t.Helper()
+
+	file, err := os.Open(device)
+	require.NoError(t, err)
+
+	user := exec.CommandContext(t.Context(), "sleep", "600")
+	user.Stdin = file
+	require.NoError(t, errors.Join(user.Start(), file.Close()))
+	t.Cleanup(func() { _ = user.Wait() })
 }
 
 func describe(t *testing.T, disks Disks, device string) Disk {
@@ -158,6 +198,20 @@ func TestWipeRemovesPartitions(t *testing.T) {
 	require.Empty(t, after.Partitions)
 }
 
+func TestDiskShowsPartitionsWithoutSignature(t *testing.T) {
+	disks, device := loopDisks(t, 3)
+	mustRun(t, "mkfs.ext4", "-q", device+"p1")
+
+	before := describe(t, disks, device)
+	require.Empty(t, before.Unrecognized)
+
+	writeAt(t, device+"p2", 0, []byte("data"))
+
+	after := describe(t, disks, device)
+	require.Equal(t, []string{device + "p2"}, after.Unrecognized)
+	require.NotEqual(t, before.Digest, after.Digest, "an approval of the earlier plan must not apply")
+}
+
 func TestWipeOfPartitionKeepsItsNeighbour(t *testing.T) {
 	disks, device := loopDisks(t, 2)
 	mustRun(t, "mkfs.ext4", "-q", device+"p1")
@@ -183,16 +237,10 @@ func TestWipeRefusesDevice(t *testing.T) {
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, file.Close()) })
 		}},
-		"open in a process": {"p2", "is in use (process", func(t *testing.T, _ *Disks, device string) {
-			file, err := os.Open(device + "p2")
-			require.NoError(t, err)
-
-			user := exec.CommandContext(t.Context(), "sleep", "600")
-			user.Stdin = file
-			require.NoError(t, errors.Join(user.Start(), file.Close()))
-			t.Cleanup(func() { _ = user.Wait() })
-		}},
-		"below a loop device": {"p2", "is in use (loop", func(t *testing.T, _ *Disks, device string) { attach(t, device+"p2") }},
+		"open in a process":        {"p2", "is in use (process", func(t *testing.T, _ *Disks, device string) { openInProcess(t, device+"p2") }},
+		"disk open in a process":   {"p2", "is in use (process", func(t *testing.T, _ *Disks, device string) { openInProcess(t, device) }},
+		"disk below a loop device": {"p2", "is in use (loop", func(t *testing.T, _ *Disks, device string) { attach(t, device) }},
+		"below a loop device":      {"p2", "is in use (loop", func(t *testing.T, _ *Disks, device string) { attach(t, device+"p2") }},
 		"unmounted part of the system disk": {"p2", "is on the system disk", func(t *testing.T, disks *Disks, device string) {
 			disks.System = []string{mount(t, device+"p1")}
 		}},
