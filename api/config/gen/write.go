@@ -119,10 +119,20 @@ func writeYAML(path string, content any) error {
 	return writeFile(path, raw)
 }
 
-// writeFile replaces the file atomically, unless it already has the content. An unchanged ca.yaml may be a symbolic
-// link to a safer place, and so remains one.
+// makePrivate removes the permissions of everyone but the file's owner. It follows a symbolic link.
+func makePrivate(path string) error {
+	info, err := os.Stat(path)
+	if err != nil || info.Mode().Perm()&0o077 == 0 {
+		return err
+	}
+
+	return os.Chmod(path, info.Mode().Perm()&0o600)
+}
+
+// writeFile replaces the file atomically, unless it already has the content and can be made private. An unchanged
+// ca.yaml may be a symbolic link to a safer place, and so remains one.
 func writeFile(path string, raw []byte) error {
-	if last, err := readReplaced(path); err == nil && bytes.Equal(last, raw) {
+	if last, err := readReplaced(path); err == nil && bytes.Equal(last, raw) && makePrivate(path) == nil {
 		return nil
 	}
 
