@@ -70,10 +70,18 @@ func normalizeBool(text string) (string, error) {
 	return "", errors.New("use true or false, or the flag alone")
 }
 
-// normalizeCount returns a function that accepts the decimal numbers of at most that many bits.
+var basePrefix = regexp.MustCompile(`^0[xXoObB]`)
+
+// normalizeCount returns a function that accepts the numbers of at most that many bits. They are decimal unless they
+// start with 0x, 0o or 0b.
 func normalizeCount(bits int) func(string) (string, error) {
 	return func(text string) (string, error) {
-		number, err := strconv.ParseUint(strings.ReplaceAll(strings.TrimPrefix(text, "+"), "_", ""), 10, bits)
+		digits, base := strings.ReplaceAll(strings.TrimPrefix(text, "+"), "_", ""), 10
+		if basePrefix.MatchString(digits) {
+			base = 0
+		}
+
+		number, err := strconv.ParseUint(digits, base, bits)
 
 		switch {
 		case errors.Is(err, strconv.ErrRange):

@@ -42,14 +42,16 @@ func TestFlagsReadNumbersAsWritten(t *testing.T) {
 				require.NoError(t, flag.Value.Set("7d"), name)
 				require.Equal(t, "168h0m0s", flag.Value.String(), name)
 			case "int", "uint32", "uint64":
-				require.NoError(t, flag.Value.Set("010"), name)
-				require.Equal(t, "10", flag.Value.String(), name)
+				for _, ten := range []string{"010", "1_0", "0xa", "0XA", "0x_a", "0o12", "0O12", "0b1010", "0B10_10"} {
+					require.NoError(t, flag.Value.Set(ten), "%s=%s", name, ten)
+					require.Equal(t, "10", flag.Value.String(), "%s=%s", name, ten)
+				}
 			case "bool":
 			default:
 				return
 			}
 
-			for _, wrong := range []string{"1.9", "-1", "0x10", "1,000", "much", "99999999999999999999"} {
+			for _, wrong := range []string{"1.9", "-1", "0x", "0b2", "0x10000000000000000", "1,000", "much", "99999999999999999999"} {
 				err := flag.Value.Set(wrong)
 				require.Error(t, err, "%s=%s", name, wrong)
 				require.NotRegexp(t, `strconv|time:|syntax`, err.Error())

@@ -11,8 +11,17 @@ import (
 // sizeHelp explains the size syntax.
 const sizeHelp = "10GiB (or 10Gi) is 10 * 2^30 bytes, 10GB (or 10G) is 10 * 10^9"
 
-// sizePattern matches a decimal number, an optional unit prefix, and the i of a binary prefix.
-var sizePattern = regexp.MustCompile(`^\+?((?:\d+\.?\d*|\.\d+)(?:e\+?\d\d?)?) *(?:([kmgtpe])(i)?)?b?$`)
+// The numbers in a size. A hexadecimal one needs its exponent, as in 0x1p20, because b and e are also units.
+const (
+	decimalNumber     = `(?:\d+\.?\d*|\.\d+)(?:e[+-]?0*\d{1,3})?`
+	hexadecimalNumber = `0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)p[+-]?0*\d{1,3}`
+)
+
+// sizePattern matches a number, an optional unit prefix, and the i of a binary prefix.
+var sizePattern = regexp.MustCompile(`^\+?(` + decimalNumber + `|` + hexadecimalNumber + `)\s*(?:([kmgtpe])(i)?)?b?$`)
+
+// groupedThousands matches a number whose point may separate thousands.
+var groupedThousands = regexp.MustCompile(`^[1-9]\d{0,2}\.000$`)
 
 // parseSize parses a size such as 10GiB, 1.5T or 1048576. It computes exactly, and rounds down to whole bytes.
 func parseSize(text string) (uint64, error) {
@@ -28,12 +37,12 @@ func parseSize(text string) (uint64, error) {
 		base = big.NewRat(1024, 1)
 	}
 
+	value, _ := new(big.Rat).SetString(number) // the pattern admits only valid numbers
+
 	// Without a unit, 1.5 lacks the unit and 1.000 may mean a thousand.
-	if prefix == "" && strings.Contains(number, ".") && !strings.Contains(number, "e") {
+	if prefix == "" && (!value.IsInt() || groupedThousands.MatchString(number)) {
 		return 0, invalid
 	}
-
-	value, _ := new(big.Rat).SetString(number) // the pattern admits only decimal numbers
 
 	if prefix != "" {
 		for range strings.Index("kmgtpe", prefix) + 1 {
