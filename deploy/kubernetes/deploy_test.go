@@ -209,7 +209,7 @@ func TestMonitoringValuesApply(t *testing.T) {
 // StorageClass parameters are immutable: changing those of a shipped class makes `kubectl apply` and `helm upgrade` fail
 // on existing clusters.
 func TestShippedClassParametersNeverChange(t *testing.T) {
-	objects := charted(t, func(object) {})
+	objects := renderChart(t, func(object) {})
 
 	for name, want := range map[string]map[string]string{
 		"moosefs":          {"archiveTime": "7d"},
@@ -218,7 +218,7 @@ func TestShippedClassParametersNeverChange(t *testing.T) {
 	} {
 		var class storagev1.StorageClass
 
-		strict(t, objects["StorageClass/"+name], &class)
+		decodeStrict(t, objects["StorageClass/"+name], &class)
 		require.Equal(t, want, class.Parameters, name)
 	}
 }
