@@ -103,7 +103,7 @@ func TestReadExplainsEachMistakeOnce(t *testing.T) {
 		"enabled: maybe":                `line 1: enabled: "maybe" is neither true nor false`,
 		"roles: [client, witnes]":       `line 1: roles[1]: "witnes" is unknown: did you mean "witness"?`,
 		"roles: [x]":                    `line 1: roles[0]: "x" is unknown: use one of metadata, witness`,
-		"\nnmae: x":                     `line 2: unknown key "nmae": did you mean "name"?`,
+		"\nnaem: x":                     `line 2: unknown key "naem": did you mean "name"?`,
 		"Role: x":                       `line 1: unknown key "Role": did you mean "roles"?`,
 		"dhcp: true":                    `line 1: unknown key "dhcp": it belongs in the section network`,
 		"network:\n  count: 1":          `line 2: network: unknown key "count": it belongs to the enclosing section`,

@@ -23,7 +23,7 @@ const hardwareInterval = 15 * time.Second
 func CheckHardware(ctx context.Context, console io.Writer, cfg *config.Config) error {
 	publish := func(report string) error {
 		if report != "" {
-			fmt.Fprint(console, "antlerd: this machine does not match its configuration:\n", report)
+			fmt.Fprintf(console, "antlerd: this machine does not match its configuration:\n%s", report)
 		}
 
 		return bootconfig.Mount(filepath.Join(constants.RunDir, "boot-partition"), bootMount, func(boot bootconfig.Partition) error {
