@@ -11,7 +11,7 @@ import (
 )
 
 // TestNewFilesAreCheckedStrictly applies settings that release 3c1fa3d accepted. A node that has them must still start,
-// but no node may get them anew.
+// but a new or changed file must not contain them.
 func TestNewFilesAreCheckedStrictly(t *testing.T) {
 	const (
 		static = "node: {network: {addresses: [10.5.0.1/24], "
