@@ -18,9 +18,8 @@ var sharedK3sKeys = []string{
 	"flannel-external-ip", "flannel-ipv6-masq", "secrets-encryption", "secrets-encryption-provider", "supervisor-metrics",
 }
 
-// k3sServers returns the servers that share an embedded etcd. A single server uses SQLite, and a server with a URL
-// belongs to another cluster.
-func (f *ClusterFile) k3sServers() []string {
+// ownK3sServers returns the sorted names of the servers without a URL. A server with one belongs to another cluster.
+func (f *ClusterFile) ownK3sServers() []string {
 	var names []string
 
 	for _, n := range f.Nodes {
@@ -29,14 +28,41 @@ func (f *ClusterFile) k3sServers() []string {
 		}
 	}
 
-	if len(names) < 2 {
-		return nil
-	}
-
 	// The first server creates the cluster, so the order must not depend on that of the file.
 	slices.Sort(names)
 
 	return names
+}
+
+// k3sServers returns the servers that share an embedded etcd. A single server uses SQLite.
+func (f *ClusterFile) k3sServers() []string {
+	names := f.ownK3sServers()
+	if len(names) < 2 || f.hasSeparateK3sServers() {
+		return nil
+	}
+
+	return names
+}
+
+// hasSeparateK3sServers reports whether the file has several servers that cannot share an embedded etcd, because their
+// number is even or none has a token, in a form that release 3c1fa3d accepted. They start as they did then: each on
+// its own, unless the operator's config.yaml connects them, for example to an external datastore.
+func (f *ClusterFile) hasSeparateK3sServers() bool {
+	servers, token := 0, false
+
+	for _, n := range f.Nodes {
+		k := n.K3s
+		if k.Config != "" || k.Registries != "" || k.Role == config.K3sAgent && k.Server == "" {
+			return false
+		}
+
+		if isOwnServer(k) {
+			servers++
+			token = token || k.Token != ""
+		}
+	}
+
+	return servers > 1 && (servers%2 == 0 || !token)
 }
 
 func isOwnServer(k config.K3s) bool { return k.Role == config.K3sServer && k.Server == "" }
@@ -86,15 +112,15 @@ func k3sSettings(node *config.Config) map[string][]string {
 // checkJoin checks that a node which joins this cluster names a server, and has its token.
 func (c *k3sCheck) checkJoin(i int) {
 	k3s := c.nodes[i].Node.K3s
-	target := c.first
+	target := c.byAddress[serverAddress(k3s.Server)]
 
-	if k3s.Server != "" {
-		target = c.byAddress[serverAddress(k3s.Server)]
+	if k3s.Server == "" && len(c.nodes[i].Cluster.K3sServers) > 0 {
+		target = c.first
 	}
 
 	switch {
 	case target == nil:
-		// The server is outside this cluster.
+		// The node joins no server, or one outside this cluster.
 	case target.Node.K3s.Role != config.K3sServer:
 		c.add(i, "k3s.server", fmt.Sprintf("is the address of %s, which is not a k3s server", target.Node.Name), "use the address of a node with role: server")
 	case target.Node.K3s.Token != "" && k3sPassword(k3s.Token) != k3sPassword(target.Node.K3s.Token) && !mayUseOtherToken(k3s, target):

@@ -53,6 +53,9 @@ func TestReleasedK3sLayoutsGetNoNewKeys(t *testing.T) {
 		{k3sServer, `role: agent, server: "https://10.5.0.1:6443", token: "K10ab::server:hunter2"`, ""},
 		{k3sServer, `role: agent, server: "https://10.5.0.1:6443", token: "K10ab::abcdef.0123456789abcdef"`, ""},
 		{external, external, external},
+		{k3sServer, k3sServer, k3sAgentOfN1},
+		{k3sServer, k3sServer + "x", ""},
+		{"role: server", "role: server", "role: server"},
 	} {
 		files, err := generate(t, t.TempDir(), k3sCluster(sections...))
 		require.NoError(t, err, sections)
@@ -65,7 +68,7 @@ func TestReleasedK3sLayoutsGetNoNewKeys(t *testing.T) {
 
 func TestK3sIsCheckedAcrossNodes(t *testing.T) {
 	for want, text := range map[string]string{
-		"nodes[1].k3s.role: makes 2 k3s servers":               k3sCluster(k3sServer, k3sServer, k3sAgentOfN1),
+		"nodes[1].k3s.role: makes 2 k3s servers":               k3sCluster(k3sServer, k3sServer, "role: agent, token: hunter2"),
 		"nodes[2].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sServer, k3sServer+"x"),
 		"nodes[1].k3s.token: differs from the token of n1":     k3sCluster(k3sServer, k3sAgentOfN1+"x", ""),
 		"nodes[2].k3s.token: is required with several servers": k3sCluster(k3sServer, k3sServer, "role: server"),
@@ -94,6 +97,8 @@ func TestHandConfiguredK3sGetsOnlyAWarning(t *testing.T) {
 	for path, text := range map[string]string{
 		"nodes[0].network.dns":     strings.ReplaceAll(single, ", dns: [10.5.0.254]", ""),
 		"nodes[0].network.gateway": strings.ReplaceAll(single, ", gateway: 10.5.0.254", ""),
+		"nodes[1].k3s.role":        k3sCluster(k3sServer, k3sServer, k3sAgentOfN1),
+		"nodes[2].k3s.role":        k3sCluster("role: server", "role: server", "role: server"),
 		"nodes[1].k3s.server":      k3sCluster(k3sServer, strings.Replace(k3sAgentOfN1, "agent", "server", 1), k3sAgentOfN1),
 	} {
 		files, warnings, err := fromText(t, text)
@@ -101,5 +106,31 @@ func TestHandConfiguredK3sGetsOnlyAWarning(t *testing.T) {
 		require.Empty(t, files.Nodes[0].Cluster.K3sServers, path)
 		require.Len(t, warnings, 1, path)
 		require.Equal(t, path, warnings[0].Path)
+	}
+}
+
+func TestRenewalDoesNotSplitEtcd(t *testing.T) {
+	four := k3sCluster(k3sServer, k3sServer, k3sServer, k3sServer)
+
+	for before, splits := range map[string]bool{k3sCluster(k3sServer, k3sServer, k3sServer): true, four: false} {
+		dir := t.TempDir()
+
+		files, err := generate(t, dir, before)
+		require.NoError(t, err)
+
+		_, err = files.Write(dir)
+		require.NoError(t, err)
+
+		files, err = generate(t, dir, four)
+		require.NoError(t, err)
+
+		replacement, err := files.Replacement(dir)
+		require.NoError(t, err)
+
+		if splits {
+			require.ErrorContains(t, replacement.Check(dir), "would now start separate Kubernetes clusters")
+		} else {
+			require.NoError(t, replacement.Check(dir))
+		}
 	}
 }

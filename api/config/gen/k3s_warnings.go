@@ -17,6 +17,13 @@ func (f *ClusterFile) k3sWarnings() config.Problems {
 		members[n.Address] = n.Address.IsValid()
 	}
 
+	lastSeparate := ""
+
+	servers := f.ownK3sServers()
+	if f.hasSeparateK3sServers() {
+		lastSeparate = servers[len(servers)-1]
+	}
+
 	for i, n := range f.Nodes {
 		if !n.K3s.Enabled() {
 			continue
@@ -39,6 +46,11 @@ func (f *ClusterFile) k3sWarnings() config.Problems {
 		if static && !n.Network.Gateway.IsValid() && settings["flannel-iface"] == nil {
 			warn("network.gateway", "is not set, so the pod network of k3s does not start unless its interface is configured on the node",
 				"use, for example, gateway: 192.168.1.1, or set flannel-iface in k3s.config")
+		}
+
+		if lastSeparate != "" && n.Name == lastSeparate {
+			warn("k3s.role", fmt.Sprintf("makes %d k3s servers that each start a separate Kubernetes cluster, unless a config.yaml on the nodes connects them", len(servers)),
+				"for one cluster with embedded etcd, use three or five servers with the same token")
 		}
 
 		if n.K3s.Role == config.K3sServer && members[serverAddress(n.K3s.Server)] {

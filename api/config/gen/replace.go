@@ -26,6 +26,8 @@ type Replacement struct {
 	Names []string
 	// Foreign lists those of Names that were not generated with the CA of the files.
 	Foreign []string
+	// SplitsEtcd is true if the existing files have k3s servers that share an etcd, and the new ones have separate servers.
+	SplitsEtcd bool
 }
 
 // Replacement inspects dir and returns what Write and WriteTalos would replace there. It writes nothing.
@@ -42,8 +44,14 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 		owners[name] = true
 	}
 
+	separateServers := 0
+
 	for _, node := range f.Nodes {
 		owners[node.Node.Name] = true
+
+		if isOwnServer(node.Node.K3s) && !node.IsEtcdServer() {
+			separateServers++
+		}
 	}
 
 	for _, entry := range entries {
@@ -70,6 +78,7 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 		}
 
 		r.Names = append(r.Names, entry.Name())
+		r.SplitsEtcd = r.SplitsEtcd || own && separateServers > 1 && bytes.Contains(raw, []byte(" k3sServers:"))
 
 		// Of the Talos patches, only the service patch contains certificates.
 		if !own && (patch == "" || patch == "service") {
@@ -80,9 +89,14 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 	return r, nil
 }
 
-// Check refuses to replace the files in dir that the cluster's CA cannot generate again.
+// Check refuses to replace the files in dir that the cluster's CA cannot generate again, and to split a Kubernetes
+// cluster.
 func (r Replacement) Check(dir string) error {
 	const maxListed = 5
+
+	if r.SplitsEtcd {
+		return fmt.Errorf("the k3s servers in %s share an etcd, and would now start separate Kubernetes clusters: keep three or five servers with the same token; nothing was written", dir)
+	}
 
 	if len(r.Foreign) == 0 {
 		return nil
