@@ -3,7 +3,6 @@ package command
 import (
 	"errors"
 	"fmt"
-	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"antler/api/config"
 )
 
 // normalizedFlag rewrites the user's spelling of a value before pflag parses it. pflag alone reads 010 as 8, knows no
@@ -100,53 +101,12 @@ func normalizeDuration(text string) (string, error) {
 	return duration.String(), err
 }
 
-var durationPart = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`)
-
-// durationUnit returns the length of a unit, or 0 if it is unknown. A year has 365 days.
-func durationUnit(name string) time.Duration {
-	const day = 24 * time.Hour
-
-	// M could be minutes or months.
-	if name == "M" {
-		return 0
-	}
-
-	return map[string]time.Duration{
-		"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
-		"s": time.Second, "sec": time.Second, "secs": time.Second, "second": time.Second, "seconds": time.Second,
-		"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
-		"h": time.Hour, "hr": time.Hour, "hrs": time.Hour, "hour": time.Hour, "hours": time.Hour,
-		"d": day, "day": day, "days": day, "w": 7 * day, "week": 7 * day, "weeks": 7 * day,
-		"y": 365 * day, "year": 365 * day, "years": 365 * day,
-	}[strings.ToLower(name)]
-}
-
-// parseDuration parses a duration such as 90s, 1h30m, 7d or "2 weeks".
+// parseDuration parses a duration that is not negative.
 func parseDuration(text string) (time.Duration, error) {
-	if text == "0" {
-		return 0, nil
+	duration, err := config.ParseDuration(text)
+	if duration < 0 {
+		return 0, errors.New("a duration cannot be negative")
 	}
 
-	total := new(big.Rat)
-
-	for rest := strings.TrimPrefix(text, "+"); ; {
-		part := durationPart.FindStringSubmatch(rest)
-		if part == nil || durationUnit(part[2]) == 0 {
-			return 0, errors.New("use a positive number and a unit, such as 30s, 10m, 1h30m, 7d, 2w or 1y")
-		}
-
-		number, _ := new(big.Rat).SetString(part[1]) // the pattern admits only decimal numbers
-		total.Add(total, number.Mul(number, big.NewRat(int64(durationUnit(part[2])), 1)))
-
-		if rest = rest[len(part[0]):]; rest == "" {
-			break
-		}
-	}
-
-	nanoseconds := new(big.Int).Quo(total.Num(), total.Denom())
-	if !nanoseconds.IsInt64() {
-		return 0, errors.New("the longest possible duration is 292 years")
-	}
-
-	return time.Duration(nanoseconds.Int64()), nil
+	return duration, err
 }

@@ -9,24 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestParseDuration(t *testing.T) {
-	const day = 24 * time.Hour
-
-	for text, want := range map[string]time.Duration{
-		"0": 0, "0s": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "1h 30min": 90 * time.Minute, "1.5h": 90 * time.Minute,
-		"7d": 7 * day, "7 Days": 7 * day, "2w": 14 * day, "1y": 365 * day, "500ms": time.Second / 2, ".5s": time.Second / 2, "010m": 10 * time.Minute,
-	} {
-		got, err := parseDuration(text)
-		require.NoError(t, err, text)
-		require.Equal(t, want, got, text)
-	}
-
-	for _, text := range []string{"", "30", "1M", "1 month", "-1h", "1,5h", "1h30", "h", "1:30", "300y", "1e3s"} {
-		_, err := parseDuration(text)
-		require.Error(t, err, text)
-	}
-}
-
 // Every flag of every command either reads a number as written or names the right form.
 func TestFlagsReadNumbersAsWritten(t *testing.T) {
 	checked := 0
@@ -41,6 +23,7 @@ func TestFlagsReadNumbersAsWritten(t *testing.T) {
 			case "duration":
 				require.NoError(t, flag.Value.Set("7d"), name)
 				require.Equal(t, "168h0m0s", flag.Value.String(), name)
+				require.ErrorContains(t, flag.Value.Set("1M"), "minutes or months", name)
 			case "int", "uint32", "uint64":
 				for _, ten := range []string{"010", "1_0", "0xa", "0XA", "0x_a", "0o12", "0O12", "0b1010", "0B10_10"} {
 					require.NoError(t, flag.Value.Set(ten), "%s=%s", name, ten)
