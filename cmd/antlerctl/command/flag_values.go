@@ -20,17 +20,26 @@ type normalizedFlag struct {
 	pflag.Value
 
 	normalize func(string) (string, error)
+	// warn is called for a number that release 3c1fa3d read as octal.
+	warn func(written, read string)
 }
 
 // Set implements pflag.Value.
 func (f normalizedFlag) Set(text string) error {
-	text, err := f.normalize(strings.TrimSpace(text))
+	value, err := f.normalize(strings.TrimSpace(text))
 	if err != nil {
 		return err
 	}
 
-	return f.Value.Set(text)
+	if looksOctal.MatchString(text) {
+		f.warn(text, value)
+	}
+
+	return f.Value.Set(value)
 }
+
+// looksOctal matches the numbers that have one value in octal and another in decimal.
+var looksOctal = regexp.MustCompile(`^0+[1-7][0-7]+$`)
 
 // normalizeFlags applies normalizedFlag to every duration, number and boolean flag of cmd and its subcommands.
 func normalizeFlags(cmd *cobra.Command) {
@@ -46,7 +55,9 @@ func normalizeFlags(cmd *cobra.Command) {
 			return
 		}
 
-		flag.Value = normalizedFlag{flag.Value, normalize}
+		flag.Value = normalizedFlag{flag.Value, normalize, func(written, read string) {
+			cmd.PrintErrf("Warning: --%s %s is read as decimal %s; an octal number starts with 0o\n", flag.Name, written, read)
+		}}
 		if flag.DefValue == "0s" {
 			flag.DefValue = "0" // the help omits this default
 		}

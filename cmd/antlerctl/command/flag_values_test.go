@@ -1,6 +1,7 @@
 package command
 
 import (
+	"io"
 	"testing"
 	"time"
 
@@ -48,7 +49,7 @@ func TestFlagsReadNumbersAsWritten(t *testing.T) {
 		}
 	}
 
-	visit(New(Environment{}))
+	visit(New(Environment{Err: io.Discard}))
 	require.Greater(t, checked, 10)
 }
 
@@ -60,5 +61,18 @@ func TestSinceAcceptsDaysAndPrintedTimes(t *testing.T) {
 		at, err := a.parseSince(text)
 		require.NoError(t, err, text)
 		require.Equal(t, now.AddDate(0, 0, -7), at.UTC(), text)
+	}
+}
+
+func TestLeadingZeroGetsAWarning(t *testing.T) {
+	for number, warns := range map[string]bool{"010": true, "10": false, "07": false, "0o10": false} {
+		code, _, errs := run(t, t.Context(), "", "events", "--tail", number, "--help")
+		require.Equal(t, exitOK, code, errs)
+
+		if warns {
+			require.Contains(t, errs, "--tail 010 is read as decimal 10")
+		} else {
+			require.Empty(t, errs, number)
+		}
 	}
 }

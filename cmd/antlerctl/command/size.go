@@ -39,9 +39,10 @@ func parseSize(text string) (uint64, error) {
 
 	value, _ := new(big.Rat).SetString(number) // the pattern admits only valid numbers
 
-	// Without a unit, 1.5 lacks the unit and 1.000 may mean a thousand.
-	if prefix == "" && (!value.IsInt() || groupedThousands.MatchString(number)) {
-		return 0, invalid
+	// Without a unit, 1.5 lacks the unit and 1.000 may mean a thousand. A larger fraction, such as 858993459.2, is a
+	// number of bytes that a script has computed.
+	if prefix == "" && value.Cmp(base) < 0 && (!value.IsInt() || groupedThousands.MatchString(number)) {
+		return 0, fmt.Errorf("%q is not a size without a unit: %s", text, sizeHelp)
 	}
 
 	if prefix != "" {
