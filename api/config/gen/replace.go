@@ -199,7 +199,7 @@ type ClientFile int
 
 // Classes of files.
 const (
-	// ClientFileMissing means that nothing exists at the path.
+	// ClientFileMissing means that nothing exists at the path, or an empty file such as mktemp creates.
 	ClientFileMissing ClientFile = iota
 	// ClientFileSameUser is a client configuration with the same CA, user name and role.
 	ClientFileSameUser
@@ -214,7 +214,7 @@ func InspectClientFile(path string, next *config.Client) (ClientFile, error) {
 	raw, err := readReplaced(path)
 
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), err == nil && len(bytes.TrimSpace(raw)) == 0:
 		return ClientFileMissing, nil
 	case err != nil:
 		return ClientFileOther, err

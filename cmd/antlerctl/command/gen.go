@@ -45,12 +45,12 @@ An example cluster file:
   - name: n1
     address: 192.168.1.11
     roles: [metadata, chunkserver, metalogger, client]
-    replica: {device: /dev/disk/by-id/...-part3}
+    replica: {device: /dev/disk/by-id/...-part1}
     chunks: [{device: /dev/disk/by-id/...}]
   - name: n2
     address: 192.168.1.12
     roles: [metadata, chunkserver, metalogger, client]
-    replica: {device: /dev/disk/by-id/...-part3}
+    replica: {device: /dev/disk/by-id/...-part1}
     chunks: [{device: /dev/disk/by-id/...}]
   - name: n3
     address: 192.168.1.13
@@ -212,7 +212,7 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 	}
 
 	if options.check {
-		_, err = fmt.Fprintf(a.Out, "%s is valid; without --check, the command would %s %s in %s\n", path, plan, file.Name, dir)
+		_, err = fmt.Fprintf(a.Out, "%s is valid; without --check, the command would %s %s in %s\n", path, plan, file.Name, dirName(dir))
 
 		return err
 	}
@@ -227,13 +227,38 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return err
 	}
 
-	a.note("%s %s (ID %s) in %s", outcome, file.Name, secrets.ID, dir)
+	a.note("%s %s (ID %s) in %s", outcome, file.Name, secrets.ID, dirName(dir))
 
-	return a.showGenerated(written, dir, options)
+	return a.showGenerated(written, nextStep(dir, options.talos, replacement.Renewal))
+}
+
+// dirName names a directory in a sentence.
+func dirName(dir string) string {
+	if filepath.Clean(dir) == "." {
+		return "the current directory"
+	}
+
+	return dir
+}
+
+// nextStep says how the files in dir get to the nodes.
+func nextStep(dir string, talos, renewal bool) string {
+	antlerctl := "antlerctl -c " + filepath.Join(dir, "admin.yaml")
+	check := ", then check the cluster with\n  " + antlerctl + " status"
+
+	switch {
+	case talos:
+		return "Patch each node's machine configuration with its .talos-*.yaml files (.talos-controlplane.yaml on control plane nodes only)" + check
+	case renewal:
+		return "Flash only nodes that are not installed yet. Apply the files of running nodes with\n  " +
+			antlerctl + " node configure " + filepath.Join(dir, "NODE.yaml") + "..."
+	}
+
+	return "Install each node's file with `antlerctl flash` or as " + config.DefaultPath + check
 }
 
 // showGenerated prints the paths of the written files and the next step.
-func (a *app) showGenerated(written []string, dir string, options genOptions) error {
+func (a *app) showGenerated(written []string, next string) error {
 	var err error
 
 	for _, path := range written {
@@ -243,12 +268,7 @@ func (a *app) showGenerated(written []string, dir string, options genOptions) er
 		}
 	}
 
-	install := "Install each node's file with `antlerctl flash` or as " + config.DefaultPath
-	if options.talos {
-		install = "Patch each node's machine configuration with its .talos-*.yaml files (.talos-controlplane.yaml on control plane nodes only)"
-	}
-
-	_, err = fmt.Fprintf(a.Err, "%s, then check the cluster with\n  antlerctl -c %s status\n", install, filepath.Join(dir, "admin.yaml"))
+	_, err = fmt.Fprintln(a.Err, next)
 
 	return err
 }

@@ -14,9 +14,9 @@ import (
 const genCertHelp = `Generate a client configuration with its own certificate, signed by the cluster CA.
 The reader role has read-only access, and the admin role has full access.
 
-If FILE is the configuration of the same user and role, it is renewed. Any other file is
-replaced only with --force, and a ca.yaml never is. A copy of the replaced file is kept
-below replaced/, next to FILE.`
+If FILE is the configuration of the same user and role, it is renewed. Any other file that
+is not empty is replaced only with --force, and a ca.yaml never is. A copy of the replaced
+file is kept below replaced/, next to FILE.`
 
 func (a *app) genCertCommand() *cobra.Command {
 	var (
@@ -51,7 +51,7 @@ func (a *app) genCertCommand() *cobra.Command {
 				return err
 			}
 
-			return a.writeClient(path, client, force)
+			return a.writeClient(path, role, client, force)
 		},
 	}
 	cmd.Flags().StringVar(&secrets, "ca", gen.SecretsFile, "path of the cluster's ca.yaml")
@@ -67,7 +67,7 @@ func (a *app) genCertCommand() *cobra.Command {
 }
 
 // writeClient writes a client configuration, and keeps a copy of the file that it replaces.
-func (a *app) writeClient(path string, client *config.Client, force bool) error {
+func (a *app) writeClient(path, role string, client *config.Client, force bool) error {
 	pair, _, err := client.TLSCertificate()
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (a *app) writeClient(path string, client *config.Client, force bool) error 
 		return err
 	}
 
-	a.note("%s %s for %q, valid until %s", verb, path, pair.Leaf.Subject.CommonName, pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
+	a.note("%s %s for %q with the role %s, valid until %s", verb, path, pair.Leaf.Subject.CommonName, role, pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
 
 	return nil
 }

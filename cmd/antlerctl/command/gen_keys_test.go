@@ -180,3 +180,29 @@ func TestFlashRefusesKeyFileAndImageAsTarget(t *testing.T) {
 
 	require.Equal(t, before, filesBelow(t, dir))
 }
+
+func TestGenCertFillsEmptyFile(t *testing.T) {
+	dir := generateConfig(t)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "tmp.x"), nil, 0o600))
+
+	code, errs := genCert(t, dir, "tmp.x", "--role", "admin")
+	require.Equal(t, exitOK, code, errs)
+	require.Contains(t, errs, `for "bob" with the role admin`)
+	require.Contains(t, filesBelow(t, dir)["tmp.x"], "PRIVATE KEY")
+	require.NoDirExists(t, filepath.Join(dir, gen.ReplacedDir))
+}
+
+func TestGenConfigNamesDirectoryAndNextStep(t *testing.T) {
+	file := filepath.Join(generateConfig(t), "cluster.yaml")
+	t.Chdir(t.TempDir())
+
+	code, _, errs := run(t, t.Context(), "", "gen", "config", file)
+	require.Equal(t, exitOK, code, errs)
+	require.Contains(t, errs, "in the current directory\n")
+	require.Contains(t, errs, "antlerctl flash")
+
+	code, _, errs = run(t, t.Context(), "", "gen", "config", file)
+	require.Equal(t, exitOK, code, errs)
+	require.Contains(t, errs, "antlerctl -c admin.yaml node configure")
+	require.NotContains(t, errs, "antlerctl flash")
+}
