@@ -157,11 +157,14 @@ func walk(tx *bbolt.Tx) error {
 }
 
 // checkEntries decodes every entry.
-func checkEntries(path string) error {
+func checkEntries(path string) (err error) {
 	log, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second}})
 	if err != nil {
 		return err
 	}
+
+	// raft-boltdb ends its transactions even after a panic, so Close does not wait.
+	defer func() { err = errors.Join(err, log.Close()) }()
 
 	first, firstErr := log.FirstIndex()
 	last, lastErr := log.LastIndex()
@@ -176,7 +179,7 @@ func checkEntries(path string) error {
 		}
 	}
 
-	return log.Close()
+	return nil
 }
 
 func checkEntry(log raft.LogStore, index uint64) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
 	"go.uber.org/zap/zaptest"
 
 	"antler/services/timing"
@@ -42,6 +43,25 @@ func TestOpenStoreDetectsCorruptFreelist(t *testing.T) {
 
 	_, err = OpenStore(dir, logger)
 	require.ErrorContains(t, err, "the store is corrupt: invalid freelist page")
+}
+
+func TestOpenStoreReleasesCorruptLog(t *testing.T) {
+	for name, kind := range map[string]raft.LogType{"error": raft.LogCommand, "panic": raft.LogConfiguration} {
+		dir, logger := t.TempDir(), NewLogger(zaptest.NewLogger(t))
+
+		s, err := OpenStore(dir, logger)
+		require.NoError(t, err)
+		require.NoError(t, s.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: kind, Data: []byte("\xc1corrupt")}))
+		require.NoError(t, s.Close())
+
+		_, err = OpenStore(dir, logger)
+		require.Error(t, err, name)
+
+		// A handle that is still open holds a shared lock.
+		db, err := bbolt.Open(filepath.Join(dir, LogFile), 0o600, &bbolt.Options{Timeout: time.Nanosecond})
+		require.NoError(t, err, name)
+		require.NoError(t, db.Close())
+	}
 }
 
 // freeList returns the page number of the freelist, from the newer of bbolt's two meta pages (internal/common/meta.go
