@@ -32,13 +32,22 @@ func checkDetached(r record) error {
 // DeleteDetached is like Delete, but also checks the volume's ID. It returns ErrInUse if the volume is attached, and
 // ErrNotFound if the name now belongs to another volume.
 func (s *Store) DeleteDetached(ctx context.Context, name, id string, keep time.Duration) (Archived, error) {
-	return s.delete(ctx, name, keep, func(r record) error {
+	otherVolume := failf(ErrNotFound, "volume %s now has a different ID", name)
+
+	archived, err := s.delete(ctx, name, keep, func(r record) error {
 		if r.ID != id {
-			return failf(ErrNotFound, "volume %s now has a different ID", name)
+			return otherVolume
 		}
 
 		return checkDetached(r)
 	})
+
+	// If no volume has the name, delete returns the latest archive entry of that name.
+	if err == nil && archived.Volume.ID != id {
+		return Archived{}, classify("delete volume "+name, otherVolume)
+	}
+
+	return archived, err
 }
 
 func (s *Store) delete(ctx context.Context, name string, keep time.Duration, check func(record) error) (Archived, error) {

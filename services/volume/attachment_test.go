@@ -54,6 +54,10 @@ func TestExclusiveAttachment(t *testing.T) {
 	require.ErrorIs(t, err, ErrNotFound, "another volume with the same name")
 	_, err = b.DeleteDetached(t.Context(), "web", v.ID, time.Hour)
 	require.NoError(t, err)
+	_, err = b.DeleteDetached(t.Context(), "web", v.ID, time.Hour)
+	require.NoError(t, err, "idempotent")
+	_, err = b.DeleteDetached(t.Context(), "web", "id-0", time.Hour)
+	require.ErrorIs(t, err, ErrNotFound, "the archive entry of another volume")
 }
 
 func TestSharedAttachments(t *testing.T) {
