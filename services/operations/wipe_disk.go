@@ -62,7 +62,7 @@ func (r *Runner) WipeDisk(ctx context.Context, operator string, request *antlerv
 			return nil, r.diskError(device, err)
 		}
 
-		return r.planWipe(ctx, disk)
+		return r.planWipe(ctx, disk, request.GetAllowLastReplica())
 	}
 
 	if err := requireReason(request.GetReason()); err != nil {
@@ -72,7 +72,7 @@ func (r *Runner) WipeDisk(ctx context.Context, operator string, request *antlerv
 	var approved *antlerv1.WipeDiskResponse
 
 	err := r.options.Disks.Wipe(ctx, device, func(disk blockdev.Disk) error {
-		plan, err := r.planWipe(ctx, disk)
+		plan, err := r.planWipe(ctx, disk, request.GetAllowLastReplica())
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func (r *Runner) diskError(device string, err error) error {
 }
 
 // planWipe returns what a wipe would destroy, or an API error if the device must not be wiped.
-func (r *Runner) planWipe(ctx context.Context, disk blockdev.Disk) (*antlerv1.WipeDiskResponse, error) {
+func (r *Runner) planWipe(ctx context.Context, disk blockdev.Disk, allowLastReplica bool) (*antlerv1.WipeDiskResponse, error) {
 	if disk.Unavailable != "" {
 		return nil, r.diskError(disk.Path, &blockdev.TakenError{By: disk.Unavailable})
 	}
@@ -141,18 +141,30 @@ func (r *Runner) planWipe(ctx context.Context, disk blockdev.Disk) (*antlerv1.Wi
 
 	node, current := r.options.Config.Node.Name, currentReplica(view)
 
-	if current == "" && mayHoldReplica(disk, r.options.Config.Node.Replica.Device, view) {
+	last := current == "" && mayHoldReplica(disk, r.options.Config.Node.Replica.Device, view)
+	if last && !allowLastReplica {
 		return nil, apierror.Precondition(reasons.LastReplica,
 			fmt.Sprintf("%s on %s may hold the only current copy of the metadata: no node is active with an UpToDate replica; nothing was wiped", disk.Path, node),
-			"retry when `antlerctl status` shows an active node; otherwise see docs/runbooks/wipe-disk.md")
+			"retry when `antlerctl status` shows an active node; to start over and lose all files of that cluster, add --allow-last-replica (docs/runbooks/wipe-disk.md)")
 	}
 
-	id := sha256.Sum256([]byte(node + " " + disk.Digest))
+	content, losses := node+" "+disk.Digest, wipeLosses(disk, current)
+
+	// An ID from a dry run that did not show this loss must not confirm it.
+	if last {
+		content += " last replica"
+
+		losses = append(losses, lastReplicaLoss)
+	}
+
+	id := sha256.Sum256([]byte(content))
 
 	return &antlerv1.WipeDiskResponse{
-		Node: node, Disk: r.diskMessage(disk), ContentId: fmt.Sprintf("%x", id[:6]), Destroyed: wipeLosses(disk, current),
+		Node: node, Disk: r.diskMessage(disk), ContentId: fmt.Sprintf("%x", id[:6]), Destroyed: losses, LastReplica: last,
 	}, nil
 }
+
+const lastReplicaLoss = "possibly the last copy of a cluster's metadata: without it or a backup, ALL FILES of that cluster are lost, even if the chunks remain"
 
 // currentReplica returns the node that serves from a complete local replica, or "". That replica is attached, so it
 // cannot be the device to be wiped.
@@ -185,7 +197,7 @@ func mayHoldReplica(disk blockdev.Disk, replicaDevice string, view health.View) 
 	})
 }
 
-// wipeLosses lists what a wipe destroys. current is the node with the current replica.
+// wipeLosses lists what a wipe destroys. current is the node with the current replica, or "".
 func wipeLosses(disk blockdev.Disk, current string) []string {
 	var losses []string
 
@@ -199,7 +211,10 @@ func wipeLosses(disk blockdev.Disk, current string) []string {
 
 		switch signature.Label {
 		case replicaLabel:
-			loss += ", a metadata replica (this cluster's current one is on " + current + ")"
+			loss += ", a metadata replica"
+			if current != "" {
+				loss += " (this cluster's current one is on " + current + ")"
+			}
 		case chunksLabel:
 			loss += ", a chunk store (files whose chunks have no other copy are lost)"
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/resources"
 	"antler/services/health"
@@ -54,7 +55,7 @@ func TestWipeProtectsLastReplica(t *testing.T) {
 		change(&view)
 
 		runner := New(Options{Config: cfg, Cluster: fixedView{view: view}})
-		_, err := runner.planWipe(t.Context(), disk)
+		_, err := runner.planWipe(t.Context(), disk, false)
 
 		return reasonOf(err)
 	}
@@ -88,6 +89,31 @@ func TestWipeProtectsLastReplica(t *testing.T) {
 	require.Empty(t, reason(replicas["damaged"], unformatted), "a first install must be able to use a second-hand disk")
 }
 
+func TestWipeOfLastReplicaNeedsItsOwnID(t *testing.T) {
+	disk := blockdev.Disk{Path: "disk", Signatures: []blockdev.Signature{{Device: "disk", Type: "ext4", Label: replicaLabel}}}
+	plan := func(quorum bool) (*antlerv1.WipeDiskResponse, error) {
+		view := healthtest.View()
+		view.Authority.HaveQuorum = quorum
+
+		return New(Options{Config: &config.Config{}, Cluster: fixedView{view: view}}).planWipe(t.Context(), disk, true)
+	}
+
+	spare, err := plan(true)
+	require.NoError(t, err)
+	require.False(t, spare.GetLastReplica())
+	require.NotContains(t, spare.GetDestroyed(), lastReplicaLoss)
+
+	last, err := plan(false)
+	require.NoError(t, err)
+	require.True(t, last.GetLastReplica())
+	require.Equal(t, []string{`ext4 "antler-meta" on disk, a metadata replica`, lastReplicaLoss}, last.GetDestroyed())
+	require.NotEqual(t, spare.GetContentId(), last.GetContentId())
+
+	disk.Unavailable = "is attached to DRBD"
+	_, err = plan(false)
+	require.Equal(t, "DISK_IN_USE", reasonOf(err))
+}
+
 func TestWipePlanShowsPartitions(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
@@ -107,7 +133,7 @@ func TestWipePlanShowsPartitions(t *testing.T) {
 		"":        {Replica: config.Replica{Device: dir}},
 	} {
 		runner := New(Options{Config: &config.Config{Node: node}, Cluster: fixedView{view: healthtest.View()}})
-		plan, err := runner.planWipe(t.Context(), disk)
+		plan, err := runner.planWipe(t.Context(), disk, false)
 		require.NoError(t, err)
 		require.Equal(t, want, plan.GetDisk().GetConfiguredAs())
 		require.Equal(t, []string{

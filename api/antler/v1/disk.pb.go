@@ -296,9 +296,11 @@ type WipeDiskRequest struct {
 	// destroy confirms the loss. It is the `content_id` from the dry run.
 	Destroy string `protobuf:"bytes,2,opt,name=destroy,proto3" json:"destroy,omitempty"`
 	// reason is recorded in the event. It is required with `destroy`.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// allow_last_replica accepts a device that may hold the only current copy of the metadata. The dry run needs it too.
+	AllowLastReplica bool `protobuf:"varint,4,opt,name=allow_last_replica,json=allowLastReplica,proto3" json:"allow_last_replica,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *WipeDiskRequest) Reset() {
@@ -352,6 +354,13 @@ func (x *WipeDiskRequest) GetReason() string {
 	return ""
 }
 
+func (x *WipeDiskRequest) GetAllowLastReplica() bool {
+	if x != nil {
+		return x.AllowLastReplica
+	}
+	return false
+}
+
 // WipeDiskResponse describes what a wipe destroys.
 type WipeDiskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -364,7 +373,9 @@ type WipeDiskResponse struct {
 	// destroyed describes each loss. It is empty if the device is blank.
 	Destroyed []string `protobuf:"bytes,4,rep,name=destroyed,proto3" json:"destroyed,omitempty"`
 	// done is true if the device was wiped, and false after a dry run.
-	Done          bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
+	// last_replica is true if the device may hold the only current copy of the metadata. `content_id` depends on it.
+	LastReplica   bool `protobuf:"varint,6,opt,name=last_replica,json=lastReplica,proto3" json:"last_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -434,6 +445,13 @@ func (x *WipeDiskResponse) GetDone() bool {
 	return false
 }
 
+func (x *WipeDiskResponse) GetLastReplica() bool {
+	if x != nil {
+		return x.LastReplica
+	}
+	return false
+}
+
 var File_antler_v1_disk_proto protoreflect.FileDescriptor
 
 const file_antler_v1_disk_proto_rawDesc = "" +
@@ -458,18 +476,20 @@ const file_antler_v1_disk_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
 	"\x05label\x18\x03 \x01(\tR\x05label\x12\x12\n" +
-	"\x04uuid\x18\x04 \x01(\tR\x04uuid\"[\n" +
+	"\x04uuid\x18\x04 \x01(\tR\x04uuid\"\x89\x01\n" +
 	"\x0fWipeDiskRequest\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x18\n" +
 	"\adestroy\x18\x02 \x01(\tR\adestroy\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x9c\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12,\n" +
+	"\x12allow_last_replica\x18\x04 \x01(\bR\x10allowLastReplica\"\xbf\x01\n" +
 	"\x10WipeDiskResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\x04disk\x18\x02 \x01(\v2\x0f.antler.v1.DiskR\x04disk\x12\x1d\n" +
 	"\n" +
 	"content_id\x18\x03 \x01(\tR\tcontentId\x12\x1c\n" +
 	"\tdestroyed\x18\x04 \x03(\tR\tdestroyed\x12\x12\n" +
-	"\x04done\x18\x05 \x01(\bR\x04done2\x9a\x01\n" +
+	"\x04done\x18\x05 \x01(\bR\x04done\x12!\n" +
+	"\flast_replica\x18\x06 \x01(\bR\vlastReplica2\x9a\x01\n" +
 	"\vDiskService\x12F\n" +
 	"\tListDisks\x12\x1b.antler.v1.ListDisksRequest\x1a\x1c.antler.v1.ListDisksResponse\x12C\n" +
 	"\bWipeDisk\x12\x1a.antler.v1.WipeDiskRequest\x1a\x1b.antler.v1.WipeDiskResponseB\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"

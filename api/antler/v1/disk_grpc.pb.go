@@ -35,7 +35,7 @@ type DiskServiceClient interface {
 	// WipeDisk makes a device blank, so that Antler accepts it as a replica or a chunk store. It erases all
 	// signatures and the first and last MiB; it is not a secure erase. Without `destroy` it is a dry run. Fails with
 	// FAILED_PRECONDITION, and changes nothing, if the device is in use, belongs to the system, or may hold the only
-	// current copy of the metadata.
+	// current copy of the metadata (unless `allow_last_replica` is set).
 	WipeDisk(ctx context.Context, in *WipeDiskRequest, opts ...grpc.CallOption) (*WipeDiskResponse, error)
 }
 
@@ -79,7 +79,7 @@ type DiskServiceServer interface {
 	// WipeDisk makes a device blank, so that Antler accepts it as a replica or a chunk store. It erases all
 	// signatures and the first and last MiB; it is not a secure erase. Without `destroy` it is a dry run. Fails with
 	// FAILED_PRECONDITION, and changes nothing, if the device is in use, belongs to the system, or may hold the only
-	// current copy of the metadata.
+	// current copy of the metadata (unless `allow_last_replica` is set).
 	WipeDisk(context.Context, *WipeDiskRequest) (*WipeDiskResponse, error)
 	mustEmbedUnimplementedDiskServiceServer()
 }

@@ -85,7 +85,9 @@ that ID to --destroy. The ID is valid only for that content on that device and n
 
 The node always refuses a device that is mounted, attached to DRBD or otherwise in use,
 the system disk (except for Talos raw volumes), and Talos's own volumes. It refuses a
-metadata replica unless a node is active with an UpToDate replica.
+metadata replica unless a node is active with an UpToDate replica, because it may be the
+last copy. To start over, add --allow-last-replica: without another replica or a backup,
+all files of the cluster that the replica belongs to are then lost.
 
 The node records your name (from your certificate) and the reason as an event.`
 
@@ -110,6 +112,7 @@ func (a *app) diskWipe() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&request.Destroy, "destroy", "", "confirm the loss of the content with this `ID`, as shown by the dry run")
+	cmd.Flags().BoolVar(&request.AllowLastReplica, "allow-last-replica", false, "accept a device that may hold the last copy of a cluster's metadata; all its files can be lost")
 	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason for the decision, which the node records")
 
 	return cmd
@@ -125,14 +128,17 @@ func (a *app) wipeDisk(ctx context.Context, request *antlerv1.WipeDiskRequest) e
 		return a.show(reply, func(w io.Writer) error { return showWipe(w, reply) })
 	}
 
-	device := reply.GetDisk().GetDevice()
+	confirmation := reply.GetDisk().GetDevice()
+	if reply.GetLastReplica() {
+		confirmation = "lose all files"
+	}
 
-	answer, err := a.ask(ctx, fmt.Sprintf("%s\nType %s to wipe it: ", describeWipe(reply), device))
+	answer, err := a.ask(ctx, fmt.Sprintf("%s\nType %q to wipe it: ", describeWipe(reply), confirmation))
 	if err != nil {
 		return err
 	}
 
-	if answer != device {
+	if strings.Trim(answer, `"`) != confirmation {
 		return errors.New("the wipe was not confirmed; nothing was changed")
 	}
 
@@ -180,6 +186,11 @@ func describeWipe(plan *antlerv1.WipeDiskResponse) string {
 func showWipe(w io.Writer, reply *antlerv1.WipeDiskResponse) error {
 	device, node := reply.GetDisk().GetDevice(), reply.GetNode()
 
+	allow := ""
+	if reply.GetLastReplica() {
+		allow = " --allow-last-replica"
+	}
+
 	var err error
 
 	switch {
@@ -188,8 +199,8 @@ func showWipe(w io.Writer, reply *antlerv1.WipeDiskResponse) error {
 	case reply.GetDisk().GetBlank():
 		_, err = fmt.Fprintf(w, "%s on %s is already blank\n", device, node)
 	default:
-		_, err = fmt.Fprintf(w, "%s\nNothing was changed. To proceed:\n  antlerctl disk wipe -n %s %s --destroy %s --reason \"...\"\n",
-			describeWipe(reply), node, device, reply.GetContentId())
+		_, err = fmt.Fprintf(w, "%s\nNothing was changed. To proceed:\n  antlerctl disk wipe -n %s %s%s --destroy %s --reason \"...\"\n",
+			describeWipe(reply), node, device, allow, reply.GetContentId())
 	}
 
 	return err

@@ -32,7 +32,7 @@ func (fakeDisks) ListDisks(context.Context, *antlerv1.ListDisksRequest) (*antler
 func (fakeDisks) WipeDisk(_ context.Context, request *antlerv1.WipeDiskRequest) (*antlerv1.WipeDiskResponse, error) {
 	return &antlerv1.WipeDiskResponse{
 		Node: "n2", Disk: photosDisk(), ContentId: "ID", Destroyed: []string{"ext4 on /dev/sdb"},
-		Done: request.GetDestroy() == "ID" && request.GetReason() != "",
+		Done: request.GetDestroy() == "ID" && request.GetReason() != "", LastReplica: request.GetAllowLastReplica(),
 	}, nil
 }
 
@@ -74,7 +74,7 @@ func TestDiskWipeAsksOnTerminal(t *testing.T) {
 		code          int
 		want          string
 	}{
-		{"/dev/sdb\n", formatTable, exitOK, "Type /dev/sdb to wipe it: /dev/sdb on n2 is now blank"},
+		{"/dev/sdb\n", formatTable, exitOK, `Type "/dev/sdb" to wipe it: /dev/sdb on n2 is now blank`},
 		{"y\n", formatTable, exitFailed, "not confirmed"},
 		{"", formatTable, exitFailed, "not confirmed"},
 		{"/dev/sdb\n", formatJSON, exitOK, `"done": false`},
@@ -86,5 +86,23 @@ func TestDiskWipeAsksOnTerminal(t *testing.T) {
 		}, []string{"-c", path, "disk", "wipe", "-n", "n2", "/dev/sdb", "-o", c.format})
 		require.Equal(t, c.code, code, errs.String())
 		require.Contains(t, errs.String()+out.String(), c.want)
+	}
+}
+
+func TestDiskWipeOfLastReplicaNeedsOtherWords(t *testing.T) {
+	argv := []string{"-c", cluster(t), "disk", "wipe", "-n", "n2", "/dev/sdb", "--allow-last-replica"}
+
+	code, out, errs := run(t, t.Context(), "", argv...)
+	require.Equal(t, exitOK, code, errs)
+	require.Contains(t, out, "/dev/sdb --allow-last-replica --destroy ID")
+
+	for typed, want := range map[string]int{"/dev/sdb\n": exitFailed, "lose all files\n": exitOK} {
+		var out, errs bytes.Buffer
+
+		code := Execute(t.Context(), Environment{
+			Out: &out, Err: &errs, Terminal: strings.NewReader(typed), Now: time.Now, Getenv: func(string) string { return "" },
+		}, argv)
+		require.Equal(t, want, code, errs.String())
+		require.Equal(t, want == exitOK, strings.Contains(out.String(), "is now blank"))
 	}
 }
