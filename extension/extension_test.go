@@ -241,7 +241,7 @@ func TestUdevRulesPassValidation(t *testing.T) {
 	require.NoError(t, loaded.Validate(extensions.WithValidateContents()))
 }
 
-func TestSBOMPathAndContents(t *testing.T) {
+func TestSBOMAndLicences(t *testing.T) {
 	require.Equal(t, constants.ExtensionSPDXPath, "/"+filepath.Dir(sbomFile))
 
 	self, err := os.Executable()
@@ -261,6 +261,12 @@ func TestSBOMPathAndContents(t *testing.T) {
 	for _, part := range []string{`"moosefs-master"`, `"4.57.5-1"`, `"antlerd"`, `"drbd.ko"`, `"6.18.1"`} {
 		require.Contains(t, string(text), part)
 	}
+
+	s := stage{to: t.TempDir(), arch: "arm64"}
+	require.NoError(t, b.addLicences(t.Context(), s))
+	text, err = os.ReadFile(filepath.Join(s.service(), "usr/share/doc/antler/THIRD-PARTY-LICENSES.txt"))
+	require.NoError(t, err)
+	require.Contains(t, string(text), "The Go Authors")
 }
 
 func TestSizeTable(t *testing.T) {

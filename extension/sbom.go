@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"antler/image/licences"
 	"antler/image/sbom"
 )
 
@@ -33,4 +35,17 @@ func (b build) sbom(arch, packages string) ([]byte, error) {
 		}
 	}
 	return doc.Encode()
+}
+
+// addLicences adds the licence texts of the Go modules in Antler's programs.
+func (b build) addLicences(ctx context.Context, s stage) error {
+	var paths []string
+	for _, name := range antlerPrograms {
+		paths = append(paths, b.program(s.arch, name))
+	}
+	texts, err := licences.Collect(ctx, "go", paths...)
+	if err != nil {
+		return err
+	}
+	return put(filepath.Join(s.service(), "usr/share/doc/antler", licences.File), texts, 0o644)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"antler/image/licences"
 	"antler/image/preload"
 	"antler/image/skeleton"
 )
@@ -105,6 +106,7 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 		installTimeZone(root),
 		installKernelConfig(from, root),
 		installPrograms(bin, root),
+		installLicences(ctx, bin, root),
 		installLibraries(ctx, root),
 		os.Chmod(filepath.Join(root, "root"), 0o700),
 		checkForbiddenPrograms(root),
@@ -121,6 +123,19 @@ func installPrograms(bin, root string) error {
 		}
 	}
 	return nil
+}
+
+// installLicences adds the licence texts of the Go modules in Antler's programs.
+func installLicences(ctx context.Context, bin, root string) error {
+	var paths []string
+	for _, name := range programs {
+		paths = append(paths, filepath.Join(bin, name))
+	}
+	texts, err := licences.Collect(ctx, "go", paths...)
+	if err != nil {
+		return err
+	}
+	return put(filepath.Join(root, "usr/share/doc/antler", licences.File), texts, 0o644)
 }
 
 func installLibraries(ctx context.Context, root string) error {

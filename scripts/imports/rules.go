@@ -42,7 +42,7 @@ var rules = []rule{
 	{"extension", []string{"image"}},
 	// Tests and tools may import any package.
 	{"qemu-tests", []string{"services", "image"}},
-	{"scripts", []string{"services", "cmd"}},
+	{"scripts", []string{"services", "cmd", "image/licences"}},
 }
 
 func withLibraries(dirs ...string) []string { return slices.Concat(dirs, libraries) }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"antler/image/licences"
 )
 
 // platform is a GOOS/GOARCH pair.
@@ -60,11 +62,16 @@ func (r release) packageCLI(ctx context.Context) error {
 			return fmt.Errorf("build antlerctl for %s: %w", p, err)
 		}
 
-		files := append([]file{program, {licenceFile, 0o644, licence}}, below("share", share)...)
+		thirdParty, err := licences.Collect(ctx, r.goCommand, r.programPath(p, program.name))
+		if err != nil {
+			return fmt.Errorf("package antlerctl for %s: %w", p, err)
+		}
+
+		files := append([]file{program, {licenceFile, 0o644, licence}, {licences.File, 0o644, thirdParty}}, below("share", share)...)
 
 		err = r.writeArchive(p, files)
 		if err == nil && p.os() == "linux" {
-			err = r.writeDeb(ctx, p, debFiles(program, licence, share))
+			err = r.writeDeb(ctx, p, debFiles(program, slices.Concat(licence, []byte("\n"), thirdParty), share))
 		}
 
 		if err != nil {
@@ -75,6 +82,10 @@ func (r release) packageCLI(ctx context.Context) error {
 	return nil
 }
 
+func (r release) programPath(p platform, name string) string {
+	return filepath.Join(r.build, "bin", p.os()+"-"+p.arch(), name)
+}
+
 // compile builds a static antlerctl. It keeps the binary in the build directory, where Go does not relink an
 // up-to-date one.
 func (r release) compile(ctx context.Context, p platform) (file, error) {
@@ -83,7 +94,7 @@ func (r release) compile(ctx context.Context, p platform) (file, error) {
 		name += ".exe"
 	}
 
-	path := filepath.Join(r.build, "bin", p.os()+"-"+p.arch(), name)
+	path := r.programPath(p, name)
 
 	fmt.Println("release: building antlerctl for", p)
 

@@ -26,7 +26,8 @@ Description: command-line client for Antler clusters
  cluster's configuration, writes its cards, and inspects and operates it.
 `
 
-// debFiles lays out the Debian package.
+// debFiles lays out the Debian package. All licence texts go into the copyright file, the only documentation that
+// minimal systems install.
 func debFiles(program file, licence []byte, share []file) []file {
 	files := []file{{"bin/antlerctl", program.mode, program.data}, {"share/doc/antlerctl/copyright", 0o644, licence}}
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"debug/buildinfo"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -103,7 +104,7 @@ func TestInstallFromRelease(t *testing.T) {
 
 		requireWorks(t, filepath.Join(root, "usr/bin/antlerctl"), "v1.2.3-rc1")
 		requireShare(t, filepath.Join(root, "usr/share"), "vendor-completions", ".gz")
-		require.FileExists(t, filepath.Join(root, "usr/share/doc/antlerctl/copyright"))
+		requireLicences(t, filepath.Join(root, "usr/bin/antlerctl"), filepath.Join(root, "usr/share/doc/antlerctl/copyright"))
 
 		execute(t, out, append(dpkg, "--purge", "antlerctl")...)
 		require.NoDirExists(t, filepath.Join(root, "usr"))
@@ -116,7 +117,24 @@ func TestInstallFromRelease(t *testing.T) {
 		requireWorks(t, filepath.Join(dir, name, "antlerctl"), "v1.2.3-rc1")
 		requireShare(t, filepath.Join(dir, name, "share"), "site-functions", "")
 		require.FileExists(t, filepath.Join(dir, name, "LICENSE"))
+		requireLicences(t, filepath.Join(dir, name, "antlerctl"), filepath.Join(dir, name, "THIRD-PARTY-LICENSES.txt"))
 	})
+}
+
+// requireLicences checks that the file at path has a text for every module in the program.
+func requireLicences(t *testing.T, program, path string) {
+	t.Helper()
+
+	info, err := buildinfo.ReadFile(program)
+	require.NoError(t, err)
+	require.NotEmpty(t, info.Deps)
+
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+
+	for _, m := range info.Deps {
+		require.Contains(t, string(text), "\n"+m.Path+"@"+m.Version+"/")
+	}
 }
 
 func TestInstallFromGitURL(t *testing.T) {
