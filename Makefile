@@ -265,6 +265,13 @@ soak: build $(IMAGE) ## Random faults under load
 test-recovery: build $(IMAGE) ## Recovery from lost hardware, following the runbooks
 	$(GO) test -tags vm -count=1 -v -timeout 60m -run 'TestHardwareLost' ./qemu-tests/faults/...
 
+# Debian has no DRBD 9: MODULES is a directory with drbd.ko and drbd_transport_tcp.ko, built for the image's kernel.
+.PHONY: test-drbd9
+test-drbd9: build ## Failover, split brain and restore with the DRBD 9 modules in MODULES
+	$(if $(MODULES),,$(error set MODULES to a directory with DRBD 9's kernel modules: see docs/develop/testing.md))
+	$(GO) run ./image -o $(BUILD)/next/drbd9 -bin $(BUILD)/bin/arm64 -cache $(BUILD)/cache -version $(VERSION) -modules '$(MODULES)' -modules qemu-tests/faults/testdata/drbd9
+	IMAGE=next/drbd9 $(GO) test -tags vm -count=1 -v -timeout 60m -run 'TestDRBD9/$(ONLY)' ./qemu-tests/faults/...
+
 .PHONY: test-image
 test-image: build image image-next image-k3s image-pi5 ## Reproducibility, flashing, boot and A/B upgrades
 	$(GO) test -tags vm -count=1 -v -timeout 80m -run '$(ONLY)' ./qemu-tests/image
@@ -289,7 +296,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos
+test-all: test test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
 
 ##@ Benchmarks
 

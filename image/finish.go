@@ -25,7 +25,7 @@ func (b build) inputs() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	files := []string{self}
+	files := append([]string{self}, b.modules...)
 	for _, name := range programs {
 		files = append(files, filepath.Join(b.bin, name))
 	}

@@ -50,6 +50,7 @@ func main() {
 	flag.StringVar(&b.k3s.version, "k3s-version", "", "expected version of -k3s")
 	flag.StringVar(&b.k3s.sha256, "k3s-sha256", "", "expected SHA-256 of -k3s")
 	flag.StringVar(&b.k3s.ca, "k3s-ca", "", "PEM file with the CA certificates that k3s uses to verify registries (default: Mozilla's public CAs)")
+	flag.Func("modules", "directory with further kernel modules (*.ko) and their modprobe configuration (*.conf); repeatable", b.modules.add)
 	flag.BoolVar(&b.update, "update-lock", false, "update the package locks of all variants from the current Debian archive, without building")
 	flag.Parse()
 
@@ -69,6 +70,7 @@ type build struct {
 	compress                 string
 	strict, update, release  bool
 	k3s                      k3s
+	modules                  extraModules
 }
 
 func (b build) run(ctx context.Context) error {
@@ -117,6 +119,9 @@ func (b build) run(ctx context.Context) error {
 	step("root tree")
 	root, err := stageRoot(ctx, base, b.bin, filepath.Join(b.out, "root"))
 	if err != nil {
+		return err
+	}
+	if err := b.modules.install(ctx, root); err != nil {
 		return err
 	}
 	if b.k3s.enabled() {

@@ -108,6 +108,10 @@ func (r *run) awaitCopies(figures map[string]any) {
 
 // verify runs a DRBD online verify of both replicas, regardless of antlerd's own results.
 func (r *run) verify(figures map[string]any) error {
+	if r.drbd9 {
+		return r.verify9()
+	}
+
 	ctx, cancel := context.WithTimeout(r.ctx, verifyTimeout)
 	defer cancel()
 

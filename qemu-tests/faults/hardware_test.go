@@ -181,6 +181,11 @@ func (r *run) failoverForced() {
 	r.start([]*lab.Machine{second})
 	r.awaitNoCandidate()
 
+	if r.drbd9 {
+		// DRBD 9 does this itself to the secondary of a split brain.
+		r.mustRun(second, "until drbdsetup outdate 0; do sleep 1; done")
+	}
+
 	// The outdated replica lacks only the master's own changes for clients that disconnected.
 	r.failover(second.Name)
 	r.powerOn()

@@ -25,6 +25,8 @@ type run struct {
 	cluster *lab.Booted
 	report  *lab.Report
 	began   time.Time
+	// drbd9 is true if the image has DRBD 9.
+	drbd9 bool
 	// rounds is the number of rounds started on this cluster, and earlierRounds the number on previous clusters.
 	rounds, earlierRounds int
 	// checked is the number of this cluster's rounds whose histories were read back.

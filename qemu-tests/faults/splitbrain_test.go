@@ -58,8 +58,15 @@ func (r *run) splitBrain() {
 
 	r.windows = append(r.windows, history.Window{From: from, To: time.Now()})
 
+	saveEvents := func() {}
+	if r.drbd9 {
+		saveEvents = r.recordEvents(first, "split-brain")
+		r.sleep(drbd9Retries)
+	}
+
 	saved := r.resolve(first, second, status.GetServing().GetMetaVersion(), cut)
 	r.awaitSettled()
+	saveEvents()
 	r.awaitAcknowledged(r.working[second.Name], 1)
 
 	figures := map[string]any{"saved": saved.GetVersion(), "restored": source.GetVersion()}
