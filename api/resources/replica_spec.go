@@ -59,6 +59,8 @@ type ReplicaSpecSpec struct {
 	// Restored is true together with `first` if metadata was served before and an operator has abandoned all replicas
 	// for a restore. The replicas cannot be assumed to be in sync then.
 	Restored bool `yaml:"restored,omitempty"`
+	// Forced is true if an operator granted this epoch, by a forced failover or a restore.
+	Forced bool `yaml:"forced,omitempty"`
 	// PeerYields is true if the peer was active last and has stepped down gracefully. It unmounts and demotes itself
 	// while this node already holds the new epoch.
 	PeerYields bool `yaml:"peerYields,omitempty"`
@@ -71,6 +73,8 @@ type ReplicaSpecSpec struct {
 	// Force aborts suspended I/O with errors, so that the node can leave the Primary role. It is set when the lease is
 	// lost, and pending writes must not complete.
 	Force bool `yaml:"force"`
+	// InUse is true while the device may be mounted. The resource is not taken down meanwhile.
+	InUse bool `yaml:"inUse,omitempty"`
 	// Discard is true if an operator has discarded this replica's diverged writes. They are overwritten once its
 	// metadata has been saved.
 	Discard bool `yaml:"discard,omitempty"`

@@ -67,10 +67,18 @@ func (e executor) detach(ctx context.Context, spec resources.ReplicaSpecSpec, la
 const detachPoll = 10 * time.Millisecond
 
 // reattach takes the resource down and up again, which attaches the disk that abortIO detached.
-func (e executor) reattach(ctx context.Context, spec resources.ReplicaSpecSpec) error {
+func (e executor) reattach(ctx context.Context, spec resources.ReplicaSpecSpec, latest func() drbd.State) error {
 	err := e.awaitHelpers(ctx)
 	if err != nil {
 		return err
+	}
+
+	// DRBD 9 may have reconnected, and refuses a graceful disconnect that costs the primary its quorum.
+	if e.drbd.IsDRBD9() && spec.Peer != "" && !latest().IsStandAlone() {
+		err = e.drbd.DisconnectPeer(ctx, spec, e.timing)
+		if err != nil {
+			return err
+		}
 	}
 
 	err = e.drbd.Down(ctx)

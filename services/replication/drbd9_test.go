@@ -19,7 +19,7 @@ func peerLost9(role resources.ReplicaRole, disk, suspended string) []string {
 	return []string{
 		"exists resource name:meta role:" + string(role) + " suspended:" + suspended + " force-io-failures:no may_promote:no promotion_score:10101",
 		"exists connection name:meta peer-node-id:1 conn-name:n2 connection:Connecting role:Unknown",
-		"exists device name:meta volume:0 minor:0 backing_dev:/dev/vdb disk:" + disk + " client:no open:no quorum:no",
+		"exists device name:meta volume:0 minor:0 backing_dev:/dev/vdb disk:" + disk + " client:no quorum:no",
 		"exists peer-device name:meta peer-node-id:1 conn-name:n2 volume:0 replication:Off peer-disk:DUnknown peer-client:no resync-suspended:no",
 		"exists path name:meta peer-node-id:1 conn-name:n2 local:ipv4:10.0.0.1:7789 peer:ipv4:10.0.0.2:7789 established:no",
 	}
@@ -125,10 +125,12 @@ func TestDRBD9DoesNotPromoteAloneAfterReconnect(t *testing.T) {
 	assert.Empty(t, fake.commands())
 }
 
-func TestDRBD9DoesNotOutdateConnectedPeer(t *testing.T) {
+func TestDRBD9DoesNotOutdateUpToDatePeer(t *testing.T) {
 	fake := newFakeDRBD(t)
 	errRefused := refusal(noQuorum)
-	latest := func() drbd.State { return drbd.State{Disk: resources.DiskUpToDate, Connection: drbd.Connected} }
+	latest := func() drbd.State {
+		return drbd.State{Disk: resources.DiskUpToDate, Connection: drbd.Connected, PeerDisk: resources.DiskUpToDate}
+	}
 
 	err := executor9(t, fake, fakeFencer{make(chan error)}).promoteAlone(t.Context(), specWith(func(*resources.ReplicaSpecSpec) {}), latest, errRefused)
 	require.ErrorIs(t, err, errRefused)
@@ -178,7 +180,7 @@ func TestDRBD9ForceAbortsSuspendedIO(t *testing.T) {
 		a.Equal(resources.RoleSecondary, s.Role)
 		a.Equal(uint64(4), s.Epoch)
 	})
-	assert.Equal(t, []string{"secondary meta --force", "down meta", "adjust meta"}, f.drbd.commands())
+	assert.Equal(t, []string{"secondary meta --force", "disconnect meta 1 --force", "down meta", "adjust meta"}, f.drbd.commands())
 }
 
 func TestDRBD9PromoteDisconnectsHungPeer(t *testing.T) {
@@ -188,4 +190,74 @@ func TestDRBD9PromoteDisconnectsHungPeer(t *testing.T) {
 	f.promote(2)
 	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.True(s.ReadyFor(2)) })
 	assert.Contains(t, f.drbd.commands(), "disconnect meta 1 --force")
+}
+
+func TestDRBD9RestoresWithoutPeerAfterOutdate(t *testing.T) {
+	for answer, want := range map[error][]string{
+		nil:                     {"resource-options meta --quorum=off", "primary meta --force"},
+		errors.New("no leader"): nil,
+	} {
+		fake, fencer := newFakeDRBD(t), fakeFencer{make(chan error, 1)}
+		fake.refuse["primary meta --force"] = []error{refusal(noQuorum)}
+		fencer.answers <- answer
+
+		spec := specWith(func(*resources.ReplicaSpecSpec) {})
+		err := executor9(t, fake, fencer).forcePrimary(t.Context(), spec, func() drbd.State { return drbd.State{} })
+		require.ErrorIs(t, err, answer)
+		assert.Equal(t, append([]string{"resource-options meta --quorum=2", "primary meta --force"}, want...), fake.commands())
+	}
+}
+
+func TestDRBD9Plan(t *testing.T) {
+	secondary := drbd.State{Known: true, Exists: true, Role: resources.RoleSecondary, Disk: resources.DiskUpToDate, Connection: drbd.StandAlone}
+	split := secondary
+	split.SplitBrain = true
+	peerBehind := drbd.State{
+		Known: true, Exists: true, Role: resources.RolePrimary, Disk: resources.DiskUpToDate, Suspended: resources.SuspendedQuorum,
+		Connection: drbd.Connected, PeerDisk: drbd.DiskDiskless,
+	}
+
+	for name, c := range map[string]struct {
+		kernel  drbd.State
+		aborted bool
+		change  func(*resources.ReplicaSpecSpec)
+		want    step
+	}{
+		"an aborted replica is kept while it is mounted": {secondary, true, func(s *resources.ReplicaSpecSpec) { s.InUse = true }, stepNone},
+		"an aborted replica is recreated when unmounted": {secondary, true, func(*resources.ReplicaSpecSpec) {}, stepReattach},
+		"an assumed split brain is retried":              {split, false, func(*resources.ReplicaSpecSpec) {}, stepConnect},
+		"the operator's decision ends a split brain":     {split, false, func(s *resources.ReplicaSpecSpec) { s.Discard = true }, stepDiscard},
+		"a connected peer that is behind is fenced":      {peerBehind, false, func(s *resources.ReplicaSpecSpec) { s.Role = resources.RolePrimary }, stepFencePeer},
+	} {
+		spec := specWith(c.change)
+		assert.Equal(t, c.want, nextStep(planInput{spec: &spec, kernel: c.kernel, aborted: c.aborted, drbd9: true}), name)
+	}
+}
+
+func TestDRBD9ForcesOutdatedDiskOnlyForAnOperator(t *testing.T) {
+	forced := resources.ReplicaSpecSpec{Forced: true}
+
+	assert.True(t, mayForce(forced, drbd.State{Disk: drbd.DiskOutdated}))
+	assert.False(t, mayForce(resources.ReplicaSpecSpec{}, drbd.State{Disk: drbd.DiskOutdated}))
+	assert.False(t, mayForce(forced, drbd.State{Disk: drbd.DiskInconsistent}))
+	assert.False(t, mayForce(forced, drbd.State{Disk: drbd.DiskOutdated, Connection: drbd.Connected}))
+}
+
+func TestDRBD9AssumesSplitBrainAfterRefusals(t *testing.T) {
+	const change = "change connection name:meta peer-node-id:1 conn-name:n2 connection:"
+
+	f := newFixtureOf(t, resources.DRBD9, peerLost9(resources.RoleSecondary, resources.DiskUpToDate, "quorum")...)
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.Equal(drbd.Connecting, s.Connection) })
+
+	for range 3 {
+		f.drbd.emit(change+"Disconnecting", change+"StandAlone", change+"Connecting")
+	}
+
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) {
+		a.True(s.SplitBrain)
+		a.Contains(s.Error, "probable split brain")
+	})
+
+	f.drbd.emit(change + "Connected")
+	f.await(func(s resources.ReplicaStatusSpec, a *assert.Assertions) { a.False(s.SplitBrain) })
 }

@@ -65,6 +65,10 @@ func (r *reconciler) finish(out outcome) {
 		// Wait for the kernel's event. Until it arrives, nextStep would choose the same step again.
 		r.notBefore[out.step] = time.Now().Add(out.step.retryDelay(0))
 	}
+
+	if (out.step == stepConnect || out.step == stepDiscard) && r.kernel.SplitBrain && !out.spec.PeerDiscards && r.drbd.IsDRBD9() {
+		r.notBefore[out.step] = time.Now().Add(splitBrainRetry)
+	}
 }
 
 // fail schedules the retry of a failed step and records its error for the status.

@@ -46,6 +46,8 @@ type planInput struct {
 	diskLost bool
 	// failedEpoch is the epoch in which promotion failed.
 	failedEpoch uint64
+	// drbd9 is true if the kernel has DRBD 9.
+	drbd9 bool
 	// fencing is true while a request of the fence-peer handler is in progress.
 	fencing bool
 	// verifyDue is true if an online verify is due. verifyFinished is true if one has finished and its result has not
@@ -67,7 +69,8 @@ func nextStep(in planInput) step {
 		return stepDemote
 	case in.spec.Away && in.kernel.Role == resources.RoleSecondary:
 		return stepRetire
-	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.hasConsent():
+	// DRBD 9 would remove the device from under a mounted file system.
+	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.hasConsent() && !in.spec.InUse:
 		return stepReattach
 	// The disk is detached, but neither by a failure nor by an abort.
 	case in.kernel.Disk == drbd.DiskDiskless && !in.aborted && !in.diskLost && in.hasConsent():
@@ -96,7 +99,10 @@ func (in planInput) hasConsent() bool { return in.spec.ConsentID != "" }
 // canResumeAlone reports whether the peer is lost and the local disk is fit to continue without it. If the disk is
 // not, the peer must take over.
 func (in planInput) canResumeAlone() bool {
-	return in.kernel.Connection != drbd.Connected && in.kernel.Disk == resources.DiskUpToDate && !in.aborted
+	// DRBD 9 also suspends I/O while a connected peer's disk is not up to date.
+	peerLost := in.kernel.Connection != drbd.Connected || in.drbd9 && !in.kernel.PeerUpToDate()
+
+	return peerLost && in.kernel.Disk == resources.DiskUpToDate && !in.aborted
 }
 
 // unmirrored reports whether the peer is connected but does not receive writes, while the quorum still considers it up
@@ -166,7 +172,8 @@ func (in planInput) peerReceivesWrites() bool {
 
 // nextMaintenanceStep chooses among the steps that neither change the role nor end a dangerous state.
 func (in planInput) nextMaintenanceStep() step {
-	unresolvedSplit := in.kernel.SplitBrain && !in.spec.PeerDiscards
+	// On DRBD 9 a split brain is only assumed, so the connection is still retried: see splitBrainRetry.
+	unresolvedSplit := in.kernel.SplitBrain && !in.spec.PeerDiscards && !in.drbd9
 
 	switch {
 	case in.spec.Discard && in.kernel.SplitBrain && in.kernel.IsStandAlone() && in.kernel.Role == resources.RoleSecondary && !in.aborted:
@@ -185,6 +192,10 @@ func (in planInput) nextMaintenanceStep() step {
 
 	return stepNone
 }
+
+// splitBrainRetry is the interval between connection attempts during a split brain on DRBD 9. If the connection was
+// refused for another reason, the replicas reconnect by themselves once that has passed.
+const splitBrainRetry = 30 * time.Second
 
 // retryDelay returns the delay before a step runs again, with exponential backoff for some. Steps that a failover
 // waits for are retried quickly.

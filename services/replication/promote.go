@@ -69,18 +69,61 @@ func (e executor) promote(ctx context.Context, spec resources.ReplicaSpecSpec, l
 	}
 }
 
-// promoteAlone promotes DRBD 9 without its peer, after the quorum has outdated the peer. It returns refusal if that is
-// not possible.
+// promoteAlone promotes DRBD 9 while its peer is lost or behind, after the quorum has outdated the peer. It returns
+// refusal if that is not possible.
 //
 // If the primary disappeared without notice, DRBD considers the remaining replica only Consistent, and the promotion
 // must be forced. That is safe because the quorum granted the epoch to this replica for holding every acknowledged
-// write. A replica that DRBD knows to be behind is never forced.
+// write.
 func (e executor) promoteAlone(ctx context.Context, spec resources.ReplicaSpecSpec, latest func() drbd.State, refusal error) error {
 	before := latest()
-	if before.Connection == drbd.Connected || before.Disk != resources.DiskUpToDate && before.Disk != drbd.DiskConsistent {
+	if before.PeerUpToDate() || before.Disk != resources.DiskUpToDate && !mayForce(spec, before) {
 		return refusal
 	}
 
+	err := e.allowAlone(ctx, spec, latest, before, refusal)
+	if err != nil {
+		return err
+	}
+
+	err = e.drbd.Primary(ctx)
+	if drbd.IsRefused(err, drbd.RefusedNoData) && mayForce(spec, latest()) {
+		return e.drbd.ForcePrimary(ctx)
+	}
+
+	return err
+}
+
+// mayForce reports whether a lone replica's data may be declared up to date. One that DRBD knows to be behind needs an
+// operator's decision. DRBD 9 outdates one side of a split brain by itself, and the operator may want to keep that side.
+func mayForce(spec resources.ReplicaSpecSpec, k drbd.State) bool {
+	return k.Connection != drbd.Connected && (k.Disk == drbd.DiskConsistent || k.Disk == drbd.DiskOutdated && spec.Forced)
+}
+
+// forcePrimary makes the first promotion of a blank replica. DRBD 9 refuses even a forced promotion without quorum, so
+// a restore first has the peer outdated.
+func (e executor) forcePrimary(ctx context.Context, spec resources.ReplicaSpecSpec, latest func() drbd.State) error {
+	err := e.drbd.RequireBoth(ctx, spec)
+	if err != nil {
+		return err
+	}
+
+	err = e.drbd.ForcePrimary(ctx)
+	if !drbd.IsRefused(err, drbd.RefusedNoQuorum) {
+		return err
+	}
+
+	err = e.allowAlone(ctx, spec, latest, latest(), err)
+	if err != nil {
+		return err
+	}
+
+	return e.drbd.ForcePrimary(ctx)
+}
+
+// allowAlone makes the quorum outdate the peer, and then lets DRBD 9 write without it. It returns refusal if the peer has
+// reconnected since the state before, because the peer may then no longer be outdated.
+func (e executor) allowAlone(ctx context.Context, spec resources.ReplicaSpecSpec, latest func() drbd.State, before drbd.State, refusal error) error {
 	token := e.drbd.FenceToken()
 
 	err := e.fencer.Outdate(ctx, spec.Peer)
@@ -88,22 +131,11 @@ func (e executor) promoteAlone(ctx context.Context, spec resources.ReplicaSpecSp
 		return fmt.Errorf("outdate %s: %w", spec.Peer, err)
 	}
 
-	// As in fencePeer9: a peer that has reconnected meanwhile may no longer be outdated.
 	if latest().Connects != before.Connects {
 		return refusal
 	}
 
-	err = e.drbd.AllowAlone(ctx, token)
-	if err != nil {
-		return err
-	}
-
-	err = e.drbd.Primary(ctx)
-	if drbd.IsRefused(err, drbd.RefusedNoData) && latest().Disk == drbd.DiskConsistent {
-		return e.drbd.ForcePrimary(ctx)
-	}
-
-	return err
+	return e.drbd.AllowAlone(ctx, token)
 }
 
 // awaitPeerDemotion gives a peer that stepped down cleanly half of the promotion deadline to unmount and demote,

@@ -312,14 +312,15 @@ func (r *reconciler) planInput() planInput {
 	in := planInput{
 		spec: r.spec, kernel: r.kernel, inspection: r.inspection,
 		aborted: r.aborted, diskLost: r.diskLost, failedEpoch: r.failedEpoch, fencing: r.Handler.Fencing(),
+		drbd9: r.drbd.IsDRBD9(),
 	}
 
 	if r.spec == nil {
 		return in
 	}
 
-	in.verifyDue = r.verify.isDue(time.Now()) && !r.drbd.IsDRBD9()
-	in.verifyFinished = r.kernel.Verifies > r.verify.handled && !r.drbd.IsDRBD9()
+	in.verifyDue = r.verify.isDue(time.Now()) && !in.drbd9
+	in.verifyFinished = r.kernel.Verifies > r.verify.handled && !in.drbd9
 
 	content, err := r.drbd.RenderConfig(*r.spec, r.Timing)
 	in.staleConfig = err == nil && r.kernel.Exists && content != r.config

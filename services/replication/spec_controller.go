@@ -106,6 +106,7 @@ func desiredSpec(cfg *config.Config, in specInput) resources.ReplicaSpecSpec {
 	out := resources.ReplicaSpecSpec{
 		Device:      cfg.Node.Replica.Device,
 		SelfAddress: cfg.Self().Address.String(),
+		InUse:       in.use == nil || in.use.Mounted,
 	}
 
 	if peer, ok := in.peer(cfg); ok {
@@ -143,6 +144,7 @@ func desiredSpec(cfg *config.Config, in specInput) resources.ReplicaSpecSpec {
 	case entitled && !in.record.HandingOver():
 		out.Role, out.Epoch, out.First = resources.RolePrimary, in.record.Epoch, !in.record.Formatted
 		out.Restored = out.First && in.record.MetaVersion > 0
+		out.Forced = in.record.LastForced().Epoch == in.record.Epoch
 		out.PeerYields = in.steppedDown(out.Peer)
 	case in.roleUnknown():
 		// Leave the role unchanged.

@@ -155,10 +155,15 @@ func (r *reconciler) reattachOverdueError() string {
 
 // splitBrainError describes what the operator must do, or what is being done.
 func (r *reconciler) splitBrainError() string {
+	const advice = "`antlerctl replication resolve --keep NODE` shows what each side has"
+
+	undecided := r.spec == nil || !r.spec.Discard && !r.spec.PeerDiscards
+
 	switch {
-	case r.spec == nil || !r.spec.Discard && !r.spec.PeerDiscards:
-		return "split brain: the replicas have diverged, and stay disconnected until an operator chooses which one to keep: " +
-			"`antlerctl replication resolve --keep NODE` shows what each side has"
+	case undecided && r.drbd.IsDRBD9():
+		return "probable split brain: DRBD keeps refusing to connect the replicas, and the active node's kernel log says why: " + advice
+	case undecided:
+		return "split brain: the replicas have diverged, and stay disconnected until an operator chooses which one to keep: " + advice
 	case r.stepErr != nil && r.failedStep == stepDiscard:
 		return r.stepErr.Error()
 	}

@@ -61,5 +61,6 @@ func TestChangesDRBD9PeerLost(t *testing.T) {
 	assert.Equal(t, []string{
 		"replication.connected", "replication.promoted",
 		"replication.suspended", "replication.disconnected", "replication.resumed",
+		"replication.connected", "replication.resync-started", "replication.resync-finished",
 	}, emittedKinds(t, "drbd9/peer-lost"))
 }

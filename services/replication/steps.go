@@ -83,13 +83,13 @@ func (e executor) runStep(ctx context.Context, s step, spec resources.ReplicaSpe
 	case stepDemote:
 		out.err = e.drbd.Secondary(ctx)
 	case stepReattach:
-		out.err = e.reattach(ctx, spec)
+		out.err = e.reattach(ctx, spec, latest)
 	case stepRetire:
 		out.err = e.retire(ctx)
 	case stepSkipInitialSync:
 		out.err = e.skipInitialSync(ctx, latest)
 	case stepForcePrimary:
-		out.err = e.drbd.ForcePrimary(ctx)
+		out.err = e.forcePrimary(ctx, spec, latest)
 	case stepPromote:
 		out.err = e.promote(ctx, spec, latest)
 	case stepFencePeer:

@@ -14,13 +14,12 @@ import (
 func TestReleasedDRBDConfigurationParses(t *testing.T) {
 	spec := resources.ReplicaSpecSpec{Device: "/dev/vdb", Peer: "n2", SelfAddress: "10.5.0.1", PeerAddress: "10.5.0.2", Moves: 1}
 
-	for name, render := range map[string]func(string, resources.ReplicaSpecSpec, timing.Timing) (string, error){
-		"drbd8/meta.res": renderConfig84, "drbd9/meta.res": renderConfig9,
-	} {
-		current, err := render("n1", spec, timing.Default())
-		require.NoError(t, err)
-		compat.Equal(t, name, []byte(current))
+	// DRBD 9's current file has one more option, which antlerd applies by adjusting the resource: see TestRenderConfigDRBD9.
+	current, err := renderConfig84("n1", spec, timing.Default())
+	require.NoError(t, err)
+	compat.Equal(t, "drbd8/meta.res", []byte(current))
 
+	for _, name := range []string{"drbd8/meta.res", "drbd9/meta.res"} {
 		released := string(compat.Read(t, name))
 		require.Equal(t, "n2", ConfiguredPeer(released, "n1"))
 		require.Equal(t, []string{"ipv4:10.5.0.1:7790", "ipv4:10.5.0.2:7790"}, parseEndpoints(released))

@@ -201,7 +201,8 @@ func renderConfig9(self string, spec resources.ReplicaSpecSpec, timing timing.Ti
 	}
 
 	fmt.Fprintf(&out, "# Written by antlerd; changes are lost.\nglobal { usage-count no; }\nresource %s {\n", ResourceName)
-	fmt.Fprintf(&out, "  options {\n    on-no-data-accessible io-error;\n    auto-promote no;\n    quorum %s;\n    on-no-quorum suspend-io;\n  }\n", quorum)
+	fmt.Fprintf(&out, "  options {\n    on-no-data-accessible io-error;\n    auto-promote no;\n    quorum %s;\n", quorum)
+	fmt.Fprintf(&out, "    quorum-minimum-redundancy %s;\n    on-no-quorum suspend-io;\n  }\n", quorum)
 	fmt.Fprintf(&out, "  disk {\n    on-io-error detach;\n%s  }\n", resyncOptions)
 	fmt.Fprintf(&out, "  net {\n    fencing dont-care;\n%s  }\n", netOptions(timing))
 

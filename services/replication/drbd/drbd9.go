@@ -16,8 +16,13 @@ import (
 // (PeerUpToDate), and before every promotion (RequireBoth). So while the Raft quorum considers the peer to hold every
 // write, no write can complete without the peer.
 //
-// This code is based on drbd-utils 9.22, whose parser checks the configuration in a test, and on the sources of DRBD
-// 9.2 and 9.3. It has never run against a DRBD 9 kernel module.
+// The quorum option alone counts a connected peer whatever the state of its disk. The configuration therefore also sets
+// `quorum-minimum-redundancy 2`, which counts only up-to-date disks, and has no effect while the option is off.
+
+// splitBrainRefusals is the number of refused connections after which a split brain is assumed on DRBD 9. Its events
+// do not name one: the split-brain helper is disabled on Talos, and a side without quorum does not detect one at all,
+// because it agrees to be overwritten while its peer refuses (drbd_sync_handshake in drbd_receiver.c).
+const splitBrainRefusals = 3
 
 // Values of DRBD 9's quorum option.
 const (

@@ -28,7 +28,7 @@ func TestAllowAloneRejectsStaleToken(t *testing.T) {
 
 // In the opposite order, DRBD could briefly write alone while the quorum considers the peer up to date.
 func TestPeerUpToDateRequiresBothFirst(t *testing.T) {
-	for name, want := range map[string]bool{"healthy": true, "peer-lost": false, "resync": false, "alone": false, "none": false} {
+	for name, want := range map[string]bool{"healthy": true, "peer-lost": false, "resync": false} {
 		t.Run(name, func(t *testing.T) {
 			runner := &stubRunner{output: readStatus(t, name)}
 

@@ -3,6 +3,8 @@ package drbd
 import (
 	"strconv"
 	"strings"
+
+	"antler/api/resources"
 )
 
 // event is one line of `drbdsetup events2`, for example
@@ -98,11 +100,16 @@ func (s State) applyConnection(e event) State {
 		return s
 	}
 
+	// A primary is also refused by another primary, which is normal during a failover.
+	if s.Connection == Connecting && e.fields["connection"] == Disconnecting && s.Role == resources.RoleSecondary {
+		s.Refusals++
+	}
+
 	setField(e, "connection", &s.Connection)
 	setField(e, "role", &s.PeerRole)
 
 	if e.fields["connection"] == Connected {
-		s.SplitBrain = false
+		s.SplitBrain, s.Refusals = false, 0
 		s.Connects++
 	}
 

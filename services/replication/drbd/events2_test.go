@@ -140,15 +140,31 @@ func FuzzParseEvent(f *testing.F) {
 	})
 }
 
-func TestEventsDRBD9PeerLost(t *testing.T) {
-	_, states := recorded(t, "drbd9/peer-lost")
-	last := states[len(states)-1]
+// Each recording ends with the replicas in sync, and only the split brain has enough refusals to be taken for one.
+func TestEventsDRBD9(t *testing.T) {
+	for name, want := range map[string]struct {
+		role     resources.ReplicaRole
+		refusals int
+	}{
+		"peer-lost":        {resources.RolePrimary, 0},
+		"takeover":         {resources.RolePrimary, 0},
+		"peer-disk-failed": {resources.RolePrimary, 0},
+		"aborted":          {resources.RoleSecondary, 1},
+		"split-brain":      {resources.RoleSecondary, splitBrainRefusals},
+	} {
+		_, states := recorded(t, "drbd9/"+name)
+		last, refusals := states[len(states)-1], 0
 
-	assert.Equal(t, State{
-		Known: true, Exists: true, Role: resources.RolePrimary, Disk: resources.DiskUpToDate, Connection: "Connecting",
-		PeerRole: "Unknown", PeerDisk: "DUnknown", Replication: "Off", Connects: 1,
-	}, last)
+		for _, k := range states {
+			refusals = max(refusals, k.Refusals)
+		}
 
+		assert.Equal(t, want.refusals, refusals, name)
+		assert.Equal(t, want.role, last.Role, name)
+		assert.True(t, last.BothUpToDate() && last.Replication == Established, name)
+		assert.Empty(t, last.Suspended, name)
+		assert.Zero(t, last.Refusals, name)
+	}
 }
 
 func TestSuspendReasonIgnoresQuorumOnSecondary(t *testing.T) {

@@ -22,6 +22,8 @@ type State struct {
 	Connects, Verifies int
 	// SplitBrain is true if the last connection attempt detected a split brain.
 	SplitBrain bool
+	// Refusals counts the consecutive connection attempts of a secondary that DRBD itself ended.
+	Refusals int
 	// DiskFailures counts the transitions to Failed, for any reason, since the disk was attached.
 	DiskFailures int
 }
@@ -29,6 +31,8 @@ type State struct {
 // DRBD's names for connection, replication and disk states. Those that other services need are in api/resources.
 const (
 	Connected        = resources.ConnectionConnected
+	Connecting       = "Connecting"
+	Disconnecting    = "Disconnecting"
 	Established      = "Established"
 	VerifyPrefix     = "Verify" // prefix of VerifyS (on the node that started it) and VerifyT (on its peer)
 	StandAlone       = "StandAlone"
@@ -81,6 +85,11 @@ func (s State) Mirrored() bool {
 // PrimaryWithPeer reports whether this node is primary and connected, and both disks are up to date.
 func (s State) PrimaryWithPeer() bool {
 	return s.Role == resources.RolePrimary && s.Connection == Connected && s.BothUpToDate()
+}
+
+// PeerUpToDate reports whether the peer is connected and its disk is UpToDate.
+func (s State) PeerUpToDate() bool {
+	return s.Connection == Connected && s.PeerDisk == resources.DiskUpToDate
 }
 
 // BothUpToDate reports whether the local disk and the peer's disk are UpToDate.

@@ -68,7 +68,7 @@ func (w *Watcher) Run(ctx context.Context, driver Driver, logger *zap.Logger) {
 	for ctx.Err() == nil {
 		// The new state is complete only after the initial listing. Keep publishing the last state until then.
 		last := w.State()
-		fresh := State{Connects: last.Connects, Verifies: last.Verifies, SplitBrain: last.SplitBrain}
+		fresh := State{Connects: last.Connects, Verifies: last.Verifies, SplitBrain: last.SplitBrain, Refusals: last.Refusals}
 
 		err := driver.followEvents(ctx, func(line string) {
 			e, ok := parseEvent(line)
@@ -77,6 +77,10 @@ func (w *Watcher) Run(ctx context.Context, driver Driver, logger *zap.Logger) {
 			}
 
 			fresh = fresh.apply(e)
+			if fresh.Refusals >= splitBrainRefusals && driver.IsDRBD9() {
+				fresh.SplitBrain = true
+			}
+
 			if fresh.Known {
 				backoff = watchBackoffMin
 				w.set(fresh, nil)

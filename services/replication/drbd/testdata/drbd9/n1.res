@@ -5,6 +5,7 @@ resource meta {
     on-no-data-accessible io-error;
     auto-promote no;
     quorum 2;
+    quorum-minimum-redundancy 2;
     on-no-quorum suspend-io;
   }
   disk {
