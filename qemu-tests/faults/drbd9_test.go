@@ -28,7 +28,7 @@ func TestDRBD9(t *testing.T) {
 	for _, scenario := range []struct {
 		name string
 		run  func(*run)
-	}{{"failover", (*run).drbd9Failovers}, {"recovery", (*run).drbd9Recovery}, {"forced", (*run).failoverForced}} {
+	}{{"failover", (*run).drbd9Failovers}, {"recovery", (*run).drbd9Recovery}, {"outages", (*run).drbd9Outages}} {
 		t.Run(scenario.name, func(t *testing.T) {
 			r, stop := newRun(t, "drbd9-"+scenario.name, 1)
 			defer stop()
@@ -46,30 +46,38 @@ func TestDRBD9(t *testing.T) {
 	}
 }
 
-func (r *run) drbd9Failovers() {
-	single := func(f Fault) { r.round(Round{Faults: []Fault{f}, Hold: longHold, Settle: true}) }
+// single runs a round with one fault.
+func (r *run) single(f Fault) { r.round(Round{Faults: []Fault{f}, Hold: longHold, Settle: true}) }
 
+// drbd9Outages fails the active node's disk, cuts all power, and forces a replica that DRBD has outdated.
+func (r *run) drbd9Outages() {
+	r.single(on(WriteErrors, Active))
+	r.single(on(PowerCut, Active, Standby, Witness))
+	r.failoverForced()
+}
+
+func (r *run) drbd9Failovers() {
 	r.recordStatus(r.active, "healthy", "Established")()
 
 	save := r.recordEvents(r.active, "peer-lost")
-	single(on(LinkCut, Active, Standby))
+	r.single(on(LinkCut, Active, Standby))
 	save()
 
 	// The active node aborts its suspended I/O, and recreates the resource.
 	saveStatus, save := r.recordStatus(r.active, "peer-lost", `"suspended-quorum": true`), r.recordEvents(r.active, "aborted")
-	single(on(Isolated, Active))
+	r.single(on(Isolated, Active))
 	saveStatus()
 	save()
 
-	single(on(Switchover, Standby))
+	r.single(on(Switchover, Standby))
 
 	save = r.recordEvents(r.roles()[Standby], "takeover")
-	single(on(PowerCut, Active))
+	r.single(on(PowerCut, Active))
 	save()
 
 	// The peer stays connected without a disk, and then gets a full resync.
 	saveStatus, save = r.recordStatus(r.active, "resync", "SyncSource"), r.recordEvents(r.active, "peer-disk-failed")
-	single(on(WriteErrors, Standby))
+	r.single(on(WriteErrors, Standby))
 	saveStatus()
 	save()
 

@@ -212,6 +212,8 @@ func TestDRBD9Plan(t *testing.T) {
 	secondary := drbd.State{Known: true, Exists: true, Role: resources.RoleSecondary, Disk: resources.DiskUpToDate, Connection: drbd.StandAlone}
 	split := secondary
 	split.SplitBrain = true
+	formerPrimary := secondary
+	formerPrimary.Connection, formerPrimary.Quorate = drbd.Connecting, true
 	peerBehind := drbd.State{
 		Known: true, Exists: true, Role: resources.RolePrimary, Disk: resources.DiskUpToDate, Suspended: resources.SuspendedQuorum,
 		Connection: drbd.Connected, PeerDisk: drbd.DiskDiskless,
@@ -225,6 +227,8 @@ func TestDRBD9Plan(t *testing.T) {
 	}{
 		"an aborted replica is kept while it is mounted": {secondary, true, func(s *resources.ReplicaSpecSpec) { s.InUse = true }, stepNone},
 		"an aborted replica is recreated when unmounted": {secondary, true, func(*resources.ReplicaSpecSpec) {}, stepReattach},
+		"an aborted replica is not promoted":             {secondary, true, func(s *resources.ReplicaSpecSpec) { s.InUse, s.Role = true, resources.RolePrimary }, stepNone},
+		"a lone secondary gives up its quorum":           {formerPrimary, false, func(*resources.ReplicaSpecSpec) {}, stepRequireBoth},
 		"an assumed split brain is retried":              {split, false, func(*resources.ReplicaSpecSpec) {}, stepConnect},
 		"the operator's decision ends a split brain":     {split, false, func(s *resources.ReplicaSpecSpec) { s.Discard = true }, stepDiscard},
 		"a connected peer that is behind is fenced":      {peerBehind, false, func(s *resources.ReplicaSpecSpec) { s.Role = resources.RolePrimary }, stepFencePeer},

@@ -61,7 +61,7 @@ func (r *reconciler) finish(out outcome) {
 		if !out.disconnected {
 			r.recordVerifyResult(out.measured, false)
 		}
-	case stepConnect, stepVerify, stepSkipInitialSync, stepForcePrimary, stepPromote, stepDemote, stepAbortIO, stepFencePeer, stepDiscard:
+	case stepConnect, stepVerify, stepSkipInitialSync, stepForcePrimary, stepPromote, stepDemote, stepAbortIO, stepFencePeer, stepRequireBoth, stepDiscard:
 		// Wait for the kernel's event. Until it arrives, nextStep would choose the same step again.
 		r.notBefore[out.step] = time.Now().Add(out.step.retryDelay(0))
 	}

@@ -26,6 +26,7 @@ const (
 	stepPromote         step = "promote"
 	stepFencePeer       step = "fence the peer"
 	stepConnect         step = "reconnect to the peer"
+	stepRequireBoth     step = "require both replicas"
 	stepDiscard         step = "save and discard this replica's changes"
 	stepMeasure         step = "measure the resync"
 	stepVerify          step = "start an online verify"
@@ -70,7 +71,9 @@ func nextStep(in planInput) step {
 	case in.spec.Away && in.kernel.Role == resources.RoleSecondary:
 		return stepRetire
 	// DRBD 9 would remove the device from under a mounted file system.
-	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.hasConsent() && !in.spec.InUse:
+	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.spec.InUse:
+		return stepNone
+	case in.aborted && in.kernel.Role == resources.RoleSecondary && in.hasConsent():
 		return stepReattach
 	// The disk is detached, but neither by a failure nor by an abort.
 	case in.kernel.Disk == drbd.DiskDiskless && !in.aborted && !in.diskLost && in.hasConsent():
@@ -184,6 +187,10 @@ func (in planInput) nextMaintenanceStep() step {
 		return stepConnect
 	case in.kernel.Resyncing():
 		return stepMeasure
+	// A former primary that wrote alone must give up its claim to quorum. In a split brain, its peer would otherwise
+	// outdate itself, although that may be the side to keep.
+	case in.spec.Role == resources.RoleSecondary && in.spec.Peer != "" && in.kernel.Quorate && in.kernel.Connection != drbd.Connected:
+		return stepRequireBoth
 	case in.verifyFinished && in.spec.Role != "" && in.kernel.Replication == drbd.Established:
 		return stepVerifyResult
 	case in.verifyDue && in.canVerify():

@@ -161,7 +161,7 @@ func explainRefusal(err error) error {
 	case drbd.IsRefused(err, drbd.RefusedNotOutdated):
 		return fmt.Errorf("%w: the quorum did not record that the peer is outdated: wait for a second voter", err)
 	case drbd.IsRefused(err, drbd.RefusedNoQuorum):
-		return fmt.Errorf("%w: the peer is unreachable, and the quorum did not record that it is outdated: wait for a second voter", err)
+		return fmt.Errorf("%w: this replica is still resyncing, or the quorum did not record that the peer is outdated: wait for the resync, or for a second voter", err)
 	case drbd.IsRefused(err, drbd.RefusedHeldOpen):
 		return fmt.Errorf("%w: %s is mounted or open in another process", err, drbd.DevicePath)
 	}

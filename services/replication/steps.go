@@ -96,6 +96,8 @@ func (e executor) runStep(ctx context.Context, s step, spec resources.ReplicaSpe
 		out.err = e.fencePeer(ctx, spec, latest)
 	case stepConnect:
 		out.err = e.drbd.Connect(ctx)
+	case stepRequireBoth:
+		out.err = e.drbd.RequireBoth(ctx, spec)
 	case stepDiscard:
 		out.err = e.discard(ctx)
 	case stepMeasure:

@@ -132,6 +132,10 @@ func (s State) applyDevice(e event) State {
 
 	setNumber(e, "size", &s.Size)
 
+	if quorum, found := e.fields["quorum"]; found {
+		s.Quorate = quorum == "yes"
+	}
+
 	if s.Disk == DiskFailed && before != DiskFailed {
 		s.DiskFailures++
 	}

@@ -22,6 +22,8 @@ type State struct {
 	Connects, Verifies int
 	// SplitBrain is true if the last connection attempt detected a split brain.
 	SplitBrain bool
+	// Quorate is true if DRBD 9 has quorum, as it always does while its quorum option is off.
+	Quorate bool
 	// Refusals counts the consecutive connection attempts of a secondary that DRBD itself ended.
 	Refusals int
 	// DiskFailures counts the transitions to Failed, for any reason, since the disk was attached.
