@@ -36,6 +36,20 @@ func (c Cluster) validate(p *Problems) {
 		p.add("cluster.name", invalidName(c.Name), nameHint)
 	}
 
+	*p = append(*p, c.SecretProblems()...)
+
+	c.validateMembers(p)
+	c.validateVoters(p)
+	c.validateAddresses(p)
+	c.validateStorage(p)
+	c.validateBackup(p)
+	c.validateKubernetes(p)
+}
+
+// SecretProblems checks the values that are generated once per cluster: its ID and its passwords.
+func (c Cluster) SecretProblems() Problems {
+	var p Problems
+
 	if uuid.Validate(c.ID) != nil {
 		p.add("cluster.id", fmt.Sprintf("%q is not a UUID", c.ID), genHint)
 	}
@@ -54,12 +68,7 @@ func (c Cluster) validate(p *Problems) {
 		p.add("cluster.adminPassword", "is the same as password, so every client could set quotas", genHint)
 	}
 
-	c.validateMembers(p)
-	c.validateVoters(p)
-	c.validateAddresses(p)
-	c.validateStorage(p)
-	c.validateBackup(p)
-	c.validateKubernetes(p)
+	return p
 }
 
 // maxKubeletDirLength is the maximum length of kubelet's directory. A Unix socket path has at most 107 bytes (unix(7)),

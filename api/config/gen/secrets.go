@@ -1,11 +1,13 @@
 package gen
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -57,21 +59,55 @@ func NewSecrets(cluster string, now time.Time) (*Secrets, error) {
 	}, nil
 }
 
-// LoadSecrets reads the secrets file at path. If the file is missing, the error wraps fs.ErrNotExist.
+// LoadSecrets reads the secrets file at path and checks its CA. If the file is missing, the error wraps fs.ErrNotExist.
 func LoadSecrets(path string) (*Secrets, error) {
 	raw, err := config.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's secrets: %w", err)
+		return nil, fmt.Errorf("read the cluster's secrets: %w: check the path, or restore the file from a backup", err)
 	}
 
 	secrets := &Secrets{}
 
 	err = config.Decode(raw, secrets)
+	if err == nil {
+		_, err = LoadCA(secrets.CACert, secrets.CAKey)
+	}
+
+	if err == nil && secrets.endsInLastSecret(raw) {
+		err = errors.New("it ends in the middle of chunkserverSecret")
+	}
+
 	if err != nil {
-		return nil, fmt.Errorf("parse the cluster's secrets in %s: %w", path, err)
+		return nil, fmt.Errorf("%s is damaged: %w: restore it from a backup", path, err)
 	}
 
 	return secrets, nil
+}
+
+// endsInLastSecret reports whether the file was truncated within its last secret, whose remainder may still be valid.
+func (s *Secrets) endsInLastSecret(raw []byte) bool {
+	return len(s.Endpoints) == 0 && len(s.ChunkserverSecret) < len(rand.Text()) &&
+		bytes.HasSuffix(raw, []byte("chunkserverSecret: "+s.ChunkserverSecret))
+}
+
+// checkCopiedValues checks the values that node configurations copy, so that they are not blamed on the cluster file.
+func (s *Secrets) checkCopiedValues() error {
+	if s.Cluster == "" {
+		return errors.New("cluster is missing: set it to the cluster's name")
+	}
+
+	problems := config.Cluster{
+		ID: s.ID, Password: s.Password, AdminPassword: s.AdminPassword, ChunkserverSecret: s.ChunkserverSecret,
+	}.SecretProblems()
+	if len(problems) == 0 {
+		return nil
+	}
+
+	first := problems[0]
+
+	return errors.New(config.Problem{
+		Path: strings.TrimPrefix(first.Path, "cluster."), Reason: first.Reason, Hint: "copy " + first.Path + " from a node's file",
+	}.String())
 }
 
 // SecretsFor loads the named cluster's secrets from dir. It generates new ones if there are none or if renew is set,
@@ -80,17 +116,24 @@ func SecretsFor(dir, name string, renew bool, now time.Time) (*Secrets, error) {
 	path := filepath.Join(dir, SecretsFile)
 
 	secrets, err := LoadSecrets(path)
-
-	switch {
-	case errors.Is(err, fs.ErrNotExist) || renew:
+	if errors.Is(err, fs.ErrNotExist) || renew {
 		return NewSecrets(name, now)
-	case err != nil:
-		return nil, fmt.Errorf("%w: restore it from a backup, or start a new cluster with --force", err)
-	case secrets.Cluster != name:
-		return nil, fmt.Errorf("%s belongs to the cluster %q, but the cluster file describes %q: choose another directory with -o", path, secrets.Cluster, name)
-	default:
-		return secrets, nil
 	}
+
+	if err != nil {
+		return nil, fmt.Errorf("%w, or start a new cluster with --force", err)
+	}
+
+	err = secrets.checkCopiedValues()
+	if err != nil {
+		return nil, fmt.Errorf("%s is damaged: %w, restore it from a backup, or start a new cluster with --force", path, err)
+	}
+
+	if secrets.Cluster != name {
+		return nil, fmt.Errorf("%s belongs to the cluster %q, but the cluster file describes %q: choose another directory with -o", path, secrets.Cluster, name)
+	}
+
+	return secrets, nil
 }
 
 // Client issues a client configuration. A lifetime of 0 means one year.
