@@ -1,6 +1,7 @@
 package gen_test
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 
 	"antler/api/config/gen"
 )
@@ -33,6 +35,37 @@ func TestDocumentedClusterFilesAreValid(t *testing.T) {
 
 			require.Positive(t, tried)
 		})
+	}
+}
+
+// TestK3sGuideExtendsRaspberryPiGuide follows both pages, and leaves the token's placeholder in place.
+func TestK3sGuideExtendsRaspberryPiGuide(t *testing.T) {
+	var base, extra struct {
+		Nodes []map[string]any `yaml:"nodes"`
+		Rest  map[string]any   `yaml:",inline"`
+	}
+
+	require.NoError(t, yaml.Unmarshal([]byte(yamlBlocks(t, "docs/install/raspberry-pi.md")[0]), &base))
+	require.NoError(t, yaml.Unmarshal([]byte(yamlBlocks(t, "docs/install/k3s.md")[0]), &extra))
+	maps.Copy(base.Rest, extra.Rest)
+
+	for i, node := range extra.Nodes {
+		maps.Copy(base.Nodes[i], node)
+	}
+
+	text, err := yaml.Marshal(base)
+	require.NoError(t, err)
+
+	files, warnings, err := fromText(t, string(text))
+	require.NoError(t, err)
+	require.Len(t, warnings, len(files.Nodes))
+
+	for i, node := range files.Nodes {
+		require.Contains(t, warnings[i].String(), "k3s.token: is the guide's placeholder")
+
+		for _, store := range node.Node.Chunks {
+			require.Empty(t, store.Path, "%s stores chunks on its card", node.Node.Name)
+		}
 	}
 }
 

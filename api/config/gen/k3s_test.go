@@ -134,3 +134,40 @@ func TestRenewalDoesNotSplitEtcd(t *testing.T) {
 		}
 	}
 }
+
+// docs/install/k3s.md lists these cases.
+func TestServersWithoutEtcdAreRefusedWithNewSettings(t *testing.T) {
+	for _, third := range []string{"role: agent, token: hunter2", k3sAgentOfN1 + `, config: "node-label: a=b"`, k3sAgentOfN1 + `, registries: "mirrors: {}"`} {
+		_, err := generate(t, t.TempDir(), k3sCluster(k3sServer, k3sServer, third))
+		require.ErrorContains(t, err, "etcd needs an odd number", third)
+
+		_, err = generate(t, t.TempDir(), k3sCluster("role: server", "role: server", third, "role: server"))
+		require.ErrorContains(t, err, "is required with several servers", third)
+	}
+}
+
+func TestAddressInK3sNetworkGetsAWarning(t *testing.T) {
+	for _, tc := range []struct{ network, k3s, want string }{
+		{"10.42.0.", k3sServer, "10.42.0.1 is inside k3s's pod network 10.42.0.0/16"},
+		{"10.43.7.", k3sServer, "10.43.7.1 is inside k3s's service network 10.43.0.0/16"},
+		{"10.43.7.", k3sServer + `, config: "cluster-cidr: 10.8.0.0/16"`, "service network 10.43.0.0/16"},
+		{"10.8.0.", k3sServer + `, config: "cluster-cidr: 10.8.0.0/16,fd00::/56"`, "pod network 10.8.0.0/16"},
+		{"10.42.0.", k3sServer + `, config: "cluster-cidr: 10.8.0.0/16"`, ""},
+		{"10.43.7.", k3sServer + `, config: "service-cidr: [10.8.0.0/16]"`, ""},
+		{"10.42.0.", "", ""},
+		{"10.44.0.", k3sServer, ""},
+	} {
+		_, warnings, err := fromText(t, strings.ReplaceAll(k3sCluster("", tc.k3s, ""), "10.5.0.", tc.network))
+		require.NoError(t, err, tc)
+
+		if tc.want == "" {
+			require.Empty(t, warnings, tc)
+
+			continue
+		}
+
+		require.Len(t, warnings, 1, tc)
+		require.Equal(t, "nodes[0].address", warnings[0].Path, tc)
+		require.Contains(t, warnings[0].Reason, tc.want)
+	}
+}

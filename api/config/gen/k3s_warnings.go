@@ -3,12 +3,16 @@ package gen
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"antler/api/config"
 )
 
-// k3sWarnings returns the k3s settings that work only with files that the operator has written on the node. They are
-// not errors, because a cluster that has such files must still be able to renew its certificates.
+// placeholderToken stands for the token in docs/install/k3s.md.
+const placeholderToken = "YOUR-TOKEN"
+
+// k3sWarnings returns the k3s settings that are unsafe, or work only with files that the operator has written on the
+// node. They are not errors, because a cluster that has them must still be able to renew its certificates.
 func (f *ClusterFile) k3sWarnings() config.Problems {
 	var warnings config.Problems
 
@@ -31,6 +35,11 @@ func (f *ClusterFile) k3sWarnings() config.Problems {
 
 		warn := func(key, reason, hint string) {
 			warnings = append(warnings, config.Problem{Path: fmt.Sprintf("nodes[%d].%s", i, key), Reason: reason, Hint: hint})
+		}
+
+		if strings.EqualFold(n.K3s.Token, placeholderToken) {
+			warn("k3s.token", "is the guide's placeholder, so anyone who reaches a server can join the Kubernetes cluster",
+				"use the same long random string on all nodes; on a running cluster, run `k3s token rotate` first")
 		}
 
 		// Validation covers DHCP, and reports settings that cannot be read.

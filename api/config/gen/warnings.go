@@ -44,6 +44,7 @@ func (f *ClusterFile) Warnings() config.Problems {
 		}
 	}
 
+	warnings = append(warnings, f.k3sNetworkWarnings()...)
 	warnings = append(warnings, f.k3sWarnings()...)
 
 	return f.source.Locate(warnings[:min(len(warnings), config.MaxProblems)])
