@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,10 +23,14 @@ const ReplacedDir = "replaced"
 type Replacement struct {
 	// Renewal is true if the directory's SecretsFile holds the CA of the files, and false if they are of a new cluster.
 	Renewal bool
+	// ReplacesCA is true if the directory has a SecretsFile that does not hold the CA of the files.
+	ReplacesCA bool
 	// Names lists the existing files that would be replaced.
 	Names []string
 	// Foreign lists those of Names that were not generated with the CA of the files.
 	Foreign []string
+	// Stale lists the generated files of nodes that the cluster no longer has. They would remain as they are.
+	Stale []string
 	// SplitsEtcd is true if the existing files have k3s servers that share an etcd, and the new ones have separate servers.
 	SplitsEtcd bool
 }
@@ -59,7 +64,15 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 		base, isYAML := strings.CutSuffix(strings.ToLower(entry.Name()), ".yaml")
 
 		owner, patch, _ := strings.Cut(base, ".talos-")
-		if !isYAML || !owners[owner] {
+		if !isYAML {
+			continue
+		}
+
+		if !owners[owner] {
+			if f.isNodeFile(filepath.Join(dir, entry.Name()), owner, patch) {
+				r.Stale = append(r.Stale, entry.Name())
+			}
+
 			continue
 		}
 
@@ -70,7 +83,7 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 
 		own := containsPEM(raw, f.Secrets.CACert)
 		if base+".yaml" == SecretsFile {
-			r.Renewal = own
+			r.Renewal, r.ReplacesCA = own, !own
 
 			if f.Secrets.encodesTo(raw) {
 				continue
@@ -89,11 +102,37 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 	return r, nil
 }
 
+// isNodeFile reports whether path is the named node's configuration in this cluster, or one of its Talos patches.
+func (f *Files) isNodeFile(path, node, patch string) bool {
+	if patch != "" {
+		return slices.Contains([]string{"hostname", "machine", "controlplane", "service"}, patch)
+	}
+
+	// The directory may hold any other YAML files, which need not be readable or valid.
+	raw, err := readReplaced(path)
+	if err != nil || !bytes.Contains(raw, []byte("chunkserverSecret:")) {
+		return false
+	}
+
+	var file struct{ Cluster, Node struct{ Name string } }
+
+	return yaml.Unmarshal(raw, &file) == nil && file.Cluster.Name == f.Secrets.Cluster && file.Node.Name == node
+}
+
+// ListFiles joins the first few file names for a message, and counts the others.
+func ListFiles(names []string) string {
+	const maxListed = 5
+
+	if len(names) <= maxListed {
+		return strings.Join(names, ", ")
+	}
+
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+}
+
 // Check refuses to replace the files in dir that the cluster's CA cannot generate again, and to split a Kubernetes
 // cluster.
 func (r Replacement) Check(dir string) error {
-	const maxListed = 5
-
 	if r.SplitsEtcd {
 		return fmt.Errorf("the k3s servers in %s share an etcd, and would now start separate Kubernetes clusters: keep three or five servers with the same token; nothing was written", dir)
 	}
@@ -102,10 +141,7 @@ func (r Replacement) Check(dir string) error {
 		return nil
 	}
 
-	names := strings.Join(r.Foreign[:min(len(r.Foreign), maxListed)], ", ")
-	if len(r.Foreign) > maxListed {
-		names += fmt.Sprintf(" and %d more", len(r.Foreign)-maxListed)
-	}
+	names := ListFiles(r.Foreign)
 
 	path := filepath.Join(dir, SecretsFile)
 	if r.Renewal {

@@ -35,7 +35,8 @@ node or user.
 The command says whether it created a new cluster or renewed the files of an existing one.
 If the directory has a cluster's files but not their ca.yaml, it refuses to run without
 --force. It keeps a copy of every file that it replaces in replaced/, below the output
-directory. With --check it runs all checks and writes nothing.
+directory, and warns of files that remain from renamed or removed nodes. With --check it
+runs all checks, says what it would do, and writes nothing.
 
 An example cluster file:
 
@@ -76,6 +77,8 @@ With --talos, the command also writes Talos machine configuration patches for ea
 --talos-version is the version of the "talosctl gen config" that created the machine
 configurations. Talos 1.13 and 1.14 reject each other's form of kubelet's settings. A cluster
 that was upgraded to 1.14 keeps its 1.13 configurations, and so needs the patches for 1.13.
+The command prints the Talos and DRBD versions that it uses. Only the patches record them,
+so repeat --talos-version and --talos-drbd if the directory has only ca.yaml.
 
 docs/support.md lists what has been tested on Talos.`
 
@@ -93,8 +96,8 @@ func (a *app) genConfigCommand() *cobra.Command {
 		Example: "  antlerctl gen config cluster.yaml -o home\n  antlerctl gen config cluster.yaml -o home           # again: renew certificates, add nodes\n  antlerctl gen config cluster.yaml -o home --force   # create a new CA, which invalidates all old files",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, argv []string) error {
-			if dir == "json" || dir == "yaml" {
-				return usageError{fmt.Errorf("-o %s: in this command -o is the output directory: use ./%s for a directory of that name", dir, dir)}
+			if err := checkOutputPath(dir, "directory"); err != nil {
+				return err
 			}
 
 			options.drbd = gen.TalosDRBD(drbd)
@@ -104,13 +107,22 @@ func (a *app) genConfigCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&dir, "output", "o", ".", "output directory; created if it does not exist")
 	cmd.Flags().BoolVar(&options.talos, "talos", false, "also generate Talos machine configuration patches")
-	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "DRBD version of the Talos nodes: 9 (the Talos extension) or 8.4 (a custom kernel) (default: as in the last run, or 9)")
-	cmd.Flags().StringVar((*string)(&options.version), "talos-version", "", "Talos `VERSION` that generated the machine configurations: 1.13 or 1.14 (default: as in the last run, or 1.13)")
+	cmd.Flags().StringVar(&drbd, "talos-drbd", "", "DRBD version of the Talos nodes: 9 (the Talos extension) or 8.4 (a custom kernel) (default: as in the existing patches, or 9)")
+	cmd.Flags().StringVar((*string)(&options.version), "talos-version", "", "Talos `VERSION` that generated the machine configurations: 1.13 or 1.14 (default: as in the existing patches, or 1.13)")
 	cmd.Flags().BoolVar(&options.force, "force", false, "create a new cluster with a new CA and secrets, and keep a copy of the old files")
 	cmd.Flags().BoolVar(&options.check, "check", false, "validate the cluster file and the output directory, and write nothing")
 	_ = cmd.MarkFlagDirname("output")
 
 	return cmd
+}
+
+// checkOutputPath refuses an output format as the value of an -o that is a path. kind is "file" or "directory".
+func checkOutputPath(path, kind string) error {
+	if path != formatJSON && path != formatYAML {
+		return nil
+	}
+
+	return usageError{fmt.Errorf("-o %[1]s: in this command -o is the output %[2]s: use ./%[1]s for a %[2]s of that name", path, kind)}
 }
 
 // genOptions holds the flags of `gen config`.
@@ -119,12 +131,17 @@ type genOptions struct {
 	force, talos bool
 	drbd         gen.TalosDRBD
 	version      gen.TalosVersion
+	// drbdSource and versionSource say where resolve took drbd and version from.
+	drbdSource, versionSource string
 }
 
 // resolve checks the options against the Talos patches that an earlier run left in dir, and fills in the default DRBD
 // and Talos versions. Otherwise, patches with old certificates or for another version would fail only on a node.
 func (w genOptions) resolve(dir string) (genOptions, error) {
 	last, err := gen.LastTalosDRBD(dir)
+
+	w.drbdSource = talosSource("--talos-drbd", w.drbd != "", last != "", dir)
+	w.versionSource = talosSource("--talos-version", w.version != "", last != "", dir)
 
 	switch {
 	case err != nil:
@@ -206,13 +223,16 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return err
 	}
 
+	a.showGenNotices(dir, options, replacement)
+
 	plan, outcome := "create the new cluster", "created the new cluster"
 	if replacement.Renewal {
 		plan, outcome = "renew the files of cluster", "renewed the files of cluster"
 	}
 
 	if options.check {
-		_, err = fmt.Fprintf(a.Out, "%s is valid; without --check, the command would %s %s in %s\n", path, plan, file.Name, dirName(dir))
+		_, err = fmt.Fprintf(a.Out, "%s is valid; without --check, the command would %s %s in %s%s\n",
+			path, plan, file.Name, dirName(dir), replacedCluster(dir, replacement))
 
 		return err
 	}

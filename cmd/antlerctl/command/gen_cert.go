@@ -32,6 +32,10 @@ func (a *app) genCertCommand() *cobra.Command {
 		Example: "  antlerctl gen cert --ca home/ca.yaml --name grafana --role reader -o grafana.yaml",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
+			if err := checkOutputPath(path, "file"); err != nil {
+				return err
+			}
+
 			organization, known := map[string]string{"admin": config.OrganizationAdmin, "reader": config.OrganizationReader}[role]
 			if !known {
 				return usageError{fmt.Errorf("--role %s: use admin or reader", role)}
@@ -44,6 +48,10 @@ func (a *app) genCertCommand() *cobra.Command {
 			loaded, err := gen.LoadSecrets(secrets)
 			if err != nil {
 				return err
+			}
+
+			if len(loaded.Endpoints) == 0 {
+				fmt.Fprintf(a.Err, "Warning: %s lists no endpoints, so antlerctl cannot use %s: run `antlerctl gen config` to restore them, and repeat this command\n", secrets, path)
 			}
 
 			client, err := loaded.Client(name, organization, a.Now(), lifetime)
