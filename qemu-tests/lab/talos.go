@@ -26,9 +26,10 @@ import (
 const talosPort = 50000
 
 // talosArguments are the kernel arguments of a Talos image that reads its configuration from a partition. The
-// dashboard is disabled because it needs a screen.
+// dashboard is disabled because it needs a screen. udev gets one worker: Talos restarts `udevadm trigger` if it takes
+// 55 s, and on an emulated CPU that it shares with many workers it never finishes.
 const talosArguments = "console=ttyAMA0 talos.platform=metal talos.config=metal-iso talos.dashboard.disabled=1 " +
-	"slab_nomerge pti=on net.ifnames=0 printk.devkmsg=on panic=5"
+	"slab_nomerge pti=on net.ifnames=0 printk.devkmsg=on panic=5 udev.children_max=1"
 
 // OpenTalos returns the image that `make talos-node` built in dir.
 func OpenTalos(dir string) (Image, error) {
