@@ -15,7 +15,6 @@ import (
 type VolumeWorkload struct {
 	mu           sync.Mutex
 	acknowledged []string
-	last         time.Time
 	longest      time.Duration
 
 	cancel context.CancelFunc
@@ -26,18 +25,32 @@ type VolumeWorkload struct {
 // several times that while one of them boots.
 const createTimeout = 20 * time.Second
 
+// maxThinkTime limits the pause after a call, which is twice as long as the call. Without a pause, the workload takes
+// the active node's only CPU, and Talos then needs minutes to restart a service.
+const maxThinkTime = 10 * time.Second
+
 // StartVolumeWorkload creates volumes whose names start with prefix, until Stop is called or ctx is done.
 func (c *Cluster) StartVolumeWorkload(ctx context.Context, prefix string) *VolumeWorkload {
 	ctx, cancel := context.WithCancel(ctx)
-	m := &VolumeWorkload{last: time.Now(), cancel: cancel, done: make(chan struct{})}
+	m := &VolumeWorkload{cancel: cancel, done: make(chan struct{})}
 
 	go func() {
 		defer close(m.done)
 
 		for i := 0; ctx.Err() == nil; i++ {
 			name := fmt.Sprintf("%s-%04d", prefix, i)
-			if c.createWithRetry(ctx, name) {
-				m.record(name)
+			begun := time.Now()
+
+			if !c.createWithRetry(ctx, name) {
+				return
+			}
+
+			took := time.Since(begun)
+			m.record(name, took)
+
+			select {
+			case <-ctx.Done():
+			case <-time.After(min(2*took, maxThinkTime)):
 			}
 		}
 	}()
@@ -78,13 +91,12 @@ func (c *Cluster) createOnce(ctx context.Context, via *Machine, name string) err
 	return err
 }
 
-func (m *VolumeWorkload) record(name string) {
+func (m *VolumeWorkload) record(name string, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	m.acknowledged = append(m.acknowledged, name)
-	m.longest = max(m.longest, time.Since(m.last))
-	m.last = time.Now()
+	m.longest = max(m.longest, took)
 }
 
 // Count returns the number of acknowledged volumes so far.
@@ -108,7 +120,7 @@ func (m *VolumeWorkload) AwaitMore(ctx context.Context, more int) error {
 	return nil
 }
 
-// Stop stops the workload. It returns the acknowledged volumes and the longest time between two acknowledgements.
+// Stop stops the workload. It returns the acknowledged volumes and the longest wait for an acknowledgement.
 func (m *VolumeWorkload) Stop() ([]string, time.Duration) {
 	m.cancel()
 	<-m.done
