@@ -37,7 +37,7 @@ demo-stop: ## Stop the demo cluster
 	@if [ -x $(BUILD)/bin/demo ]; then $(BUILD)/bin/demo down; else echo "no demo was built, so none runs"; fi
 
 .PHONY: test
-test: packages check unit test-failover ## Run the linters, unit tests and VM failover tests
+test: packages check unit test-moosefs test-failover ## Run the linters, unit tests, MooseFS tests and VM failover tests
 
 .PHONY: help
 help: ## List the targets
@@ -167,7 +167,7 @@ check: check-imports check-shell check-api check-reference lint ## Run all stati
 lint: $(TOOLS)/golangci-lint ## Run the Go linters
 	$(TOOLS)/golangci-lint run --timeout 10m ./...
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags vm ./qemu-tests/...
-	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/preload ./scripts/release
+	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/moosefs/... ./image/preload ./scripts/release
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags controlplane ./qemu-tests/kubernetes/...
 	cd qemu-tests/talos/pack && $(abspath $(TOOLS))/golangci-lint run --timeout 10m ./...
 
@@ -214,6 +214,11 @@ reporter:
 .PHONY: test-install
 test-install: reporter ## Install antlerctl from its package, an archive and a git URL
 	$(call REPORTED,install) $(GO) test -tags packages -count=1 -v -timeout 30m ./scripts/release
+
+# SANITIZE=1 runs every test with the master under ASan and UBSan.
+.PHONY: test-moosefs
+test-moosefs: packages reporter ## Antler's build of MooseFS, with real processes (needs root and FUSE)
+	SANITIZE=$(SANITIZE) $(call REPORTED,moosefs) $(GO) test -tags packages -count=1 -v -parallel 6 -timeout 20m -run '$(ONLY)' ./image/moosefs/suite
 
 .PHONY: test-interrupted
 test-interrupted: packages reporter ## Kill mfsmaster at each packet of a write (needs root and FUSE)

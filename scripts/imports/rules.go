@@ -38,6 +38,8 @@ var rules = []rule{
 	{"services/timing", []string{"services/host"}},
 	{"services/host", nil},
 
+	// The test harness for MooseFS queries the master and prepares its files.
+	{"image/moosefs/testcluster", []string{"image", "services/mfs"}},
 	{"image", nil},
 	{"extension", []string{"image"}},
 	// Tests and tools may import any package.
