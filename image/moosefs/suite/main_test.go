@@ -35,3 +35,19 @@ func TestC(t *testing.T) {
 		})
 	}
 }
+
+// TestBuildsDiffer shows that the harness runs the build that a test asks for.
+func TestBuildsDiffer(t *testing.T) {
+	t.Parallel()
+
+	for program, flag := range map[string]string{"mfsmaster": "-v", "mfschunkserver": "-v", "mfsmount": "--version"} {
+		for _, build := range []testcluster.Build{testcluster.Sanitized, testcluster.Ours, testcluster.Stock} {
+			argv := testcluster.Argv(t, build, program, flag)
+			cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+			cmd.Env = []string{"ASAN_OPTIONS=detect_leaks=0"}
+			out, err := cmd.CombinedOutput()
+			require.NoError(t, err, "%s", out)
+			require.Equal(t, build != testcluster.Stock, strings.Contains(string(out), "modified by Antler"), "%s %s: %s", build, program, out)
+		}
+	}
+}
