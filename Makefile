@@ -123,7 +123,7 @@ csi-sanity:
 
 .PHONY: clean
 clean: ## Remove build output, but keep the caches
-	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
+	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/moosefs $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
 
 ##@ Install and release
 
@@ -220,6 +220,10 @@ test-install: reporter ## Install antlerctl from its package, an archive and a g
 test-moosefs: packages reporter ## Antler's build of MooseFS, with real processes (needs root and FUSE)
 	SANITIZE=$(SANITIZE) $(call REPORTED,moosefs) $(GO) test -tags packages -count=1 -v -parallel 6 -timeout 20m -run '$(ONLY)' ./image/moosefs/suite
 
+.PHONY: test-moosefs-build
+test-moosefs-build: packages reporter ## Reproducibility and sanitizers of the MooseFS build
+	$(call REPORTED,moosefs-build) $(GO) test -tags packages -count=1 -v -timeout 20m ./image/moosefs
+
 .PHONY: test-interrupted
 test-interrupted: packages reporter ## Kill mfsmaster at each packet of a write (needs root and FUSE)
 	$(call REPORTED,interrupted) $(GO) test -tags packages -count=1 -v -parallel 4 ./image/preload
@@ -301,7 +305,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
+test-all: test test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
 
 ##@ Benchmarks
 

@@ -12,9 +12,12 @@ import (
 	"antler/image/debian"
 )
 
+// cacheName is this package's directory in the build cache.
+const cacheName = "moosefs"
+
 // cacheDir creates this package's directory in the build cache and returns its absolute path.
 func cacheDir(cache string) (string, error) {
-	dir, err := filepath.Abs(filepath.Join(cache, "moosefs"))
+	dir, err := filepath.Abs(filepath.Join(cache, cacheName))
 	if err != nil {
 		return "", err
 	}

@@ -46,11 +46,19 @@ func buildSanitized(ctx context.Context, cache string, from fs.FS) (string, erro
 	})
 }
 
+// recipe is part of the key of cached programs. Change it when this package changes its output in a way that the flags
+// and the list of programs do not show.
+const recipe = "1"
+
 // build returns the cached directory that fill populates from the source with the given changes.
 func build(ctx context.Context, cache, arch string, from fs.FS, flags profile, fill func(c compiler, root string) error) (string, error) {
 	tools, err := newToolchain(ctx, cache, arch)
 	if err != nil {
 		return "", fmt.Errorf("build MooseFS: %w", err)
+	}
+	// A release collects the archive from the cache, even if the programs need no rebuild.
+	if _, err := download(ctx, cache); err != nil {
+		return "", err
 	}
 	config, err := tools.configure(ctx, cache)
 	if err != nil {
@@ -64,13 +72,13 @@ func build(ctx context.Context, cache, arch string, from fs.FS, flags profile, f
 	if err != nil {
 		return "", err
 	}
-	parts := []any{filepath.Base(config), content, flags}
+	parts := []any{recipe, filepath.Base(config), content, flags}
 	for _, p := range programs {
 		parts = append(parts, p, p.preprocessorFlags())
 	}
 	root, err := cached(cache, "programs-"+arch+"-"+digest(parts...), func(root string) error {
 		c := compiler{toolchain: tools, profile: flags, tree: filepath.Join(root, "tree"), config: config, objects: objects}
-		if err := errors.Join(os.Mkdir(c.tree, 0o755), unpack(ctx, cache, c.tree)); err != nil {
+		if err := unpack(ctx, cache, c.tree); err != nil {
 			return err
 		}
 		if err := applyChanges(ctx, from, c.tree); err != nil {

@@ -15,9 +15,6 @@ const (
 	Mount       = "usr/bin/mfsmount"
 )
 
-// Programs returns the paths of all programs that Antler builds.
-func Programs() []string { return []string{Master, Chunkserver, Mount} }
-
 // program describes how to build one program. The definitions and libraries are those of its Makefile.am.
 type program struct {
 	path string

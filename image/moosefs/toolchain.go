@@ -124,7 +124,7 @@ var configureFlags = []string{
 func (t toolchain) configure(ctx context.Context, cache string) (string, error) {
 	return cached(cache, "config-"+digest(ArchiveSHA256, t.id, configureFlags), func(dir string) error {
 		tree := filepath.Join(dir, "tree")
-		if err := errors.Join(os.Mkdir(tree, 0o755), unpack(ctx, cache, tree)); err != nil {
+		if err := unpack(ctx, cache, tree); err != nil {
 			return err
 		}
 		// A build system that differs from the host system keeps configure from running its test programs, which need

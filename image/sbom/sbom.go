@@ -103,16 +103,35 @@ type Debian struct {
 }
 
 // AddDebian adds a Debian package.
-func (d *Document) AddDebian(p Debian) {
+func (d *Document) AddDebian(p Debian) { d.contain(debianPackage("deb", p)) }
+
+func debianPackage(kind string, p Debian) pkg {
 	arch := ""
 	if p.Arch != "" {
 		arch = "arch=" + p.Arch + "&"
 	}
-	added := newPackage(spdxID("deb", p.Name), p.Name, p.Version)
+	added := newPackage(spdxID(kind, p.Name), p.Name, p.Version)
 	added.Supplier, added.Comment, added.Checksums = "Organization: Debian", p.Comment, sha256(p.SHA256)
 	added.ExternalRefs = []reference{{"PACKAGE-MANAGER", "purl",
 		fmt.Sprintf("pkg:deb/debian/%s@%s?%sdistro=%s", purlEscape(p.Name), purlEscape(p.Version), arch, p.Suite)}}
+	return added
+}
+
+// Patched describes programs that are built from a Debian source package with changes.
+type Patched struct {
+	Name, Version, License, Comment string
+	Source                          Debian
+}
+
+// AddPatched adds patched programs, and their source package so that a scanner finds its vulnerabilities.
+func (d *Document) AddPatched(p Patched) {
+	added := newPackage(spdxID("program", p.Name), p.Name, p.Version)
+	added.LicenseConcluded, added.LicenseDeclared, added.Comment = p.License, p.License, p.Comment
 	d.contain(added)
+	p.Source.Arch = "source"
+	source := debianPackage("source", p.Source)
+	d.Packages = append(d.Packages, source)
+	d.relate(added.SPDXID, "GENERATED_FROM", source.SPDXID)
 }
 
 // AddProgram adds an Antler program and the Go modules linked into it.

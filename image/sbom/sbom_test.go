@@ -64,6 +64,14 @@ func TestAddProgramReadsBuildInfo(t *testing.T) {
 	require.ErrorContains(t, doc.AddProgram("sbom.go", "v1"), "read the build information of sbom.go")
 }
 
+func TestAddPatchedNamesItsSource(t *testing.T) {
+	doc := New("demo", "v1", "arm64", time.Unix(0, 0))
+	doc.AddPatched(Patched{Name: "ours", Version: "v1", License: "GPL-2.0-only", Source: Debian{Name: "theirs", Version: "1-1", Suite: "trixie"}})
+	require.Equal(t, "GPL-2.0-only", doc.Packages[1].LicenseDeclared)
+	require.Equal(t, "pkg:deb/debian/theirs@1-1?arch=source&distro=trixie", doc.Packages[2].ExternalRefs[0].Locator)
+	require.Contains(t, doc.Relationships, relationship{doc.Packages[1].SPDXID, "GENERATED_FROM", doc.Packages[2].SPDXID})
+}
+
 func TestNameEscaping(t *testing.T) {
 	require.Equal(t, "libstdc%2B%2B6", purlEscape("libstdc++6"))
 	require.Equal(t, "1%3A1.3~rc1", purlEscape("1:1.3~rc1"))
