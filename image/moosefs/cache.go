@@ -15,13 +15,17 @@ import (
 // cacheName is this package's directory in the build cache.
 const cacheName = "moosefs"
 
-// cacheDir creates this package's directory in the build cache and returns its absolute path.
+// cacheDir creates this package's directory in the build cache and returns its absolute path. It resolves
+// links, because the paths of headers are part of an object's key and several checkouts may link to one cache.
 func cacheDir(cache string) (string, error) {
 	dir, err := filepath.Abs(filepath.Join(cache, cacheName))
 	if err != nil {
 		return "", err
 	}
-	return dir, os.MkdirAll(dir, 0o755)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
 }
 
 // cached returns the cache directory of that name, which fill populates unless it exists. The name must identify the
