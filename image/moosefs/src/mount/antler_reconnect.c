@@ -12,7 +12,7 @@ static struct antler_dialer dialer;
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t reconnected = PTHREAD_COND_INITIALIZER;
-static unsigned reconnections;
+static _Atomic unsigned reconnections;
 
 int antler_reconnect_dial(int *sock, pthread_mutex_t *lock, uint32_t source, uint32_t ip, uint16_t port, int timeout_ms)
 {
@@ -37,6 +37,11 @@ void antler_reconnect_done(void)
 	reconnections++;
 	pthread_cond_broadcast(&reconnected);
 	pthread_mutex_unlock(&mutex);
+}
+
+unsigned antler_reconnect_count(void)
+{
+	return reconnections;
 }
 
 void antler_reconnect_delay(uint64_t usec)

@@ -15,6 +15,9 @@ int antler_reconnect_dial(int *sock, pthread_mutex_t *lock, uint32_t source, uin
 // Tells that the mount is registered. The receiving thread calls this before each packet.
 void antler_reconnect_done(void);
 
+// Returns how often the mount has reconnected.
+unsigned antler_reconnect_count(void);
+
 // Delays the retry of a request by usec, or until the mount has reconnected. A reconnection shortens only one delay of
 // each thread, so a request still takes as long as mfsioretries implies before it fails.
 void antler_reconnect_delay(uint64_t usec);
