@@ -107,3 +107,23 @@ func TestReconnectStopsWaitingForChunkservers(t *testing.T) {
 	c.AwaitChunkservers(1)
 	mount.Run("echo content > file; sync file")
 }
+
+// TestReconnectCountsSpace writes as an ordinary user, whom the master refuses until it has added up the free space.
+func TestReconnectCountsSpace(t *testing.T) {
+	t.Parallel()
+
+	const writeChunk = 434
+
+	c := testcluster.New(t)
+	c.Master(testcluster.Options{Config: []string{
+		"CHANGELOG_SAVE_MODE=0", "ANTLER_CHUNKSERVER_COUNT_FILE=" + c.File("1"), "ANTLER_CHUNKSERVER_WAIT_MS=600000",
+	}})
+
+	link := c.Link(testcluster.ClientPort)
+	requested := link.Expect(writeChunk)
+	written := c.Mount(testcluster.Options{MasterPort: link.Port}).Begin("setpriv --reuid=1000 sh -ec 'echo content > file; sync file'")
+
+	requested()
+	c.Chunkserver(testcluster.Options{})
+	written()
+}

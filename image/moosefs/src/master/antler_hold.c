@@ -17,7 +17,9 @@
 #include "massert.h"
 #include "matocsserv.h"
 
-// From matoclserv.c.
+// From matocsserv.c and matoclserv.c.
+void matocsserv_calculate_space(void);
+void matocsserv_recalculate_server_counters(void);
 void matoclserv_gotpacket(struct matoclserventry *client, uint32_t type, const uint8_t *data, uint32_t length);
 
 // In seconds. Each run of a request can send a packet to the chunkservers, which wakes the main loop again.
@@ -37,7 +39,7 @@ static struct queue held = STAILQ_HEAD_INITIALIZER(held);
 static struct request *running;
 
 static double wait_ends;
-// The file with the number of chunkservers to wait for, or NULL once they are connected.
+// The file with the number of chunkservers to wait for, or NULL once they are there.
 static char *count_file;
 
 static bool starting(void)
@@ -51,6 +53,16 @@ static bool chunks_expected(void)
 	return (chunk_counters_in_progress() & CHUNKSERVERS_CONNECTING) || (starting() && !csdb_have_all_servers());
 }
 
+// Returns how many chunkservers can take chunks. One that has just started reports no space until it has scanned its
+// disks. This also adds up the space, which the master does only once a second: until then it refuses the writes of
+// every user but root.
+static uint32_t usable_chunkservers(void)
+{
+	matocsserv_calculate_space();
+	matocsserv_recalculate_server_counters();
+	return matocsserv_servers_count();
+}
+
 // Reports whether chunks may be changed. A count that cannot be read is never reached.
 static bool admitted(void)
 {
@@ -58,12 +70,11 @@ static bool admitted(void)
 		return true;
 
 	FILE *file = fopen(count_file, "re");
-	uint32_t wanted, known, disconnected;
+	uint32_t wanted;
 
 	if (!file)
 		return false;
-	csdb_get_server_counters(&known, &disconnected, NULL);
-	if (fscanf(file, "%" SCNu32, &wanted) == 1 && known - disconnected >= wanted) {
+	if (fscanf(file, "%" SCNu32, &wanted) == 1 && usable_chunkservers() >= wanted) {
 		free(count_file);
 		count_file = NULL;
 	}

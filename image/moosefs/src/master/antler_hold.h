@@ -7,9 +7,9 @@
 // Settings in mfsmaster.cfg:
 //
 //   ANTLER_CHUNKSERVER_WAIT_MS      For how long after the start requests may be held. The default is 10000.
-//   ANTLER_CHUNKSERVER_COUNT_FILE   A file with the number of chunkservers that must be connected before any chunk is
-//                                   changed. With fewer, a write would be acknowledged with too few copies. The file
-//                                   is read repeatedly during the wait, so the number can change.
+//   ANTLER_CHUNKSERVER_COUNT_FILE   A file with the number of chunkservers that must have reported their space before
+//                                   any chunk is changed. With fewer, a write would be acknowledged with too few copies.
+//                                   The file is read repeatedly during the wait, so the number can change.
 #ifndef ANTLER_HOLD_H
 #define ANTLER_HOLD_H
 
