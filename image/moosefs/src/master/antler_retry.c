@@ -86,18 +86,20 @@ static void reply(struct matoclserventry *client, const struct antler_request_ki
 
 bool antler_retry_request(struct matoclserventry *client, uint64_t *number, void *session, uint32_t type, const uint8_t *data, uint32_t length)
 {
-	struct antler_completed request = { .number = *number };
+	const struct antler_request_kind *kind = antler_request_kind(type);
+	uint64_t announced = antler_request_get_number(type, data, length);
 	const uint8_t *msgid = data;
 
 	running_kind = NULL;
-	*number = antler_request_get_number(type, data, length);
-
-	const struct antler_request_kind *kind = request.number ? antler_request_kind(type) : NULL;
-
-	if (!kind || !session || length < sizeof(uint32_t))
+	// A held request (antler_hold.h) can run between a number and its request, so other packets leave the number alone.
+	if (announced)
+		*number = announced;
+	if (!kind || !*number || !session || length < sizeof(uint32_t))
 		return false;
-	request.session = sessions_get_id(session);
-	request.thread = get32bit(&msgid);
+
+	struct antler_completed request = { .session = sessions_get_id(session), .thread = get32bit(&msgid), .number = *number };
+
+	*number = 0;
 
 	const struct antler_completed *last = antler_completed_find(request.session, request.thread);
 
