@@ -71,6 +71,14 @@ func (k *Keeper) follow(ctx context.Context, master Master) error {
 
 // load creates a follower from the master's image and changelogs.
 func (k *Keeper) load(ctx context.Context, stream *protocol.Stream, run string) error {
+	if run != k.newestRun {
+		k.newestRun, k.newestRunSince = run, time.Now()
+	}
+
+	if time.Since(k.newestRunSince) < k.Timing.Settle {
+		return errors.New("the active mfsmaster has only just started")
+	}
+
 	image, err := stream.Open(protocol.Image)
 	if err != nil {
 		return err

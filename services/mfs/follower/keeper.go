@@ -19,6 +19,8 @@ type Timing struct {
 	// Retry is the delay before the next connection to the master. After a follower has failed, it doubles up to
 	// MaxRetry, because each new follower downloads the whole image.
 	Retry, MaxRetry time.Duration
+	// Settle is how long a new run of the master is left alone. Its clients and chunkservers reconnect first.
+	Settle time.Duration
 	// Check is the interval at which a follower that has caught up is compared with the master.
 	Check time.Duration
 	// ReplaceDelay is the time from a save to the replacement of the follower. A switchover begins with a save, and
@@ -28,7 +30,9 @@ type Timing struct {
 
 // DefaultTiming returns the production values.
 func DefaultTiming() Timing {
-	return Timing{Retry: time.Second, MaxRetry: 10 * time.Minute, Check: 5 * time.Second, ReplaceDelay: time.Minute}
+	return Timing{
+		Retry: time.Second, MaxRetry: 10 * time.Minute, Settle: 10 * time.Second, Check: 5 * time.Second, ReplaceDelay: time.Minute,
+	}
 }
 
 // Status describes a Keeper's follower.
@@ -58,6 +62,9 @@ type Keeper struct {
 	// stop ends the goroutine that Follow has started, and waits for it. That goroutine owns process meanwhile.
 	stop    func()
 	process *Process
+	// newestRun is the master's last known run, which was first seen at newestRunSince.
+	newestRun      string
+	newestRunSince time.Time
 	// promoted is the last promoted follower. Closing it before its start would withdraw the promotion.
 	promoted *Process
 
@@ -121,6 +128,8 @@ func (k *Keeper) Promote(dir string, stored files.Stored) (Promotion, error) {
 	k.Pause()
 	k.releasePromoted()
 
+	defer k.discard(nil)
+
 	status := k.Status()
 
 	switch {
@@ -134,8 +143,6 @@ func (k *Keeper) Promote(dir string, stored files.Stored) (Promotion, error) {
 	if err == nil {
 		k.promoted, k.process = k.process, nil
 	}
-
-	k.discard(err)
 
 	return promotion, err
 }
