@@ -99,19 +99,37 @@ func TestFollowerIsReplaced(t *testing.T) {
 	f.master.Start()
 	replaced("after a restart", func(s follower.Status) bool { return s.Run != "" && s.Run != first.Run })
 
-	// The master offers only two changelogs, so a new follower needs a new image.
-	f.standby.Keeper.Close()
-	f.kill(f.master)
-	require.NoError(t, os.Rename(filepath.Join(f.Data, "changelog.0.mfs"), filepath.Join(f.Data, "changelog.2.mfs")))
-	f.master.Start()
-	version := f.AwaitMaster().MetaVersion
-	f.standby.Follow()
-	replaced("after a gap", func(s follower.Status) bool { return s.Base >= version })
-
 	f.kill(f.master)
 	_, err := f.standby.TakeOver()
 	require.NoError(t, err)
 	require.EqualValues(t, 21, f.AwaitMaster().Directories)
+}
+
+// A master can run from files that do not give a follower its start. It is then asked to save.
+func TestFollowerRequestsNewImage(t *testing.T) {
+	t.Parallel()
+	rename := func(f *followed, from, to string) {
+		require.NoError(f, os.Rename(filepath.Join(f.Data, from), filepath.Join(f.Data, to)))
+	}
+	for name, damage := range map[string]func(*followed){
+		"a changelog that the master does not offer": func(f *followed) { rename(f, "changelog.0.mfs", "changelog.2.mfs") },
+		"no last image": func(f *followed) { rename(f, "metadata.mfs.back", "metadata.mfs.back.1") },
+		"a damaged last image": func(f *followed) {
+			rename(f, "metadata.mfs.back", "metadata.mfs.back.1")
+			f.write("metadata.mfs.back", strings.Repeat("garbage", 1<<20))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFollowed(t)
+			f.standby.Keeper.Close()
+			f.kill(f.master)
+			damage(f)
+			f.master.Start()
+			version := f.AwaitMaster().MetaVersion
+			f.standby.Follow()
+			require.GreaterOrEqual(t, f.standby.AwaitFollower().Base, version)
+		})
+	}
 }
 
 func TestStockMasterHasNoFollower(t *testing.T) {

@@ -206,10 +206,10 @@ func (k *Keeper) monitor(ctx context.Context, master protocol.Client) error {
 	return fmt.Errorf("%w: mfsmaster has saved its metadata", errOutdated)
 }
 
-// requestImage makes the master save its metadata, if a follower failed because it could not get from the present image
-// to the master's version.
+// requestImage makes the master save its metadata, if a follower failed because the present image is missing or
+// damaged, or does not lead to the master's version.
 func requestImage(ctx context.Context, master Master, cause error) {
-	if !errors.Is(cause, ErrGap) && !errors.Is(cause, ErrRejected) {
+	if !errors.Is(cause, ErrGap) && !errors.Is(cause, ErrRejected) && !errors.Is(cause, protocol.ErrNoFile) {
 		return
 	}
 

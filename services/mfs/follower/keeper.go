@@ -9,6 +9,7 @@ import (
 
 	"antler/services/host/wait"
 	"antler/services/mfs/files"
+	"antler/services/mfs/protocol"
 )
 
 // Master holds the addresses of the active master's client port and metalogger port.
@@ -186,7 +187,7 @@ func (k *Keeper) keep(ctx context.Context, master Master) {
 			delay, backoff = 0, k.Timing.Retry
 		case errors.Is(err, errUnsupported):
 			k.discard(err)
-		case k.failed():
+		case k.failed(), errors.Is(err, protocol.ErrNoFile):
 			k.discard(err)
 			requestImage(ctx, master, err)
 

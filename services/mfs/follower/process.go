@@ -107,6 +107,10 @@ func (p *Process) Load(ctx context.Context, image io.Reader) (Progress, error) {
 		p.err = sendImage(ctx, p.dir, image)
 	}
 
+	if failed, ok := errors.AsType[*net.OpError](p.err); ok && failed.Net == "unix" {
+		p.hungUp(failed)
+	}
+
 	// Only ctx limits the wait: after the last byte, mfsmaster still has work that grows with the metadata.
 	progress := p.reply(time.Time{})
 	p.next = progress.Version
@@ -214,11 +218,14 @@ func (p *Process) write(data []byte) {
 	_ = p.conn.SetWriteDeadline(time.Now().Add(stallTimeout))
 
 	_, err := p.conn.Write(data)
-	if err == nil {
-		return
+	if err != nil {
+		p.hungUp(err)
 	}
+}
 
-	// A follower that gives up says why before it hangs up.
+// hungUp records a failed write, or the follower's own reason: one that gives up says why before it hangs up.
+func (p *Process) hungUp(err error) {
+	p.err = nil
 	p.reply(time.Now().Add(connectRetry))
 
 	if !errors.Is(p.err, ErrRejected) {

@@ -49,8 +49,12 @@ const (
 	PreviousChangelog File = 12 // changelog.1.mfs
 )
 
-// ErrChangesExpired means that the master no longer has the requested changes in memory.
-var ErrChangesExpired = errors.New("the master no longer has these changes in memory")
+var (
+	// ErrNoFile means that the master cannot open a file.
+	ErrNoFile = errors.New("the master has no such file")
+	// ErrChangesExpired means that the master no longer has the requested changes in memory.
+	ErrChangesExpired = errors.New("the master no longer has these changes in memory")
+)
 
 // Stream is a connection to the master's metalogger port. It first downloads files, and then receives changes. The
 // master never waits for it. It is not safe for concurrent use.
@@ -160,7 +164,7 @@ func (s *Stream) Open(file File) (*io.SectionReader, error) {
 
 	size := d.u64()
 	if d.err != nil {
-		return nil, fmt.Errorf("open the master's file %d: the master cannot read it", file)
+		return nil, fmt.Errorf("open the master's file %d: %w", file, ErrNoFile)
 	}
 
 	return io.NewSectionReader(download{s}, 0, int64(size)), nil
