@@ -69,41 +69,47 @@ func TestCompatMixedBuilds(t *testing.T) {
 	}
 }
 
-// TestCompatRollingUpgrade hands one data directory back and forth between the builds of the master, after crashes and
-// after orderly exits, while both builds of the mount stay mounted. The chunkserver changes its build too.
+// TestCompatRollingUpgrade hands one data directory from the stock master to ours and back, while both builds of the
+// mount stay mounted. The chunkserver changes its build too.
 func TestCompatRollingUpgrade(t *testing.T) {
 	t.Parallel()
 
-	c := testcluster.New(t)
-	master := c.Master(testcluster.Options{Build: testcluster.Stock})
-	chunkserver := c.Chunkserver(testcluster.Options{Build: testcluster.Stock})
-	mounts := []testcluster.Mount{c.Mount(testcluster.Options{Build: testcluster.Stock}), c.Mount(testcluster.Options{})}
+	for name, stop := range map[string]func(*testcluster.Process){
+		"crashes": (*testcluster.Process).Kill, "orderly exits": (*testcluster.Process).Stop,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 
-	var dirs []string
+			c := testcluster.New(t)
+			stock := testcluster.Options{Build: testcluster.Stock}
+			master, chunkserver := c.Master(stock), c.Chunkserver(stock)
+			mounts := []testcluster.Mount{c.Mount(stock), c.Mount(testcluster.Options{})}
 
-	write := func() {
-		c.AwaitChunkservers(1)
+			var dirs []string
 
-		for _, mount := range mounts {
-			dirs = append(dirs, "dir"+strconv.Itoa(len(dirs)))
-			mount.Run(compatWorkload(dirs[len(dirs)-1]))
-		}
-	}
+			write := func() {
+				c.AwaitChunkservers(1)
 
-	for _, stop := range []func(){master.Kill, master.Stop} {
-		for _, build := range []testcluster.Build{testcluster.Ours, testcluster.Stock} {
+				for _, mount := range mounts {
+					dirs = append(dirs, "dir"+strconv.Itoa(len(dirs)))
+					mount.Run(compatWorkload(dirs[len(dirs)-1]))
+				}
+			}
+
+			for _, build := range []testcluster.Build{testcluster.Ours, testcluster.Stock} {
+				write()
+				stop(master)
+				chunkserver.Stop()
+
+				master.Build, chunkserver.Build = build, build
+				master.Start()
+				chunkserver.Start()
+			}
+
 			write()
-			stop()
-			chunkserver.Stop()
-
-			master.Build, chunkserver.Build = build, build
-			master.Start()
-			chunkserver.Start()
-		}
+			requireWorkload(t, c.Mount(stock), dirs...)
+		})
 	}
-
-	write()
-	requireWorkload(t, c.Mount(testcluster.Options{Build: testcluster.Stock}), dirs...)
 }
 
 // TestCompatMetalogger starts the stock master from what the stock metalogger received from our master.
