@@ -65,7 +65,17 @@ func registerRaw(t testing.TB, c *testcluster.Cluster, fields ...any) *rawSessio
 	response := s.receive(rawRegister + 1)
 	require.Greater(t, len(response), 8, "the registration was refused: %v", response)
 	s.id = binary.BigEndian.Uint32(response[4:])
+	go s.keepAlive()
 	return s
+}
+
+// keepAlive sends empty packets until the connection closes, because the master drops a client that is silent for 10 s.
+func (s *rawSession) keepAlive() {
+	for range time.Tick(time.Second) {
+		if _, err := s.conn.Write(make([]byte, 8)); err != nil {
+			return
+		}
+	}
 }
 
 // send sends strings as they are, and numbers in network byte order.
