@@ -39,8 +39,9 @@ func (c *Cluster) Mount(options Options) Mount {
 	return m
 }
 
-// detach removes the mount of a process that was killed or is about to be.
-func (m Mount) detach() { _ = syscall.Unmount(m.Dir, syscall.MNT_DETACH) }
+// detach removes the mount of a process that was killed or is about to be. It aborts pending requests: mfsmount
+// cannot exit while one of its own threads waits for the mount.
+func (m Mount) detach() { _ = syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH) }
 
 // AwaitMounted waits until the file system is mounted, as after Start.
 func (m Mount) AwaitMounted() {
