@@ -226,7 +226,8 @@ test-moosefs-build: packages reporter ## Reproducibility and sanitizers of the M
 
 .PHONY: test-interrupted
 test-interrupted: packages reporter ## Kill mfsmaster at each packet of a write (needs root and FUSE)
-	$(call REPORTED,interrupted) $(GO) test -tags packages -count=1 -v -parallel 4 ./image/preload
+	$(call REPORTED,interrupted) $(GO) test -tags packages -count=1 -v -parallel 4 -timeout 20m -run TestInterrupted ./image/moosefs/suite -interrupted
+	$(GO) test -tags packages -count=1 -parallel 4 ./image/preload
 
 .PHONY: test-extension
 test-extension: extension reporter ## Reproducibility and libraries of the Talos extension
