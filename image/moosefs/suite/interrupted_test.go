@@ -4,8 +4,12 @@ package suite
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -175,20 +179,29 @@ func TestInterruptedStartupWaitIsConfigurable(t *testing.T) {
 
 // These writes need more notes than a journal block holds.
 func TestInterruptedManyWritesResume(t *testing.T) {
+	t.Parallel()
+
 	const writes = 120
 
-	c := newWriteCluster(t, true)
-	c.chunkserver.Drop(packetCreate)
+	// Hundreds of flushes take too long on a busy disk.
+	cluster := testcluster.New(t)
+	require.NoError(t, syscall.Mount("tmpfs", cluster.Data, "tmpfs", 0, ""))
+	t.Cleanup(func() { _ = syscall.Unmount(cluster.Data, syscall.MNT_DETACH) })
+	require.NoError(t, os.WriteFile(filepath.Join(cluster.Data, "metadata.mfs"), []byte(files.Empty), 0o600))
+
+	c := startWriteCluster(t, cluster, true)
+	c.chunkserver.Drop(packetCreate + 1)
 	// Every file is written before the first is closed, which waits for the master.
 	done := c.writer.Begin(fmt.Sprintf(`perl -e 'open($f[$_], ">", $_) && syswrite($f[$_], "x") || die for 1..%d; close($_) || die for @f[1..$#f]'`, writes))
 
-	testcluster.Await(t, "all commands", func() bool { return c.chunkserver.Seen(packetCreate) == writes })
+	testcluster.Await(t, "all commands", func() bool { return c.chunkserver.Seen(packetCreate+1) == writes })
 	c.master.Kill()
 	c.chunkserver.Heal()
 	c.startMaster()
 	done()
 	require.Equal(t, strings.Repeat("x", writes), c.other.Run("cat *"))
 	require.Equal(t, writes, strings.Count(c.master.Output(), abandonedLock))
+	require.Equal(t, writes, strings.Count(c.master.Output(), "repeated a command"))
 }
 
 func TestInterruptedReconnectedClientSkipsOwnLock(t *testing.T) {
@@ -225,7 +238,12 @@ func TestInterruptedActiveWriterKeepsLock(t *testing.T) {
 
 			c.writer.Heal()
 			first()
+
+			// The chunk lacks a copy. Unmodified MooseFS then often lets the second request time out after 30 s.
+			unlocked := time.Now()
+
 			second()
+			require.Less(t, time.Since(unlocked), 25*time.Second, "the unlock must resume the waiting request")
 			require.Equal(t, "firstsecond", c.other.Run("cat f"))
 		})
 	}
