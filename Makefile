@@ -306,7 +306,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
+test-all: test test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
 
 ##@ Benchmarks
 
@@ -315,6 +315,13 @@ test-all: test test-moosefs-build test-install test-interrupted test-planned tes
 .PHONY: bench-failover
 bench-failover: build image ## Duration of each failover step
 	ONLY='$(ONLY)' ROUNDS="$(ROUNDS)" FILES="$(or $(FILES),0 100000 1000000)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./qemu-tests/failover/...
+
+# Takes about ten minutes. ROUNDS=3 TAKEOVERS=50 is quicker, and ONLY=Gap, Errors or Identity selects one part.
+.PHONY: bench-takeover
+bench-takeover: packages ## Client gap and errors when a follower takes over, without VMs (needs root and FUSE)
+	mkdir -p $(BUILD)/reports
+	$(GO) test -tags packages -count=1 -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./image/moosefs/suite \
+		-rounds $(or $(ROUNDS),10) -takeovers $(or $(TAKEOVERS),500) -report $(abspath $(BUILD))/reports/takeover.json
 
 .PHONY: bench-durability
 bench-durability: build image ## Cost of safe metadata durability
