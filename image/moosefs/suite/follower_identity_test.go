@@ -27,7 +27,7 @@ var identitySeed = flag.Uint64("identity-seed", 1, "seed of the workload after w
 // notCausedByClients lists the changelog operations that the workload need not cover.
 var notCausedByClients = slices.Concat(
 	// Only earlier versions of MooseFS write these.
-	strings.Fields("AQUIRE CSADD CSDEL CUSTOMER EMPTYRESERVED INCVERSION NEXTCHUNKID SCECON SCRAIDON SESSION SETGOAL"),
+	strings.Fields("AQUIRE CSADD CSDEL CUSTOMER EMPTYRESERVED INCVERSION NEXTCHUNKID SCECON SCRAIDON SESSION SETGOAL"), //nolint:misspell // MooseFS's spelling
 	// Only a file system from before erasure coding gets this one.
 	strings.Fields("SCECVERSION"),
 	// The master writes these at its start, or on a timer.

@@ -247,17 +247,20 @@ func (p *Process) reply(deadline time.Time) Progress {
 		return Progress{}
 	}
 
-	var progress Progress
+	var (
+		progress     Progress
+		microseconds int64
+	)
 
 	if err == nil {
-		_, err = fmt.Sscanf(line, "at %d %d %d\n", &progress.Version, &progress.ID, &progress.LoadTime)
+		_, err = fmt.Sscanf(line, "at %d %d %d\n", &progress.Version, &progress.ID, &microseconds)
 	}
 
 	if err != nil {
 		p.err = fmt.Errorf("read the follower's reply: %w", err)
 	}
 
-	progress.LoadTime *= time.Microsecond
+	progress.LoadTime = time.Duration(microseconds) * time.Microsecond
 
 	return progress
 }
