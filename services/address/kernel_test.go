@@ -25,6 +25,9 @@ var (
 	floating6 = netip.MustParseAddr("fd77::100")
 )
 
+// anyFloating matches both floating addresses, but not the random link-local address, which may end in 100 too.
+const anyFloating = `(10\.77\.0\.100|fd77::100)/`
+
 func ignore(net.HardwareAddr) {}
 
 func TestKernelAddsAndRemovesAddress(t *testing.T) {
@@ -53,7 +56,7 @@ func TestKernelAddsAndRemovesAddress(t *testing.T) {
 		require.NoError(t, k.Remove(addr), "Remove must be idempotent")
 	}
 
-	require.NotContains(t, addresses(t), "100/")
+	require.NotRegexp(t, anyFloating, addresses(t))
 	require.Contains(t, addresses(t), "10.77.0.1/24")
 }
 
@@ -64,7 +67,7 @@ func TestAddressLifetimeFollowsLease(t *testing.T) {
 	refresher := NewLifetimeRefresher([]netip.Addr{floating4, floating6})
 	refresher.SetLeaseExpiry(time.Now().Add(10 * time.Second))
 	require.NoError(t, refresher.Refresh())
-	require.NotContains(t, addresses(t), "100/", "Refresh must not add an address")
+	require.NotRegexp(t, anyFloating, addresses(t), "Refresh must not add an address")
 
 	for _, addr := range refresher.floating {
 		_, err := Kernel{Lifetime: refresher}.Add(addr)
