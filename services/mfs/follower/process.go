@@ -19,7 +19,7 @@ import (
 )
 
 // StandbyEnv returns the environment variable that makes mfsmaster a standby. dir must be writable by mfsmaster's user,
-// and by nobody who is not trusted with the metadata. A byte on standard input starts the standby.
+// and only by processes trusted with the metadata. A byte on standard input starts the standby.
 func StandbyEnv(dir string) string { return "ANTLER_STANDBY_DIR=" + dir }
 
 const (

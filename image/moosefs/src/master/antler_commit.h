@@ -2,7 +2,7 @@
 
 // Group commit, which replaces the flush after each change in CHANGELOG_SAVE_MODE 2.
 //
-// mfsmaster has one thread, and nobody learns of a change before mfsmaster sends something. So changes are collected,
+// mfsmaster has one thread, and a change is visible only once mfsmaster sends a packet. So changes are collected,
 // packets stay in mfsmaster's output queues, and one commit covers them all:
 //
 //   Nothing leaves this process before every earlier changelog line is committed, or while the lease is expired.

@@ -137,7 +137,7 @@ static bool inherit_file(int fd, uint64_t *next, struct antler_notes *notes)
 			*next = blocks[i].notes.serial + 1;
 	if (inherit_block(blocks, *next - 1, notes))
 		return true;
-	// The last commit may have written its block but not its lines. Nobody was told of it.
+	// The last commit may have written its block but not its lines. It was never acknowledged.
 	if (!inherit_block(blocks, *next - 2, notes))
 		return false;
 	--*next;

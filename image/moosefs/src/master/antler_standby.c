@@ -42,7 +42,7 @@ void antler_standby_fail(const char *step)
 	_exit(1);
 }
 
-// release_stdin lets go of the start pipe. antlerd takes a process that holds it for one that has not been started.
+// release_stdin closes the start pipe. antlerd treats a process that still has it open as not started.
 static void release_stdin(void)
 {
 	int null = open("/dev/null", O_RDONLY);
