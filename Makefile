@@ -293,7 +293,7 @@ test-upgrade: build image ## Rolling upgrade from the last release, under load
 
 .PHONY: test-talos
 test-talos: talos-node-next ## A Talos cluster: power cut and upgrade
-	ANTLER_TALOS=$$(scripts/build-talos) $(GO) test -tags vm -count=1 -v -timeout 60m ./qemu-tests/talos
+	ANTLER_TALOS=$$(scripts/build-talos) $(GO) test -tags vm -count=1 -v -timeout 90m ./qemu-tests/talos
 
 .PHONY: test-kubernetes
 test-kubernetes: build image csi-sanity ## csi-sanity, claims and pods on a real cluster

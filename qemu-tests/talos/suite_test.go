@@ -41,7 +41,7 @@ var suite struct {
 const (
 	root = "../../build/"
 	// timeout aborts a test that hangs. It is not a performance target.
-	timeout = 20 * time.Minute
+	timeout = 30 * time.Minute
 )
 
 func TestMain(m *testing.M) { exit(run(m)) }

@@ -23,13 +23,15 @@ var pruned = []string{
 	"var", "run", "tmp", "etc/default", "etc/init.d", "etc/cron*", "etc/systemd", "usr/lib/systemd/system", "usr/lib/systemd/system-generators",
 	"usr/lib/modules/*/kernel/sound", "usr/lib/modules/*/kernel/drivers/[aghims]*", "usr/lib/modules/*/kernel/drivers/net/[acdeiopuw]*",
 	"usr/lib/modules/*/kernel/drivers/video", "usr/lib/modules/*/kernel/drivers/usb", "usr/lib/modules/*/kernel/fs/[bcgjnor]*",
-	"usr/lib/modules/*/kernel/net/[abmw]*",
+	"usr/lib/modules/*/kernel/net/[abmw]*", "usr/lib/udev/rules.d/*",
 }
 
-// kept are the exceptions to pruned: modules for QEMU's machine, and modules that the node loads.
+// kept are the exceptions to pruned: modules for QEMU's machine, modules that the node loads, and the udev rules for
+// disks and drivers. Under emulation, the other rules add minutes to a boot.
 var kept = []string{
 	"usr/lib/modules/*/kernel/drivers/md", "usr/lib/modules/*/kernel/net/bridge", "usr/lib/modules/*/kernel/fs/configfs",
 	"usr/lib/modules/*/kernel/fs/jbd2", "usr/lib/modules/*/kernel/fs/nls", "usr/lib/modules/*/kernel/fs/overlayfs",
+	"usr/lib/udev/rules.d/60-persistent-storage.rules", "usr/lib/udev/rules.d/80-drivers.rules",
 }
 
 // dirs are the directories that machined mounts on or writes to. Talos's Dockerfile creates the same ones.
