@@ -37,7 +37,7 @@ demo-stop: ## Stop the demo cluster
 	@if [ -x $(BUILD)/bin/demo ]; then $(BUILD)/bin/demo down; else echo "no demo was built, so none runs"; fi
 
 .PHONY: test
-test: packages check unit test-failover ## Run the linters, unit tests and VM failover tests
+test: packages check unit test-moosefs test-failover ## Run the linters, unit tests, MooseFS tests and VM failover tests
 
 .PHONY: help
 help: ## List the targets
@@ -306,7 +306,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-moosefs test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
+test-all: test test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
 
 ##@ Benchmarks
 
