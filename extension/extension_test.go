@@ -258,7 +258,7 @@ func TestSBOMAndLicences(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, string(text), string(again))
 
-	for _, part := range []string{`"moosefs-master"`, `"4.57.5-1"`, `"antlerd"`, `"drbd.ko"`, `"6.18.1"`} {
+	for _, part := range []string{`"moosefs-master"`, `"4.57.5-1"`, `"antler-moosefs"`, `"antlerd"`, `"drbd.ko"`, `"6.18.1"`} {
 		require.Contains(t, string(text), part)
 	}
 

@@ -8,9 +8,9 @@
 //	usr/local/share/spdx/                  the SBOM (sbom.go)
 //	usr/lib/modules/KERNEL/extras/         DRBD, only with -modules
 //
-// The programs are unmodified Debian binaries (contents.go, image/debian), and their libraries are found from their
-// ELF headers (image/libraries). Before the image is written, its contents are checked against Antler's rules
-// (extension/validate) and Talos's own.
+// mfsmaster, mfschunkserver and mfsmount come from image/moosefs. The other programs are unmodified Debian binaries
+// (contents.go, image/debian), and the libraries are found from Debian's ELF headers (image/libraries). Before the image
+// is written, its contents are checked against Antler's rules (extension/validate) and Talos's own.
 //
 // The build is reproducible: files are sorted, have no timestamps and are owned by root.
 package main
@@ -26,6 +26,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"antler/image/moosefs"
 )
 
 func main() {
@@ -161,6 +163,9 @@ func (b build) populate(ctx context.Context, s stage, base string) error {
 		if err := put(filepath.Join(s.service(), "usr/bin", name), program, 0o755); err != nil {
 			return err
 		}
+	}
+	if err := moosefs.Install(ctx, b.cache, s.arch, s.service()); err != nil {
+		return err
 	}
 	packages, err := os.ReadFile(filepath.Join(base, "packages.txt"))
 	if err != nil {

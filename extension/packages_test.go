@@ -17,6 +17,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/stretchr/testify/require"
+
+	"antler/image/moosefs"
 )
 
 // These tests build the extension from Debian's packages: `make test-extension`.
@@ -71,10 +73,17 @@ func TestEveryProgramFindsItsLibraries(t *testing.T) {
 	}
 	require.Greater(t, count, 20)
 
-	for _, command := range [][]string{{"/usr/bin/antlerd", "--version"}, {"/usr/bin/antler-fence", "split-brain"}, {"/usr/sbin/mfsmaster", "-v"}, {"/usr/bin/sh", "-c", "exit 0"}} {
+	for _, command := range [][]string{{"/usr/bin/antlerd", "--version"}, {"/usr/bin/antler-fence", "split-brain"}, {"/usr/bin/sh", "-c", "exit 0"}} {
 		out, err := exec.CommandContext(t.Context(), "chroot", append([]string{root}, command...)...).CombinedOutput()
 		require.NoError(t, err, "%v: %s", command, out)
 	}
+
+	for program, flag := range map[string]string{moosefs.Master: "-v", moosefs.Chunkserver: "-v", moosefs.Mount: "--version"} {
+		out, err := exec.CommandContext(t.Context(), "chroot", root, "/"+program, flag).CombinedOutput()
+		require.NoError(t, err, "%s: %s", program, out)
+		require.Contains(t, string(out), "modified by Antler", program)
+	}
+	require.FileExists(t, filepath.Join(root, moosefs.NoticePath))
 }
 
 // TestDrbdadmMatchesDRBD9Driver has drbdadm parse the configuration that antlerd writes for DRBD 9. It checks in a dry

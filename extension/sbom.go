@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"antler/image/licences"
+	"antler/image/moosefs"
 	"antler/image/sbom"
 )
 
@@ -26,6 +27,7 @@ func (b build) sbom(arch, packages string) ([]byte, error) {
 				". The extension has the programs it needs of it, and their libraries.",
 		})
 	}
+	doc.AddPatched(moosefs.SBOM(b.version))
 	if b.modules != "" {
 		doc.AddPrebuilt(sbom.Prebuilt{Name: "drbd.ko", Version: b.kernel(), License: "GPL-2.0-only", Comment: "The kernel's modules for DRBD, of that release."})
 	}

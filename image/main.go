@@ -33,6 +33,7 @@ import (
 
 	"antler/image/debian"
 	"antler/image/libraries"
+	"antler/image/moosefs"
 )
 
 func main() {
@@ -122,6 +123,10 @@ func (b build) run(ctx context.Context) error {
 		return err
 	}
 	if err := b.modules.install(ctx, root); err != nil {
+		return err
+	}
+	step("MooseFS")
+	if err := moosefs.Install(ctx, b.cache, "arm64", root); err != nil {
 		return err
 	}
 	if b.k3s.enabled() {

@@ -10,7 +10,8 @@ const components = "main non-free-firmware"
 const kernelPackage = "linux-image-arm64"
 
 // packages are the image's top-level packages; apt adds their dependencies. The image omits moosefs-cli (which needs
-// Python), ssh, getty and dbus.
+// Python), ssh, getty and dbus. image/moosefs replaces three programs of the MooseFS packages, which still provide the
+// tools and the libraries.
 var packages = []string{
 	"base-files", "base-passwd", "netbase", "libc-bin", "coreutils", "dash", "busybox-static",
 	kernelPackage, "raspi-firmware", "u-boot-rpi", "kmod", "udev", "systemd", "systemd-sysv", "systemd-timesyncd",

@@ -4,10 +4,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"antler/image/moosefs"
 	"antler/image/sbom"
 )
 
-// writeSBOM writes the image's SBOM: the locked Debian packages, Antler's programs and k3s.
+// writeSBOM writes the image's SBOM: the locked Debian packages, MooseFS, Antler's programs and k3s.
 func (b build) writeSBOM(set lock) error {
 	doc := b.thirdPartySBOM(set)
 	files := []string{filepath.Join(b.out, "init")}
@@ -35,6 +36,7 @@ func (b build) thirdPartySBOM(set lock) *sbom.Document {
 			Comment: "Licence and copyright: usr/share/doc/" + p.name + "/copyright in the image. What an appliance has no use for was removed.",
 		})
 	}
+	doc.AddPatched(moosefs.SBOM(b.version))
 	if b.k3s.enabled() {
 		doc.AddPrebuilt(sbom.Prebuilt{
 			Name: "k3s", Version: b.k3s.version, License: "Apache-2.0", SHA256: b.k3s.sha256,

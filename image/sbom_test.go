@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"antler/image/moosefs"
 )
 
 func TestSBOMListsThirdPartyComponents(t *testing.T) {
@@ -17,6 +19,7 @@ func TestSBOMListsThirdPartyComponents(t *testing.T) {
 	for _, p := range set.packages {
 		require.Contains(t, text(k3s{}), p.sha256, p.name)
 	}
+	require.Contains(t, text(k3s{}), moosefs.ArchiveSHA256)
 	require.NotContains(t, text(k3s{}), "k3s")
 
 	with := text(k3s{from: "/tmp/k3s", version: testK3s, sha256: hexSum(nil)})
