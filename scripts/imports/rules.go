@@ -44,7 +44,7 @@ var rules = []rule{
 	{"extension", []string{"image"}},
 	// Tests and tools may import any package.
 	{"qemu-tests", []string{"services", "image"}},
-	{"scripts", []string{"services", "cmd", "image/licences"}},
+	{"scripts", []string{"services", "cmd", "image/licences", "image/moosefs"}},
 }
 
 func withLibraries(dirs ...string) []string { return slices.Concat(dirs, libraries) }

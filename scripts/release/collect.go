@@ -33,7 +33,7 @@ func (r release) nodeFiles() map[string]string {
 	return files
 }
 
-// collect copies the images and the extension to the output directory.
+// collect copies the images and the extension to the output directory, and adds the source of their MooseFS.
 func (r release) collect() error {
 	for name, source := range r.nodeFiles() {
 		err := r.add(name, filepath.Join(r.build, source))
@@ -42,7 +42,7 @@ func (r release) collect() error {
 		}
 	}
 
-	return nil
+	return r.writeSource()
 }
 
 // add copies a file to the output directory.
@@ -57,7 +57,7 @@ func (r release) add(name, source string) error {
 
 // names returns the sorted names of all files in a complete release.
 func (r release) names() []string {
-	names := append(slices.Collect(maps.Keys(r.nodeFiles())), licenceFile)
+	names := append(slices.Collect(maps.Keys(r.nodeFiles())), licenceFile, r.sourceName())
 
 	for _, p := range allPlatforms {
 		names = append(names, r.archiveName(p))

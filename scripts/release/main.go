@@ -2,7 +2,7 @@
 //
 //	release [flags] share     writes antlerctl's shell completions and man pages
 //	release [flags] cli       builds antlerctl, and writes its archives and Debian packages
-//	release [flags] collect   copies the images and the Talos extension, which must have been built
+//	release [flags] collect   copies the images and the Talos extension, which must have been built, and MooseFS's source
 //
 // cli and collect also write the licence and SHA256SUMS. They remove nothing from the output directory, which
 // `make image-release` uses too. The same commit and the same Go and dpkg versions give the same bytes.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"antler/image/moosefs"
 )
 
 func TestDebVersion(t *testing.T) {
@@ -44,14 +47,14 @@ func TestRunRejectsInvalidInput(t *testing.T) {
 func TestCollectListsOnlyThisVersion(t *testing.T) {
 	t.Chdir(t.TempDir())
 
-	for _, name := range []string{
-		"LICENSE",
+	for _, name := range append([]string{
+		"build/cache/" + moosefs.CachedArchive,
 		"build/release-image/antler-v1-arm64.img.xz", "build/release-image/antler.spdx.json",
 		"build/release-image-pi5/antler-v1-arm64-pi5.img.xz", "build/release-image-pi5/antler.spdx.json",
 		"build/extension/antler-amd64.tar", "build/extension/antler-amd64.content.tar",
 		"build/extension/antler-arm64.tar", "build/extension/antler-arm64.content.tar",
 		"out/antlerctl_v1_amd64.deb", "out/antlerctl_v1-rc1_amd64.deb", "out/antler.img",
-	} {
+	}, moosefsSources...) {
 		require.NoError(t, writeFiles(".", file{name, 0o644, []byte(name)}))
 	}
 
@@ -76,9 +79,28 @@ func TestCollectListsOnlyThisVersion(t *testing.T) {
 		"LICENSE",
 		"antler-extension-v1-amd64.content.tar", "antler-extension-v1-amd64.tar",
 		"antler-extension-v1-arm64.content.tar", "antler-extension-v1-arm64.tar",
+		"antler-moosefs-source-v1.tar.gz",
 		"antler-v1-arm64-pi5.img.xz", "antler-v1-arm64-pi5.spdx.json", "antler-v1-arm64.img.xz", "antler-v1-arm64.spdx.json",
 		"antlerctl_v1_amd64.deb",
 	}, names)
+}
+
+func TestMooseFSSourceIsComplete(t *testing.T) {
+	t.Chdir("../..")
+
+	r := release{out: t.TempDir(), build: t.TempDir(), version: "v1"}
+	require.NoError(t, writeFiles(r.build, file{"cache/" + moosefs.CachedArchive, 0o644, nil}))
+	require.NoError(t, r.writeSource())
+
+	out, err := exec.Command("tar", "-C", r.out, "-xf", filepath.Join(r.out, r.sourceName())).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	dir := filepath.Join(r.out, r.sourceDir())
+	require.FileExists(t, filepath.Join(dir, "build/cache", moosefs.CachedArchive))
+
+	// go list fails if a package or an embedded file is missing.
+	out, err = exec.Command("go", "-C", dir, "list", "-deps", "./image/moosefs/mfsbuild").CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }
 
 func TestWindowsArchiveIsZip(t *testing.T) {
