@@ -17,6 +17,8 @@ const (
 	AuthorityQuorumLost    Kind = "authority.quorum-lost"
 	AuthorityGranted       Kind = "authority.granted"
 	AuthorityReleased      Kind = "authority.released"
+	AuthorityPaused        Kind = "authority.paused"
+	AuthorityResumed       Kind = "authority.resumed"
 	AuthorityLeaseLost     Kind = "authority.lease-lost"
 	AuthorityOutdated      Kind = "authority.outdated"
 	AuthorityUpToDate      Kind = "authority.up-to-date"
@@ -106,7 +108,9 @@ func Kinds() []Info {
 		{AuthorityQuorumLost, "the node cannot reach a Raft leader"},
 		{AuthorityGranted, "an epoch was granted to the node"},
 		{AuthorityReleased, "the node released its epoch"},
-		{AuthorityLeaseLost, "the lease expired; the node stops serving"},
+		{AuthorityPaused, "the lease expired; mfsmaster pauses"},
+		{AuthorityResumed, "the lease was renewed in time; mfsmaster continues"},
+		{AuthorityLeaseLost, "the lease was not renewed in time; the node kills mfsmaster and demotes"},
 		{AuthorityOutdated, "the quorum marked a replica as outdated: it may lack acknowledged writes"},
 		{AuthorityUpToDate, "the quorum marked a replica as up to date"},
 		{AuthoritySwitchover, "an operator requested a switchover"},

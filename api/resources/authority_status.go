@@ -89,6 +89,9 @@ type AuthorityStatusSpec struct {
 	IsHolder bool `yaml:"isHolder"`
 	// LeaseValid is true if this node has an unexpired lease, and so may serve in the epoch.
 	LeaseValid bool `yaml:"leaseValid"`
+	// Paused is true from the expiry of the lease until it is renewed, or another node could be granted an epoch.
+	// mfsmaster then runs but does not answer, and the replica stays primary.
+	Paused bool `yaml:"paused,omitempty"`
 	// LeaseUntil is the expiry of the lease, by this node's clock. Each lease renewal extends it, but this field is
 	// updated only when another field changes.
 	LeaseUntil time.Time `yaml:"leaseUntil,omitempty"`
@@ -130,9 +133,12 @@ type MemberStatus struct {
 	Alive bool `yaml:"alive"`
 }
 
-// MayServe reports whether mfsmaster may serve on this node now: the lease is valid, or antlerd has just restarted and
-// its previous lease may still be.
-func (s AuthorityStatusSpec) MayServe() bool { return s.LeaseValid || s.Starting }
+// Entitled reports whether this node keeps the active role: its lease is valid, or has only just expired.
+func (s AuthorityStatusSpec) Entitled() bool { return s.LeaseValid || s.Paused }
+
+// MayRun reports whether mfsmaster may run on this node now: the node is entitled, or antlerd has just restarted and
+// its previous lease may still be valid.
+func (s AuthorityStatusSpec) MayRun() bool { return s.Entitled() || s.Starting }
 
 // OtherReplica returns the other node that holds a replica, or "" if there is none.
 func (s AuthorityStatusSpec) OtherReplica() string { return OtherThan(s.Self, s.Replicas) }

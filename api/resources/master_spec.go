@@ -46,6 +46,8 @@ type MasterSpecSpec struct {
 	Run bool `yaml:"run"`
 	// Epoch is the epoch in which mfsmaster may serve.
 	Epoch uint64 `yaml:"epoch"`
+	// Paused is true while the lease is expired. mfsmaster does not answer then, and is not probed.
+	Paused bool `yaml:"paused,omitempty"`
 	// Device is the DRBD device to mount.
 	Device string `yaml:"device,omitempty"`
 	// Format allows creating the file system and the initial `metadata.mfs`. It is true only between the recorded

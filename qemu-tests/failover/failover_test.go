@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"antler/qemu-tests/lab"
+	"antler/services/timing"
 )
 
 // Limits for the longest gap in client service, under emulation.
@@ -48,6 +49,30 @@ func TestAntlerdKilled(t *testing.T) {
 
 	killed := s.inject(s.active, "systemctl kill --signal=KILL antlerd")
 	s.awaitService(killed, gapPowerCut)
+
+	s.awaitHealthy()
+	s.checkNoLoss()
+}
+
+// The stall outlasts the lease, but is shorter than the grant wait. The last renewal precedes it by up to one interval.
+func TestShortStallPausesMaster(t *testing.T) {
+	s := begin(t, "a stall of antlerd that just outlasts the lease pauses mfsmaster, and restarts nothing")
+
+	table, err := timing.Default().Scaled(lab.TimeoutMultiplier())
+	s.must(err)
+
+	// The holder's own election would add to the stall.
+	s.awaitLeader(s.cluster.Machine("n3"))
+
+	stall := table.LeaseTTL + 50*time.Millisecond
+	stalled := s.inject(s.active, fmt.Sprintf("p=$(pidof antlerd); kill -STOP $p; sleep %.2f; kill -CONT $p", stall.Seconds()))
+
+	s.awaitService(stalled, gapPowerCut)
+	s.expectActive(s.active)
+
+	for _, kind := range []string{"authority.lease-lost", "metadata.master-killed", "metadata.master-started"} {
+		s.expectNoEvent(kind)
+	}
 
 	s.awaitHealthy()
 	s.checkNoLoss()

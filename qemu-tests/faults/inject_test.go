@@ -269,11 +269,11 @@ func (r *run) stopProcess(m *lab.Machine, program string) (heal func()) {
 	return func() { r.runFault(m, "kill -CONT $(pidof "+program+") || true") }
 }
 
-// awaitSelfFence waits until mfsmaster and the floating address are gone from a machine whose antlerd is stopped. Both
-// must expire without antlerd's help before another node takes over.
+// awaitSelfFence waits until the floating address is gone from a machine whose antlerd is stopped. It must expire without
+// antlerd's help before another node takes over. mfsmaster has paused by then.
 func (r *run) awaitSelfFence(m *lab.Machine) {
 	r.cluster.MarkAntlerdStopped(m)
-	r.runFault(m, "while pidof mfsmaster || ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
+	r.runFault(m, "while ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
 	r.cluster.MarkSuspended(m)
 }
 

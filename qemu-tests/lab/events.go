@@ -125,11 +125,12 @@ type Interval struct {
 }
 
 // ServingIntervals returns the intervals in which a node's master could accept writes, given that node's events in
-// order. An interval lasts from the master's start until it is stopped or killed, its replica is demoted, or one of
-// nodeLost occurs. A zero To means that the master still serves.
+// order. An interval lasts from the master's start until it is paused, stopped or killed, its replica is demoted, or one
+// of nodeLost occurs. A zero To means that the master still serves.
 func ServingIntervals(events []Event) []Interval {
 	// Either of two events starts an interval, because kernel output may corrupt one of them on the console.
-	return intervals(events, []string{"metadata.master-started", "metadata.master-answering"}, "metadata.master-stopped", "metadata.master-killed", "replication.demoted")
+	return intervals(events, []string{"metadata.master-started", "metadata.master-answering", "authority.resumed"},
+		"authority.paused", "metadata.master-stopped", "metadata.master-killed", "replication.demoted")
 }
 
 // nodeLost are the event kinds that end every interval of a node.
@@ -198,12 +199,13 @@ func Overlaps(intervals []Interval) []string {
 
 // exclusiveResources are the resources besides the master that only one node may hold at a time, with the event kinds
 // that acquire and release each. A restarted antlerd either removes a floating address that it finds, or emits
-// address.added again.
+// address.added again. A node that has lost its lease begins to unmount just when another can be granted an epoch; DRBD
+// keeps it from writing meanwhile.
 var exclusiveResources = []struct {
 	what, begins string
 	ends         []string
 }{
-	{"had the metadata mounted", "metadata.mounted", []string{"metadata.unmounted", antlerdStoppedKind}},
+	{"had the metadata mounted", "metadata.mounted", []string{"metadata.unmounted", "authority.lease-lost", antlerdStoppedKind}},
 	{"had the floating address", "address.added", []string{"address.removed", "node.started"}},
 }
 
@@ -230,7 +232,7 @@ func OwnerOverlaps(events ...[]Event) []string {
 	return problems
 }
 
-// LateStops returns the masters that were still running when another node was granted a later epoch. The timing table
+// LateStops returns the masters that were still serving when another node was granted a later epoch. The timing table
 // guarantees that there are none while antlerd runs. Writes are safe even if there are, because DRBD suspends them.
 func LateStops(events []Event, intervals []Interval) []string {
 	grants := map[uint64]Event{}

@@ -334,6 +334,20 @@ func TestConflictIsReportedDefendedAndExpires(t *testing.T) {
 	})
 }
 
+func TestAddressReturnsPromptlyWithTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		b.network.set(func() { b.network.err = errLeaseExpired })
+		b.setSpec(t, true, 1)
+		synctest.Wait()
+
+		b.network.set(func() { b.network.err = nil })
+		time.Sleep(leasePoll)
+		synctest.Wait()
+		require.Equal(t, []netip.Addr{floating4}, b.network.assigned())
+	})
+}
+
 func TestFailureIsReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)

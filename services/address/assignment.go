@@ -303,6 +303,10 @@ func (s *assignments) next() time.Duration {
 		wait = s.timing.Retry
 	}
 
+	if errors.Is(errors.Join(s.errors...), errLeaseExpired) {
+		wait = leasePoll
+	}
+
 	for _, a := range s.held {
 		// An assignment that failed follows the retry interval instead.
 		if a.announcer != nil && a.announceErr == nil {
@@ -347,3 +351,7 @@ func (s *assignments) status() resources.AddressStatusSpec {
 
 	return status
 }
+
+// leasePoll is the retry interval while the spec is ahead of the LifetimeRefresher, as just after a paused lease was
+// renewed. Clients are waiting then.
+const leasePoll = 20 * time.Millisecond

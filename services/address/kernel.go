@@ -1,6 +1,7 @@
 package address
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -58,10 +59,12 @@ func (Kernel) FindLink(addr netip.Addr) (string, error) {
 	return name, err
 }
 
+var errLeaseExpired = errors.New("this node's lease has expired")
+
 // Add implements Network.
 func (k Kernel) Add(addr netip.Addr) (string, error) {
 	if k.Lifetime.leaseExpired() {
-		return "", fmt.Errorf("cannot hold floating address %s: this node's lease has expired", addr)
+		return "", fmt.Errorf("cannot hold floating address %s: %w", addr, errLeaseExpired)
 	}
 
 	at, name, err := findLink(addr)

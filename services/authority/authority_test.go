@@ -42,7 +42,7 @@ func TestClusterFormsAndFailsOver(t *testing.T) {
 	// The old holder returns, and learns of the new one.
 	c.start(up, "n1")
 	s = c.await("n1", "knows epoch 2", func(s resources.AuthorityStatusSpec) bool { return s.Epoch == 2 })
-	require.False(t, s.MayServe() && !s.Starting)
+	require.False(t, s.MayRun() && !s.Starting)
 	require.ErrorIs(t, c.nodes["n1"].Outdate(c.ctx(), "n2"), fsm.ErrNotHolder)
 }
 
@@ -341,7 +341,7 @@ func (c *cluster) mayServeUntilLease(name string) {
 		changed := n.Changed()
 
 		s, _ := n.Status()
-		require.True(c.t, s.MayServe(), "%+v", s)
+		require.True(c.t, s.MayRun(), "%+v", s)
 
 		if s.LeaseValid {
 			return

@@ -250,10 +250,10 @@ func (a *Authority) LeaseValid() bool {
 	return a.holdsLocked() && a.lease.Valid(a.config.Now(), a.state.Epoch)
 }
 
-// MayServeUntil returns the time until which mfsmaster may serve on this node, under this run's lease or the previous
-// run's. It returns the zero time if mfsmaster may not serve now. Status has the same information; this method is for
-// self-fencing, which must not depend on a controller to pass it on.
-func (a *Authority) MayServeUntil() time.Time {
+// MayRunUntil returns the time until which mfsmaster may run on this node, under this run's lease and its pause, or the
+// previous run's lease. It returns the zero time if mfsmaster may not run now. Status has the same information; this
+// method is for self-fencing, which must not depend on a controller to pass it on.
+func (a *Authority) MayRunUntil() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -263,7 +263,9 @@ func (a *Authority) MayServeUntil() time.Time {
 		until = a.inheritedUntil
 	}
 
-	if end := a.lease.Until(); a.holdsLocked() && a.lease.Valid(now, a.state.Epoch) && end.After(until) {
+	leased := a.lease.Valid(now, a.state.Epoch) || a.lease.Paused(a.config.Timing, now, a.state.Epoch)
+
+	if end := a.lease.Until().Add(a.config.Timing.MaxPause()); a.holdsLocked() && leased && end.After(until) {
 		until = end
 	}
 

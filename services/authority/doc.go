@@ -24,8 +24,9 @@
 //
 // A lease protects serving as a whole: reads, and clients that would otherwise wait on a frozen master. The holder
 // counts from when it sent the last renewal that was answered, and the leader from when it answered. The leader waits
-// longer than the lease plus the time that a node needs to stop. When the lease expires, the node kills mfsmaster with
-// SIGKILL. If that does not succeed in time, the node self-fences (resets).
+// longer than the lease plus the time that a node needs to stop. When the lease expires, mfsmaster pauses by itself, and
+// a renewal of the same epoch resumes it. Once another grant is possible, the node kills it with SIGKILL and demotes. If
+// the kill does not succeed in time, the node self-fences (resets).
 //
 // The lease has one limit. A machine that was paused as a whole, such as a stopped VM, resumes with a monotonic clock
 // that has not advanced. It considers its lease valid until the leader's first answer, or for one LeaseTTL at most. It

@@ -35,7 +35,9 @@ func eventsBetween(prev, cur resources.AuthorityStatusSpec) []event {
 	add(leads && prev.ConsentID == "" && cur.ConsentID != "", events.AuthorityConsent, "consent %s: replicas on %q", cur.ConsentID, cur.Replicas)
 	add(knew && holds && cur.Formatted && !prev.Formatted, events.AuthorityFormed, "created the file system and the metadata")
 	add(knew && cur.IsHolder && cur.Epoch > prev.Epoch, events.AuthorityGranted, "granted epoch %d to %s; the previous holder was %q", cur.Epoch, cur.Self, prev.LastHolder)
-	add(prev.LeaseValid && !cur.LeaseValid && cur.IsHolder, events.AuthorityLeaseLost, "%s lost its lease on epoch %d and stops serving", cur.Self, cur.Epoch)
+	add(!prev.Paused && cur.Paused, events.AuthorityPaused, "the lease of %s on epoch %d has expired: mfsmaster is paused until it is renewed", cur.Self, cur.Epoch)
+	add(prev.Paused && cur.LeaseValid && cur.Epoch == prev.Epoch, events.AuthorityResumed, "%s renewed its lease on epoch %d and serves again", cur.Self, cur.Epoch)
+	add(prev.Entitled() && !cur.Entitled() && cur.IsHolder, events.AuthorityLeaseLost, "%s lost its lease on epoch %d and stops serving", cur.Self, cur.Epoch)
 
 	release, released := cur.GiveUps[cur.Self]
 	add(released && prev.Epoch > 0 && release != prev.GiveUps[cur.Self] && release.Epoch >= prev.Epoch, events.AuthorityReleased, "%s released epoch %d: %s", cur.Self, release.Epoch, release.Reason)

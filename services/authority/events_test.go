@@ -43,3 +43,14 @@ func TestLastSeenIsSetOnlyForUnreachableNodes(t *testing.T) {
 	require.Zero(t, lastSeen(lease.NodeView{LastSeen: at}, true))
 	require.Equal(t, at, lastSeen(lease.NodeView{LastSeen: at}, false))
 }
+
+func TestLeaseEvents(t *testing.T) {
+	lost := resources.AuthorityStatusSpec{Self: "n1", Epoch: 1, IsHolder: true}
+	valid, paused := lost, lost
+	valid.LeaseValid, paused.Paused = true, true
+
+	require.Equal(t, []string{"authority.paused"}, kindsBetween(valid, paused))
+	require.Equal(t, []string{"authority.resumed"}, kindsBetween(paused, valid))
+	require.Equal(t, []string{"authority.lease-lost"}, kindsBetween(paused, lost))
+	require.Equal(t, []string{"authority.lease-lost"}, kindsBetween(valid, lost), "antlerd was stalled throughout the pause")
+}

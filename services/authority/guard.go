@@ -135,7 +135,10 @@ func (a *Authority) saveGuard(left time.Duration) bool {
 
 // GuardStore keeps the expiry of this node's guard for the next run of antlerd. It must not survive a reboot.
 type GuardStore interface {
-	LeaseStore
+	// Save records that the guard expires after the given time from now.
+	Save(left time.Duration) error
+	// Load returns the remaining time of the guard. known is false if none was saved since the boot.
+	Load() (left time.Duration, known bool, err error)
 	// Clear removes the guard.
 	Clear() error
 }

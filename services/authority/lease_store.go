@@ -19,24 +19,38 @@ import (
 // LeaseStore keeps the expiry of this node's lease for the next run of antlerd. It must not survive a reboot, because
 // nothing that the lease covers does.
 type LeaseStore interface {
-	// Save records that the lease expires after the given time from now.
-	Save(left time.Duration) error
+	// SaveLease records the epoch and the expiry of the lease.
+	SaveLease(epoch uint64, until time.Time) error
 	// Load returns the remaining time of the lease. known is false if none was saved since the boot.
 	Load() (left time.Duration, known bool, err error)
 }
 
 // LeaseFile is the path of a file that implements LeaseStore. It must be on an in-memory file system. mfsmaster reads
-// it too; see lease.c in image/preload.
+// it too, and the epoch in a second file with the suffix ".epoch"; see image/moosefs/src/master/antler_lease.h.
 type LeaseFile string
 
-// Save implements LeaseStore.
-func (f LeaseFile) Save(left time.Duration) error {
+// SaveLease implements LeaseStore. It writes the epoch first, so that a later epoch's lease never resumes a paused
+// mfsmaster.
+func (f LeaseFile) SaveLease(epoch uint64, until time.Time) error {
+	err := (f + ".epoch").write(fmt.Appendf(nil, "%020d\n", epoch))
+	if err != nil {
+		return fmt.Errorf("save the lease's epoch: %w", err)
+	}
+
+	return f.saveExpiry(until)
+}
+
+// Save records an expiry after the given time from now.
+func (f LeaseFile) Save(left time.Duration) error { return f.saveExpiry(time.Now().Add(left)) }
+
+func (f LeaseFile) saveExpiry(until time.Time) error {
+	// Read this clock first. A stall before the next reading then shortens the lease instead of extending it.
 	now, err := sinceBoot()
 	if err != nil {
 		return err
 	}
 
-	err = f.write(fmt.Appendf(nil, "%020d\n", int64(now+max(left, 0))))
+	err = f.write(fmt.Appendf(nil, "%020d\n", int64(now+max(time.Until(until), 0))))
 	if err != nil {
 		return fmt.Errorf("save the lease expiry: %w", err)
 	}

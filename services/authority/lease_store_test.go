@@ -1,6 +1,7 @@
 package authority_test
 
 import (
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -40,6 +41,35 @@ func TestLeaseFile(t *testing.T) {
 }
 
 // A corrupt file must not extend a lease.
+// mfsmaster maps both files, so each must be overwritten in place with 20 digits.
+func TestLeaseFileHasEpoch(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "lease")
+	store := authority.LeaseFile(path)
+
+	require.NoError(t, store.SaveLease(9, time.Time{}))
+
+	left, known, err := store.Load()
+	require.NoError(t, err)
+	require.True(t, known)
+	require.Zero(t, left)
+
+	mapped, err := os.Open(path + ".epoch")
+	require.NoError(t, err)
+
+	defer mapped.Close()
+
+	require.NoError(t, store.SaveLease(10, time.Now().Add(time.Hour)))
+
+	epoch, err := io.ReadAll(mapped)
+	require.NoError(t, err)
+	require.Equal(t, "00000000000000000010\n", string(epoch))
+
+	left, _, err = store.Load()
+	require.NoError(t, err)
+	require.Greater(t, left, 50*time.Minute)
+	require.LessOrEqual(t, left, time.Hour)
+}
+
 func TestCorruptLeaseFileCountsAsExpired(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lease")
 
@@ -83,8 +113,8 @@ func TestRestartInheritsLease(t *testing.T) {
 
 		s, _ := a.Status()
 		require.Equal(t, tc.lasts > 0, s.Starting, name)
-		require.Equal(t, tc.lasts > 0, s.MayServe(), name)
-		require.Equal(t, tc.lasts > 0, !a.MayServeUntil().IsZero(), name)
+		require.Equal(t, tc.lasts > 0, s.MayRun(), name)
+		require.Equal(t, tc.lasts > 0, !a.MayRunUntil().IsZero(), name)
 
 		started := now
 		now = started.Add(tc.lasts)
@@ -104,7 +134,7 @@ func TestRestartInheritsLease(t *testing.T) {
 
 type fixedLeaseStore struct{ left *time.Duration }
 
-func (fixedLeaseStore) Save(time.Duration) error { return nil }
+func (fixedLeaseStore) SaveLease(uint64, time.Time) error { return nil }
 
 func (r fixedLeaseStore) Load() (time.Duration, bool, error) {
 	if r.left == nil {

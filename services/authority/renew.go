@@ -220,19 +220,19 @@ func (a *Authority) compareClocks(sent time.Time, answer *antlerv1.RenewResponse
 	a.clockAhead = ahead
 }
 
-// saveLease saves the lease expiry for the next run of antlerd, extended by the hold that this run has requested.
+// saveLease saves the lease expiry for mfsmaster and the next run of antlerd, extended by the hold that this run has requested.
 func (a *Authority) saveLease() {
 	a.leaseStoreMu.Lock()
 	defer a.leaseStoreMu.Unlock()
 
 	a.mu.Lock()
-	left := a.lease.Until().Sub(a.config.Now())
+	epoch, until := a.lease.Epoch(), a.lease.Until()
 	a.mu.Unlock()
 
 	// Save without a.mu, so that the write cannot delay the reporting of the lease's expiry.
-	err := a.config.LeaseStore.Save(max(left, 0) + a.requestedHold)
+	err := a.config.LeaseStore.SaveLease(epoch, until.Add(a.requestedHold))
 	if err != nil && !a.leaseSaveFailed {
-		a.config.Logger.Warn("cannot save the lease expiry for the next run of antlerd", zap.Error(err))
+		a.config.Logger.Warn("cannot save the lease expiry; mfsmaster will pause", zap.Error(err))
 	}
 
 	a.leaseSaveFailed = err != nil

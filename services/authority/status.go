@@ -10,7 +10,7 @@ import (
 )
 
 // Status returns this node's current status. until is the next time at which the status changes without an event,
-// because the lease or the contact with the quorum expires. It is zero if there is no such time.
+// because the lease, its pause or the contact with the quorum expires. It is zero if there is no such time.
 func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -29,6 +29,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		Self:       a.config.Self,
 		IsHolder:   a.holdsLocked(),
 		LeaseValid: a.holdsLocked() && a.lease.Valid(now, r.Epoch),
+		Paused:     a.holdsLocked() && a.lease.Paused(t, now, r.Epoch),
 		Leaving:    a.report.Leaving,
 		Starting:   a.mayInheritLocked() && now.Before(a.inheritedUntil),
 
@@ -49,7 +50,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 	if s.IsHolder {
 		// Strip the monotonic reading: the value is for display and for YAML.
 		s.LeaseUntil = a.lease.Until().Round(0)
-		expiries = append(expiries, a.lease.Until())
+		expiries = append(expiries, a.lease.Until(), a.lease.Until().Add(t.MaxPause()))
 	}
 
 	a.explainLocked(&s)

@@ -55,7 +55,7 @@ func TestStatusFollowsTheLease(t *testing.T) {
 
 	rtestutils.AssertResource(ctx, t, st, resources.AuthorityStatusID, func(r *resources.AuthorityStatus, assert *assert.Assertions) {
 		assert.True(r.TypedSpec().LeaseValid)
-		assert.True(r.TypedSpec().MayServe())
+		assert.True(r.TypedSpec().MayRun())
 		assert.Equal("n1", r.TypedSpec().Holder)
 		assert.Equal(3, len(r.TypedSpec().Members))
 	})
@@ -73,8 +73,13 @@ func TestStatusFollowsTheLease(t *testing.T) {
 		assert.Contains(r.TypedSpec().Reason, "no quorum")
 	})
 	require.Less(t, time.Since(before), testTiming().LeaseTTL+testTiming().ClockMargin)
-	require.Contains(t, events.seen(), "authority.lease-lost")
 	require.Contains(t, events.seen(), "authority.quorum-lost")
+
+	rtestutils.AssertResource(ctx, t, st, resources.AuthorityStatusID, func(r *resources.AuthorityStatus, assert *assert.Assertions) {
+		assert.False(r.TypedSpec().MayRun())
+	})
+	require.Contains(t, events.seen(), "authority.lease-lost")
+	require.Zero(t, c.nodes["n1"].MayRunUntil())
 }
 
 // serveStatus runs the controller on an in-memory state.

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -66,11 +67,12 @@ type leaseStore struct {
 	addressLifetime *address.LifetimeRefresher
 }
 
-// Save implements authority.LeaseStore.
-func (m leaseStore) Save(left time.Duration) error {
-	m.addressLifetime.SetLeaseExpiry(time.Now().Add(left))
+// SaveLease implements authority.LeaseStore.
+func (m leaseStore) SaveLease(epoch uint64, until time.Time) error {
+	// The zero time, which is the expiry of a released lease, would give the address an infinite lifetime.
+	m.addressLifetime.SetLeaseExpiry(cmp.Or(until, time.Now()))
 
-	return m.LeaseFile.Save(left)
+	return m.LeaseFile.SaveLease(epoch, until)
 }
 
 // certificateReserve is the minimum certificate lifetime that must remain after the clock is stepped.

@@ -26,7 +26,7 @@ func (d *antlerd) fenceController() *node.FenceController {
 	}
 
 	d.fencer = &node.FenceController{
-		Master: metadata.Container, MayServeUntil: d.authority.MayServeUntil, GuardedUntil: d.authority.GuardedUntil,
+		Master: metadata.Container, MayRunUntil: d.authority.MayRunUntil, GuardedUntil: d.authority.GuardedUntil,
 		Deadline: d.timing.FenceDeadline, EventDelay: fenceReportTimeout, FeedInterval: watchdogFeed,
 		Reset: node.Reset, Events: d.events, Now: time.Now, CanAnswer: process.CanAnswer, Feed: d.watchdog.Feed,
 	}

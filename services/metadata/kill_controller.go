@@ -22,7 +22,8 @@ type Killer interface {
 	Alive(name string) (bool, error)
 }
 
-// KillController fences mfsmaster: it sends SIGKILL as soon as the lease is lost.
+// KillController fences mfsmaster: it sends SIGKILL as soon as the lease is lost. While the lease has only just
+// expired, mfsmaster pauses by itself and is left alone.
 type KillController struct {
 	Killer Killer
 	Events events.Emitter
@@ -49,7 +50,7 @@ func (*KillController) Outputs() []controller.Output { return nil }
 func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.Logger) error {
 	// An earlier antlerd process may have left a master running without a lease. It may also have left a spare, which
 	// is indistinguishable until containerd has been queried.
-	mayServe, message := true, "this node has no lease: killed the processes left in the mfsmaster container"
+	mayRun, message := true, "this node has no lease: killed the processes left in the mfsmaster container"
 
 	for {
 		select {
@@ -68,10 +69,10 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 		}
 
 		// One kill per lease loss is enough, because nothing is started without a lease.
-		before := mayServe
-		mayServe = authority.MayServe()
+		before := mayRun
+		mayRun = authority.MayRun()
 
-		if before && !mayServe {
+		if before && !mayRun {
 			err = c.kill(ctx, authority.Epoch, message)
 			if err != nil {
 				return fmt.Errorf("lease lost: %w", err)

@@ -61,6 +61,7 @@ func TestMasterWithoutLeaseIsKilled(t *testing.T) {
 		failures int
 	}{
 		"lease lost":                           {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 0},
+		"pause ends":                           {[]resources.AuthorityStatusSpec{{Paused: true}, {LeaseValid: true}, {Paused: true}, {}}, 0},
 		"previous antlerd's lease expires":     {[]resources.AuthorityStatusSpec{{Starting: true}, {}}, 0},
 		"lease expired before antlerd started": {[]resources.AuthorityStatusSpec{{}}, 0},
 		"failed kill is retried":               {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},

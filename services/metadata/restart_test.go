@@ -27,6 +27,31 @@ func TestUnresponsiveMasterIsRestarted(t *testing.T) {
 	})
 }
 
+func TestPausedMasterIsNotRestarted(t *testing.T) {
+	m := formattedNode()
+	spec := resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"}
+	serve(t, m, spec)
+
+	spec.Paused = true
+	m.setSpec(t, spec)
+	m.awaitStatus(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.False(s.Answering) })
+	m.set(func() { m.unresponsive = true })
+
+	for range 5 {
+		m.awaitPass(t)
+	}
+
+	m.set(func() { m.unresponsive = false })
+
+	spec.Paused = false
+	m.setSpec(t, spec)
+	m.awaitStatus(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
+		a.Equal(resources.MasterPhaseServing, s.Phase)
+		a.True(s.Answering)
+	})
+	require.False(t, m.called("kill"))
+}
+
 // A killed master may leave a torn line, to which the next one would append. The data directory must not be prepared
 // while any process can still write to it.
 func TestRestartPreparesDirectoryAfterExit(t *testing.T) {

@@ -106,6 +106,7 @@ func expectedChunkservers(authority *resources.AuthorityStatusSpec, copies int) 
 func wantedMaster(authority *resources.AuthorityStatusSpec, replica *resources.ReplicaStatusSpec, before *resources.MasterSpecSpec) (resources.MasterSpecSpec, bool) {
 	spec := resources.MasterSpecSpec{
 		Epoch:          authority.Epoch,
+		Paused:         authority.Paused,
 		Device:         replica.Device,
 		MinMetaVersion: authority.MetaVersion,
 		MetadataID:     authority.MetadataID,
@@ -117,7 +118,7 @@ func wantedMaster(authority *resources.AuthorityStatusSpec, replica *resources.R
 	// A running master may still have a lease from the previous antlerd process.
 	case authority.Starting:
 		return spec, false
-	case !authority.IsHolder || !authority.LeaseValid:
+	case !authority.IsHolder || !authority.Entitled():
 		return spec, true
 	case authority.HandingOver():
 		spec.Stop = resources.StopClean

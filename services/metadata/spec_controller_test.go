@@ -71,6 +71,7 @@ func TestWantedMaster(t *testing.T) {
 		{"granted and promoted", holder, ready, nil, true, true, resources.StopKill},
 		{"granted, not yet promoted", holder, secondary, nil, true, false, resources.StopKill},
 		{"already serving", holder, ready, running, true, true, resources.StopKill},
+		{"paused", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid, w.Paused = false, true }), ready, running, true, true, resources.StopKill},
 		{"lease lost", with(func(w *resources.AuthorityStatusSpec) { w.LeaseValid = false }), ready, running, true, false, resources.StopKill},
 		{"another node is the holder", with(func(w *resources.AuthorityStatusSpec) { w.IsHolder = false }), ready, running, true, false, resources.StopKill},
 		{"switchover", with(func(w *resources.AuthorityStatusSpec) { w.Target = "n2" }), ready, running, true, false, resources.StopClean},

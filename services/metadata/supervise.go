@@ -60,6 +60,12 @@ func (m *master) checkHealth(ctx context.Context, spec *resources.MasterSpecSpec
 		}
 	}
 
+	if spec.Paused {
+		m.status.Answering, m.failures = false, 0
+
+		return m.Timing.ProbeInterval, nil
+	}
+
 	info, err := m.probe(ctx)
 	if err != nil {
 		return m.probeFailed(ctx, err)

@@ -20,8 +20,8 @@ import (
 // It trusts no other controller: it queries the authority and inspects the process directly. If the authority blocks,
 // the watchdog is not fed.
 type FenceController struct {
-	// MayServeUntil returns the lease expiry, or the zero time if there is no lease.
-	MayServeUntil func() time.Time
+	// MayRunUntil returns the end of the pause that follows the lease, or the zero time if there is no lease.
+	MayRunUntil func() time.Time
 	// Master is the name of mfsmaster's container.
 	Master string
 	// GuardedUntil returns the time at which the node must self-fence unless it reaches the quorum first. It returns
@@ -92,7 +92,7 @@ func (c *FenceController) Run(ctx context.Context, r controller.Runtime, logger 
 			return err
 		}
 
-		until := c.MayServeUntil()
+		until := c.MayRunUntil()
 
 		reset, wait := dead.check(c.Now(), until, pid != 0 && c.CanAnswer(pid))
 		if reset {

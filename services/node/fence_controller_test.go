@@ -42,7 +42,7 @@ func (m *machine) run(t *testing.T) {
 	rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
 	require.NoError(t, err)
 	require.NoError(t, rt.RegisterController(&node.FenceController{
-		Master: "mfsmaster", MayServeUntil: m.until, GuardedUntil: m.guard, Deadline: 30 * time.Millisecond, EventDelay: time.Millisecond, FeedInterval: 20 * time.Millisecond,
+		Master: "mfsmaster", MayRunUntil: m.until, GuardedUntil: m.guard, Deadline: 30 * time.Millisecond, EventDelay: time.Millisecond, FeedInterval: 20 * time.Millisecond,
 		Feed:  func() error { return signal(m.fed, struct{}{}) },
 		Reset: func() error { return errors.Join(signal(m.reset, struct{}{}), m.resetErr) }, Events: m, Now: time.Now, CanAnswer: func(pid int) bool { return pid == 7 },
 	}))

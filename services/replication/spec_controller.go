@@ -135,7 +135,7 @@ func desiredSpec(cfg *config.Config, in specInput) resources.ReplicaSpecSpec {
 
 	// The lease may return, for the same epoch, during an I/O abort; the abort is completed first. A node that has
 	// lost its disk steps down (see the holder controller in services/authority).
-	entitled := in.record.IsHolder && in.record.LeaseValid && !in.aborted() && !in.diskLost()
+	entitled := in.record.IsHolder && in.record.Entitled() && !in.aborted() && !in.diskLost()
 	// This also holds during a switchover, because clients keep writing until it ends.
 	out.PeerTrusted = entitled && slices.Contains(in.record.UpToDate, out.Peer)
 	out.HandsOver = in.record.HandingOver()

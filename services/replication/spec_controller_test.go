@@ -32,6 +32,7 @@ func TestDesiredSpec(t *testing.T) {
 	}
 	mine := record(func(*resources.AuthorityStatusSpec) {})
 	lost := record(func(r *resources.AuthorityStatusSpec) { r.LeaseValid = false })
+	paused := record(func(r *resources.AuthorityStatusSpec) { r.LeaseValid, r.Paused = false, true })
 	others := record(func(r *resources.AuthorityStatusSpec) { r.IsHolder, r.LeaseValid, r.Epoch = false, false, epoch+1 })
 	starting := record(func(r *resources.AuthorityStatusSpec) { r.Starting, r.LeaseValid = true, false })
 	forming := record(func(r *resources.AuthorityStatusSpec) { r.Formatted = false })
@@ -83,6 +84,8 @@ func TestDesiredSpec(t *testing.T) {
 		{"granted, the peer stepped down in an earlier epoch", specInput{record: longAgo, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch}},
 		{"granted, the peer is up to date", specInput{record: both, replica: secondary, use: unused}, want{role: resources.RolePrimary, epoch: epoch, trusted: true}},
 		{"lease lost: the peer is not trusted", specInput{record: bothLost, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"paused: no demotion", specInput{record: paused, replica: primary, use: unused, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
+		{"paused, suspended: no force", specInput{record: paused, replica: suspended, use: killed, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
 		{"not granted", specInput{record: others, replica: secondary, use: unused}, want{role: resources.RoleSecondary, epoch: epoch + 1}},
 		{"lease lost: primary until it is unmounted", specInput{record: lost, replica: primary, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},
 		{"lease lost, suspended: no force before the kill", specInput{record: lost, replica: suspended, use: serving, previous: before}, want{role: resources.RolePrimary, epoch: epoch}},

@@ -35,8 +35,8 @@ type Timing struct {
 
 	// LeaseTTL is how long the holder may serve, counted from when it sent the last renewal that was answered.
 	LeaseTTL time.Duration
-	// FenceDeadline is the longest time from the expiry of the lease until mfsmaster has exited. A node that needs
-	// longer self-fences (resets).
+	// FenceDeadline is the time in which a node removes the floating address after its lease has expired, and in which
+	// mfsmaster exits after the pause that follows (MaxPause). If mfsmaster needs longer, the node self-fences (resets).
 	FenceDeadline time.Duration
 	// ClockMargin allows for clock drift and late timers. A drift of 100 ppm over LeaseTTL is under 0.3 ms, so nearly
 	// all of it is for late timers.
@@ -257,11 +257,11 @@ func (t Timing) safetyRules() []rule {
 	return []rule{
 		{t.positive(), "every value must be positive"},
 		// The holder's lease expires LeaseTTL after it sent a renewal, which is before the leader answered it.
-		// mfsmaster has exited FenceDeadline later. The leader counts from its answer, so only clock drift and late
-		// timers remain.
+		// mfsmaster pauses then, and the floating address is gone FenceDeadline later. The leader counts from its
+		// answer, so only clock drift and late timers remain.
 		{
 			t.GrantWait >= t.LeaseTTL+t.FenceDeadline+t.ClockMargin,
-			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin: the next holder could start while the previous master is running",
+			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin: the next holder could start while the previous one has the floating address",
 		},
 		// The hold is part of the replicated state, so it has the same length for every leader.
 		{
@@ -346,6 +346,10 @@ func (t Timing) livenessRules() []rule {
 		},
 	}
 }
+
+// MaxPause returns how long after the expiry of its lease the holder keeps mfsmaster paused and stays primary. After
+// that, another node may have been granted an epoch, and a connected primary would block its promotion.
+func (t Timing) MaxPause() time.Duration { return t.GrantWait - t.LeaseTTL }
 
 // PreVoteDelay returns the time without leader contact after which the holder checks whether it could reach a quorum
 // without the leader. It is later than the next heartbeat is due, and early enough for the answers to arrive within

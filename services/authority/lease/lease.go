@@ -186,6 +186,14 @@ func (h *HolderLease) Valid(now time.Time, epoch uint64) bool {
 	return epoch == h.epoch && epoch > h.abandoned && now.Before(h.until)
 }
 
+// Paused reports whether the lease of epoch has expired less than MaxPause ago, so that a renewal may still resume it.
+func (h *HolderLease) Paused(timing timing.Timing, now time.Time, epoch uint64) bool {
+	return !h.Valid(now, epoch) && h.Valid(now.Add(-timing.MaxPause()), epoch)
+}
+
+// Epoch returns the epoch of the last lease.
+func (h *HolderLease) Epoch() uint64 { return h.epoch }
+
 // Until returns the expiry of the lease, which may be in the past, or the zero time if there is no lease.
 func (h *HolderLease) Until() time.Time {
 	if h.epoch <= h.abandoned {

@@ -109,3 +109,30 @@ func TestAbandonedEpochCannotBeExtended(t *testing.T) {
 	l.Extend(timing, 2, start)
 	require.True(t, l.Valid(start, 2))
 }
+
+func TestPauseEndsWhenAnotherGrantIsPossible(t *testing.T) {
+	table, sent := timing.Default(), time.Now()
+	expiry, grant := sent.Add(table.LeaseTTL), sent.Add(table.GrantWait)
+
+	var h lease.HolderLease
+
+	require.False(t, h.Paused(table, sent, 1), "there was no lease")
+
+	h.Extend(table, 1, sent)
+	require.False(t, h.Paused(table, expiry.Add(-1), 1))
+	require.True(t, h.Paused(table, expiry, 1))
+	require.True(t, h.Paused(table, grant.Add(-1), 1))
+	require.False(t, h.Paused(table, grant, 1))
+	require.False(t, h.Paused(table, expiry, 2))
+
+	renewed, superseded, abandoned := h, h, h
+	renewed.Extend(table, 1, expiry)
+	superseded.ObserveEpoch(2)
+	abandoned.Abandon(1)
+
+	require.True(t, renewed.Valid(grant, 1))
+
+	for _, other := range []lease.HolderLease{renewed, superseded, abandoned} {
+		require.False(t, other.Paused(table, expiry, 1))
+	}
+}
