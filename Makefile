@@ -167,7 +167,7 @@ check: check-imports check-shell check-api check-reference lint ## Run all stati
 lint: $(TOOLS)/golangci-lint ## Run the Go linters
 	$(TOOLS)/golangci-lint run --timeout 10m ./...
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags vm ./qemu-tests/...
-	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/moosefs/... ./image/preload ./scripts/release
+	$(TOOLS)/golangci-lint run --timeout 10m --build-tags packages ./extension/... ./image/moosefs/... ./scripts/release
 	$(TOOLS)/golangci-lint run --timeout 10m --build-tags controlplane ./qemu-tests/kubernetes/...
 	cd qemu-tests/talos/pack && $(abspath $(TOOLS))/golangci-lint run --timeout 10m ./...
 
@@ -227,7 +227,6 @@ test-moosefs-build: packages reporter ## Reproducibility and sanitizers of the M
 .PHONY: test-interrupted
 test-interrupted: packages reporter ## Kill mfsmaster at each packet of a write (needs root and FUSE)
 	$(call REPORTED,interrupted) $(GO) test -tags packages -count=1 -v -parallel 4 -timeout 20m -run TestInterrupted ./image/moosefs/suite -interrupted
-	$(GO) test -tags packages -count=1 -parallel 4 ./image/preload
 
 .PHONY: test-extension
 test-extension: extension reporter ## Reproducibility and libraries of the Talos extension

@@ -152,7 +152,7 @@ func (b build) image(ctx context.Context, arch string) (image, error) {
 
 // populate writes all files to the staging directory.
 func (b build) populate(ctx context.Context, s stage, base string) error {
-	if err := errors.Join(s.addPrograms(), s.addFiles(), s.addSkeleton(), s.addPreloadLibraries(ctx), b.addLicences(ctx, s)); err != nil {
+	if err := errors.Join(s.addPrograms(), s.addFiles(), s.addSkeleton(), b.addLicences(ctx, s)); err != nil {
 		return err
 	}
 	for _, name := range antlerPrograms {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +9,6 @@ import (
 	"slices"
 
 	"antler/image/libraries"
-	"antler/image/preload"
 	"antler/image/skeleton"
 )
 
@@ -155,20 +153,6 @@ func (s stage) addSkeleton() error {
 			if err := link(filepath.Join(list.root, name), target); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-// addPreloadLibraries builds the libraries that are preloaded into mfsmaster.
-func (s stage) addPreloadLibraries(ctx context.Context) error {
-	libraries, err := preload.Build(ctx, s.from, s.arch)
-	if err != nil {
-		return fmt.Errorf("build the libraries for mfsmaster: %w", err)
-	}
-	for path, library := range libraries {
-		if err := put(filepath.Join(s.service(), path), library, 0o644); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"antler/image/licences"
-	"antler/image/preload"
 	"antler/image/skeleton"
 )
 
@@ -107,7 +106,6 @@ func stageRoot(ctx context.Context, base, bin, root string) (string, error) {
 		installKernelConfig(from, root),
 		installPrograms(bin, root),
 		installLicences(ctx, bin, root),
-		installLibraries(ctx, root),
 		os.Chmod(filepath.Join(root, "root"), 0o700),
 		checkForbiddenPrograms(root),
 	)
@@ -136,19 +134,6 @@ func installLicences(ctx context.Context, bin, root string) error {
 		return err
 	}
 	return put(filepath.Join(root, "usr/share/doc/antler", licences.File), texts, 0o644)
-}
-
-func installLibraries(ctx context.Context, root string) error {
-	libraries, err := preload.Build(ctx, root, "arm64")
-	if err != nil {
-		return fmt.Errorf("build the libraries for mfsmaster: %w", err)
-	}
-	for path, library := range libraries {
-		if err := put(filepath.Join(root, path), library, 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // makeSkeleton creates the root directory of the MooseFS containers.

@@ -10,8 +10,6 @@ import (
 // chunkTableKiB is the size of mfschunkserver's chunk hash table: HASHSIZE pointers in MooseFS's hddspacemgr.c.
 const chunkTableKiB = 128 << 10
 
-// The saving depends on a preloaded library, and on the compiler having turned MooseFS's initialization loop into a
-// memset call: see image/preload.
 func TestChunkserverMemoryWithFewChunks(t *testing.T) {
 	s := newScenario(t, "a chunkserver with few chunks uses less memory than the size of its chunk hash table")
 	s.must(s.cluster.AwaitSettled(s.ctx))

@@ -34,9 +34,6 @@ func TestPowerCutOfTheServingNode(t *testing.T) {
 func TestMasterKilled(t *testing.T) {
 	s := begin(t, "a killed mfsmaster is restarted, and nothing is lost")
 
-	// Check the preloaded libraries: the dynamic linker only warns about one that it cannot load.
-	s.expectAnswer(s.active, "cat $(pidof mfsmaster | sed 's|[0-9]*|/proc/&/maps|g') | grep -o 'antler/[a-z]*.so' | sort -u | wc -l", "4")
-
 	killed := s.inject(s.active, "kill -KILL $(pidof mfsmaster)")
 	s.awaitService(killed, gapKill)
 

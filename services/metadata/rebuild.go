@@ -126,7 +126,7 @@ func rebuildSpec(cfg *config.Config, stage string, generation uint64) resources.
 	spec.Args = []string{"/usr/sbin/mfsmaster", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "restore"}
 	spec.Files["mfs/mfsmaster.cfg"] = resources.ContainerFile{Content: masterSettings(cfg.Cluster, stage), Owner: constants.MFSUser}
 	spec.Mounts = []resources.ContainerMount{{Source: stage, Destination: stage}}
-	spec.Env = masterEnv(cfg.Cluster)
+	spec.Env = nil
 	spec.Spare, spec.Nice, spec.OOMScoreAdj = false, 0, 0
 
 	return spec

@@ -27,10 +27,10 @@ func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSp
 	return resources.ContainerSpecSpec{
 		// -a recovers from the changelogs after a crash.
 		Args: []string{"/usr/sbin/mfsmaster", "-f", "-a", "-c", "/etc/mfs/mfsmaster.cfg", "start"},
-		Env:  append(masterEnv(cfg.Cluster), "ANTLER_LEASE="+constants.LeasePath, heapSteps),
+		Env:  []string{"ANTLER_LEASE=" + constants.LeasePath, heapSteps},
 		Files: map[string]resources.ContainerFile{
 			// mfsmaster reads these both before and after it switches to the user mfs.
-			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath), Owner: constants.MFSUser},
+			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath) + noStartupWait, Owner: constants.MFSUser},
 			"mfs/mfsexports.cfg":  {Content: Exports(cfg.Cluster), Owner: constants.MFSUser},
 			"mfs/mfstopology.cfg": {World: true},
 		},
@@ -63,17 +63,9 @@ const masterNice = -10
 // 128 KiB, its charts alone cause thousands of page faults while clients wait for it to start.
 const heapSteps = "GLIBC_TUNABLES=glibc.malloc.top_pad=33554432"
 
-// masterEnv preloads the libraries of image/preload into mfsmaster. The group commit library is omitted if the
-// changelog is not synced. It must come last, because its poll does not chain to another library's.
-func masterEnv(cluster config.Cluster) []string {
-	libraries := "LD_PRELOAD=/usr/lib/antler/tables.so:/usr/lib/antler/headstart.so:/usr/lib/antler/lease.so"
-
-	if cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut {
-		return []string{libraries}
-	}
-
-	return []string{libraries + ":/usr/lib/antler/groupcommit.so"}
-}
+// noStartupWait skips the 6 s for which a new master waits for chunkservers, even dead ones. antlerd knows how many to
+// wait for: see admit.
+const noStartupWait = "ANTLER_STARTUP_WAIT = 0\n"
 
 func masterSettings(cluster config.Cluster, data string) string {
 	// Mode 2 syncs the changelog before replying to a client. Mode 0 writes it in the background, so a power cut loses

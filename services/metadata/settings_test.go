@@ -10,7 +10,6 @@ import (
 	"antler/api/config"
 	"antler/api/constants"
 	"antler/api/resources"
-	"antler/image/preload"
 )
 
 func cluster() config.Cluster {
@@ -55,12 +54,10 @@ func TestExportsAreTheSameOnEveryNode(t *testing.T) {
 func TestSaveModeFollowsDurability(t *testing.T) {
 	safe := cluster()
 	require.Contains(t, masterSettings(safe, DataPath), "CHANGELOG_SAVE_MODE = 2\n")
-	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.HeadStart + ":/" + preload.Lease + ":/" + preload.GroupCommit}, masterEnv(safe))
 
 	lossy := cluster()
 	lossy.Storage.Durability = config.DurabilityLoseSecondsOnPowerCut
 	require.Contains(t, masterSettings(lossy, DataPath), "CHANGELOG_SAVE_MODE = 0\n")
-	require.Equal(t, []string{"LD_PRELOAD=/" + preload.Tables + ":/" + preload.HeadStart + ":/" + preload.Lease}, masterEnv(lossy))
 }
 
 func TestMasterCanWriteOnlyDataPath(t *testing.T) {

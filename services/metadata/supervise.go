@@ -106,8 +106,8 @@ func (m *master) checkHealth(ctx context.Context, spec *resources.MasterSpecSpec
 func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
 	have, want := m.status.Chunkservers, spec.Chunkservers
 
-	// Until mfsmaster has totaled the chunkservers' space, it reports "no space" to every user but root. The group
-	// commit library avoids that without a wait (image/preload/src/groupcommit/space.c), but only in safe mode.
+	// Until mfsmaster has totaled the chunkservers' space, it reports "no space" to every user but root. It avoids
+	// that without a wait (antler_settle.h in image/moosefs), but only in safe mode.
 	spaceUnknown := want > 0 && m.status.TotalSpace == 0 && !m.syncsChangelog()
 
 	if (have < want || spaceUnknown) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {

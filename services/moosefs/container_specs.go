@@ -104,9 +104,6 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 
 	return resources.ContainerSpecSpec{
 		Args: []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
-		// The preload makes the chunk table, which is 128 MiB regardless of the number of chunks, use memory only for
-		// the pages that are written. See image/preload.
-		Env: []string{"LD_PRELOAD=/usr/lib/antler/tables.so"},
 		Files: map[string]resources.ContainerFile{
 			"mfs/mfschunkserver.cfg": {Content: formatSettings(settings), Owner: constants.MFSUser},
 			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: constants.MFSUser},

@@ -11,7 +11,7 @@ import (
 	"antler/api/compat"
 )
 
-// The released preload library wrote the journal and the changelog, up to a simulated power cut. acknowledged.txt has
+// The released mfsmaster wrote the journal and the changelog, up to a simulated power cut. acknowledged.txt has
 // the changes that it had acknowledged by then.
 func TestReleasedJournalReplays(t *testing.T) {
 	dir := t.TempDir()

@@ -20,7 +20,7 @@ const Journal = "changelog.journal"
 // notes is the file name of a retired journal. Only mfsmaster reads it; see docs/design/interrupted-writes.md.
 const notes = "changelog.notes"
 
-// Layout of the journal, as written by image/preload/src/groupcommit/changelog.c. Each block holds a checksum of what
+// Layout of the journal, as written by antler_journal.c in image/moosefs. Each block holds a checksum of what
 // follows, the first bytes of the changelog, the data's offset in the changelog, the data's length, and the data.
 const (
 	journalBlocks = 64
