@@ -16,6 +16,10 @@ type Metadata struct {
 	// AwaitRestore makes a new cluster wait for an operator to restore the metadata of a lost cluster, instead of
 	// creating an empty file system. It has no effect once a file system exists. Default: false.
 	AwaitRestore bool `yaml:"awaitRestore,omitempty"`
+	// DisableFollowers keeps the standby node from holding the metadata in memory. That frees about as much memory as
+	// mfsmaster uses, but every failover then loads the metadata, which takes longer the more files there are.
+	// Default: false.
+	DisableFollowers bool `yaml:"disableFollowers,omitempty"`
 }
 
 // Backup is the schedule of metadata backups.

@@ -15,8 +15,8 @@ func (c *Config) Equal(other *Config) bool {
 }
 
 // NeedsReboot reports whether applying next requires a reboot. Restarting antlerd is enough for changes to the other
-// members, node addresses, this node's certificates and the backup settings. All other settings are in use, or are also
-// read by other programs.
+// members, node addresses, this node's certificates, and the backup and follower settings. All other settings are in
+// use, or are also read by other programs.
 func (c *Config) NeedsReboot(next *Config) bool {
 	return !c.withoutReloadable().Equal(next.withoutReloadable())
 }
@@ -26,6 +26,7 @@ func (c *Config) withoutReloadable() *Config {
 	rest := *c
 	rest.PKI = PKI{}
 	rest.Cluster.Metadata.Backup = Backup{}
+	rest.Cluster.Metadata.DisableFollowers = false
 	rest.Cluster.Nodes = []Member{{Name: c.Node.Name, Roles: c.Self().Roles}}
 
 	return &rest

@@ -24,6 +24,7 @@ func TestNeedsReboot(t *testing.T) {
 		{"this node's cluster address", func(c *Config) { c.Cluster.Nodes[0].Address = netip.MustParseAddr("10.0.0.1") }, false},
 		{"new member", func(c *Config) { c.Cluster.Nodes = append(c.Cluster.Nodes, Member{Name: "n3"}) }, false},
 		{"certificate", func(c *Config) { c.PKI.Cert = "new" }, false},
+		{"followers", func(c *Config) { c.Cluster.Metadata.DisableFollowers = true }, false},
 		{"this node's roles", func(c *Config) { c.Cluster.Nodes[0].Roles = []Role{RoleWitness} }, true},
 		{"replica device", func(c *Config) { c.Node.Replica.Device = "/dev/vdc" }, true},
 		{"network", func(c *Config) { c.Node.Network.MAC = "52:54:00:00:00:01" }, true},

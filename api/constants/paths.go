@@ -22,6 +22,8 @@ const (
 	MetadataParent = StateDir + "/meta"
 	// LeasePath is the file that holds the expiry of this node's lease. Its directory is visible to mfsmaster.
 	LeasePath = RunDir + "/serving/lease"
+	// StandbyDir is the working directory of an mfsmaster that has not been started yet. It holds the follower's socket.
+	StandbyDir = RunDir + "/standby"
 	// WatchdogDevice is the watchdog, which resets the node if antlerd stops feeding it.
 	WatchdogDevice = "/dev/watchdog"
 	// APISocket is antlerd's local API socket. Only root can connect to it.

@@ -49,6 +49,8 @@ const (
 	MetadataFormatted       Kind = "metadata.formatted"
 	MetadataMounted         Kind = "metadata.mounted"
 	MetadataUnmounted       Kind = "metadata.unmounted"
+	MetadataPromoted        Kind = "metadata.follower-promoted"
+	MetadataColdStart       Kind = "metadata.cold-start"
 	MetadataMasterStarted   Kind = "metadata.master-started"
 	MetadataMasterAnswering Kind = "metadata.master-answering"
 	MetadataMasterLoading   Kind = "metadata.master-loading"
@@ -140,6 +142,8 @@ func Kinds() []Info {
 		{MetadataFormatted, "the file system and the initial metadata were created"},
 		{MetadataMounted, "the replica's file system was mounted"},
 		{MetadataUnmounted, "the replica's file system was unmounted"},
+		{MetadataPromoted, "the follower was promoted, so mfsmaster does not load the metadata"},
+		{MetadataColdStart, "a takeover could not use a follower, so mfsmaster loads the metadata; the message says why"},
 		{MetadataMasterStarted, "mfsmaster started"},
 		{MetadataMasterAnswering, "mfsmaster answers health probes"},
 		{MetadataMasterLoading, "mfsmaster is still loading its metadata and is making progress"},

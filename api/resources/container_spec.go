@@ -58,9 +58,12 @@ type ContainerSpecSpec struct {
 	StopTimeout int `yaml:"stopTimeout,omitempty"`
 	// Stopped is true if the process must not run. A spare container is still kept ready.
 	Stopped bool `yaml:"stopped,omitempty"`
-	// Spare keeps an additional container created but not started, so that the next start is fast. A spare runs
-	// nothing.
+	// Spare keeps an additional container created but not started, so that the next start is fast. Without
+	// `spareEnv`, a spare runs nothing.
 	Spare bool `yaml:"spare,omitempty"`
+	// SpareEnv makes the spare run the program itself, with these additional environment variables. The program must
+	// wait until it reads a byte from standard input, and then close that.
+	SpareEnv []string `yaml:"spareEnv,omitempty"`
 	// Nice is the scheduling priority, from -20 to 19; see sched(7). Default: 0.
 	Nice int `yaml:"nice,omitempty"`
 	// TimerSlack is how much the kernel may delay the process's timers. Default: 50ms.
@@ -112,6 +115,7 @@ type ContainerMount struct {
 func (s ContainerSpecSpec) DeepCopy() ContainerSpecSpec {
 	s.Args = append([]string(nil), s.Args...)
 	s.Env = append([]string(nil), s.Env...)
+	s.SpareEnv = append([]string(nil), s.SpareEnv...)
 	s.Mounts = append([]ContainerMount(nil), s.Mounts...)
 	s.Capabilities = append([]string(nil), s.Capabilities...)
 	files := make(map[string]ContainerFile, len(s.Files))

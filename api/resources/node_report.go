@@ -56,6 +56,8 @@ type Report struct {
 	Master MasterReport `yaml:"master"`
 	// Metalogger is the progress of the node's metalogger. It is unset on a node without one.
 	Metalogger MetaloggerReport `yaml:"metalogger,omitempty"`
+	// Follower is the state of the node's follower. It is unset on a node that keeps none.
+	Follower FollowerStatusSpec `yaml:"follower,omitempty"`
 	// Services maps each supervised process to its state: `running`, `standing by`, `it is being started`, or a
 	// description of the failure.
 	Services map[string]string `yaml:"services,omitempty"`

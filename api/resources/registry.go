@@ -43,6 +43,7 @@ func All() []Info {
 		{&ChunkStoreStatus{}, "a chunk store of this node"},
 		{&MountStatus{}, "a MooseFS mount of this node"},
 		{&VolumeMountSpec{}, "a volume that should have a dedicated mount on this node"},
+		{&FollowerStatus{}, "the metadata version and the lag of this node's follower"},
 		{&MetaloggerStatus{}, "the metadata version that this node's metalogger has reached"},
 
 		{&NodeConfig{}, "the node's configuration, without secrets"},

@@ -285,7 +285,7 @@ func restore(ctx context.Context, t *testing.T, c *lab.Cluster) {
 // setSaveMode switches the running mfsmaster to the mode, even one that Antler's configuration does not offer.
 func setSaveMode(ctx context.Context, serving *lab.Machine, mode saveMode) error {
 	// The standby container has the same files, so find those of the running one.
-	_, err := serving.Console().Run(ctx, fmt.Sprintf("master=$(pidof mfsmaster | tr ' ' '\\n' | sort -n | head -1); its=/proc/$master/root/etc/mfs/mfsmaster.cfg; "+
+	_, err := serving.Console().Run(ctx, fmt.Sprintf("master=$("+lab.MasterPIDs+" | tr ' ' '\\n' | sort -n | head -1); its=/proc/$master/root/etc/mfs/mfsmaster.cfg; "+
 		"for file in /run/antler/containers/mfsmaster*/etc/mfs/mfsmaster.cfg; do "+
 		"[ $file -ef $its ] && sed -i 's/^CHANGELOG_SAVE_MODE = .$/CHANGELOG_SAVE_MODE = %d/' $file; done; grep -q 'MODE = %[1]d' $its && kill -HUP $master", mode))
 

@@ -110,7 +110,7 @@ func TestPlannedCrashStates(t *testing.T) {
 
 		s.run(s.clientNode, fmt.Sprintf("mkdir %s/%d && echo made", dir, i))
 		s.cluster.MarkSuspended(s.active)
-		crashed := s.inject(s.active, "kill -STOP $(pidof antlerd); kill -KILL $(pidof mfsmaster); while pidof mfsmaster > /dev/null; do sleep 0.02; done; "+
+		crashed := s.inject(s.active, "kill -STOP $(pidof antlerd); kill -KILL $("+lab.MasterPIDs+"); while "+lab.MasterPIDs+" > /dev/null; do sleep 0.02; done; "+
 			"(cd "+metadata.DataPath+" && { "+state.damage+"; } && chown --reference=. *); made=$?; kill -CONT $(pidof antlerd); (exit $made)")
 
 		if state.cause != "" {

@@ -21,8 +21,11 @@ const (
 func TestPowerCutOfTheServingNode(t *testing.T) {
 	s := begin(t, "acknowledged operations survive a power cut of the active node")
 
+	s.awaitFollower(true)
+
 	cut := s.powerCut(s.active)
 	s.awaitService(cut, gapPowerCut)
+	s.expectPromotions(1)
 
 	// All data has a copy on another node, so it must be readable while this node is off.
 	s.checkNoLoss()
@@ -34,7 +37,7 @@ func TestPowerCutOfTheServingNode(t *testing.T) {
 func TestMasterKilled(t *testing.T) {
 	s := begin(t, "a killed mfsmaster is restarted, and nothing is lost")
 
-	killed := s.inject(s.active, "kill -KILL $(pidof mfsmaster)")
+	killed := s.inject(s.active, lab.SignalMaster("KILL"))
 	s.awaitService(killed, gapKill)
 
 	s.awaitHealthy()
@@ -78,7 +81,7 @@ func TestShortStallPausesMaster(t *testing.T) {
 func TestMasterUnresponsive(t *testing.T) {
 	s := begin(t, "an mfsmaster that runs but does not respond is treated as failed")
 
-	stopped := s.inject(s.active, "kill -STOP $(pidof mfsmaster)")
+	stopped := s.inject(s.active, lab.SignalMaster("STOP"))
 	s.awaitService(stopped, gapPowerCut)
 
 	s.awaitHealthy()
@@ -89,7 +92,14 @@ func TestSwitchoverAndBack(t *testing.T) {
 	s := begin(t, "a switchover moves the master to the standby and back")
 	from, to := s.active, s.otherReplica()
 
+	// A follower that crashes is replaced.
+	s.awaitFollower(true)
+	s.run(to, "kill -KILL $("+lab.StandbyPIDs+")")
+	s.awaitFollower(false)
+
 	for _, step := range []struct{ from, to *lab.Machine }{{from, to}, {to, from}} {
+		s.awaitFollower(true)
+
 		asked := time.Now()
 
 		// A separate test covers the wait for the online verify.
@@ -99,6 +109,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 		s.awaitHealthy()
 	}
 
+	s.expectPromotions(2)
 	s.checkNoLoss()
 }
 

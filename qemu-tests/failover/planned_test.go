@@ -37,12 +37,12 @@ func TestPlannedRestartOfAntlerd(t *testing.T) {
 func (s *scenario) checkMasterSurvives(command string) {
 	s.Helper()
 
-	master := s.run(s.active, "pidof mfsmaster")
+	master := s.run(s.active, lab.MasterPIDs)
 
 	s.awaitService(s.inject(s.active, command), gapSwitchover)
 	s.expectActive(s.active)
 
-	if after := s.run(s.active, "pidof mfsmaster"); after != master {
+	if after := s.run(s.active, lab.MasterPIDs); after != master {
 		s.Errorf("the process ID of mfsmaster changed from %s to %s", master, after)
 	}
 }
@@ -251,7 +251,7 @@ func TestPlannedRestartOfContainerd(t *testing.T) {
 	s.checkMasterSurvives("systemctl restart containerd")
 
 	// The restart ended antlerd's subscriptions to containerd. It must still detect that the master exits.
-	killed := s.inject(s.active, "kill -KILL $(pidof mfsmaster)")
+	killed := s.inject(s.active, lab.SignalMaster("KILL"))
 	s.awaitService(killed, gapKill)
 
 	s.awaitHealthy()
@@ -308,7 +308,7 @@ func (s *scenario) awaitReplica(m *lab.Machine, what string, condition func(repl
 // mfsmaster cannot start from these files without a repair: see files.IdleUnknownSessions.
 func TestPlannedGoodbye(t *testing.T) {
 	s := begin(t, "a master that dumped its metadata while a client session was closing can restart from that dump")
-	s.awaitService(s.inject(s.active, "kill -KILL $(pidof mfsmaster)"), gapKill)
+	s.awaitService(s.inject(s.active, lab.SignalMaster("KILL")), gapKill)
 
 	serving := s.awaitActive()
 	deletions := s.run(serving, "cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL")
@@ -325,7 +325,7 @@ func TestPlannedGoodbye(t *testing.T) {
 	// The master first removes closed sessions two minutes after it starts.
 	s.run(serving, "until [ $(cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL) -gt "+deletions+" ]; do sleep 1; done; echo noted")
 
-	s.awaitService(s.inject(serving, "kill -KILL $(pidof mfsmaster)"), gapPowerCut)
+	s.awaitService(s.inject(serving, lab.SignalMaster("KILL")), gapPowerCut)
 	s.expectEvent("metadata.mended")
 	s.awaitHealthy()
 	s.checkNoLoss()

@@ -29,7 +29,7 @@ type takeover struct {
 	steps         []lab.Step
 	// heal ends the fault.
 	heal func(*scenario)
-	// inPlace is set if mfsmaster restarts on the same node.
+	// inPlace is set if mfsmaster restarts on the same node, unless its metadata takes long to load.
 	inPlace bool
 }
 
@@ -273,16 +273,17 @@ func (s *scenario) ensureRestartBudget() {
 	}
 }
 
-// awaitSpares waits until each replica node has the standby container for the next start of mfsmaster. It is created a
-// few seconds after a failover, and an earlier failover would have to wait for it.
+// awaitSpares waits until each replica node has the standby container for the next start of mfsmaster, and the follower
+// is ready. They are created a few seconds after a failover, and an earlier failover would be slower.
 func (s *scenario) awaitSpares() {
 	s.Helper()
 
 	for _, m := range []*lab.Machine{s.active, s.otherReplica()} {
-		// The container's shell reads from this pipe. The brackets keep grep from matching itself.
-		_, err := m.Console().Run(s.ctx, "until grep -qs '[/]etc/start' /proc/[0-9]*/cmdline; do sleep 1; done")
+		_, err := m.Console().Run(s.ctx, "until "+lab.StandbyPIDs+"; do sleep 1; done")
 		s.must(err)
 	}
+
+	s.awaitFollower(true)
 }
 
 // awaitSteps waits until every step has finished, and returns their durations.
@@ -321,7 +322,7 @@ func withClientEvent(events []lab.Event, ops []history.Op, fault time.Time) []la
 
 // signalMaster sends a signal to mfsmaster, and returns the time at which the machine started the command.
 func (s *scenario) signalMaster(signal string) time.Time {
-	command := "kill -" + signal + " " + s.run(s.active, "pidof mfsmaster")
+	command := "kill -" + signal + " " + s.run(s.active, lab.MasterPIDs)
 	console := s.active.Console()
 	before := console.Len()
 	typed := s.inject(s.active, command)

@@ -55,12 +55,12 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 
 		return func() { r.cluster.Switch.Heal(on[0].Name, others...) }
 	case MasterKilled:
-		r.runFault(on[0], "kill -KILL $(pidof mfsmaster)")
+		r.runFault(on[0], lab.SignalMaster("KILL"))
 	case MasterStopped:
 		// The test never resumes the process: antlerd replaces it.
-		r.runFault(on[0], "kill -STOP $(pidof mfsmaster)")
+		r.runFault(on[0], lab.SignalMaster("STOP"))
 	case MasterOOM:
-		r.runFault(on[0], "all=$(pidof mfsmaster) && for p in $all; do echo 1000 > /proc/$p/oom_score_adj; done && echo f > /proc/sysrq-trigger")
+		r.runFault(on[0], "all=$("+lab.MasterPIDs+") && for p in $all; do echo 1000 > /proc/$p/oom_score_adj; done && echo f > /proc/sysrq-trigger")
 	case ChunkserverKilled:
 		r.runFault(on[0], "kill -KILL $(pidof mfschunkserver)")
 	case AntlerdKilled:

@@ -215,6 +215,11 @@ func (a *Authority) PeerCanTakeOver() bool {
 	return other != "" && state.IsUpToDate(other)
 }
 
+// PeerReport returns the last report of the other replica's node, and the result of PeerCanTakeOver.
+func (a *Authority) PeerReport() (resources.NodeReportSpec, bool) {
+	return a.Reports()[resources.OtherThan(a.config.Self, a.knownState().Replicas)], a.PeerCanTakeOver()
+}
+
 // RecordVersion records the version and ID of the metadata that this node serves. After fsm.ErrOldVersion or
 // fsm.ErrForeignMetadata the node must stop serving.
 func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error {

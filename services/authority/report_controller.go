@@ -17,7 +17,7 @@ type Reporter interface {
 }
 
 // ReportController builds this node's report from ReplicaStatus, MasterStatus, ContainerStatus, AddressStatus,
-// StateDiskStatus and MetaloggerStatus. The report goes to the leader with each renewal.
+// StateDiskStatus, MetaloggerStatus and FollowerStatus. The report goes to the leader with each renewal.
 type ReportController struct {
 	Authority Reporter
 	// Version is the version of antlerd.
@@ -38,6 +38,7 @@ func (c *ReportController) Inputs() []controller.Input {
 		safe.Input[*resources.AddressStatus](controller.InputWeak),
 		safe.Input[*resources.StateDiskStatus](controller.InputWeak),
 		safe.Input[*resources.MetaloggerStatus](controller.InputWeak),
+		safe.Input[*resources.FollowerStatus](controller.InputWeak),
 	}
 }
 
@@ -122,7 +123,12 @@ func BuildReport(ctx context.Context, r controller.Reader, version string) (reso
 		report.Metalogger = resources.MetaloggerReport{MetaVersion: metalogger.MetaVersion, LastChange: metalogger.LastChange}
 	}
 
-	return report, nil
+	follower, err := resources.Spec[*resources.FollowerStatus](ctx, r, resources.FollowerStatusID)
+	if follower != nil {
+		report.Follower = *follower
+	}
+
+	return report, err
 }
 
 func replicaReport(s resources.ReplicaStatusSpec) resources.ReplicaReport {

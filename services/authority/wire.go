@@ -87,6 +87,7 @@ func reportToWire(r resources.Report) *antlerv1.NodeReport {
 			Chunkservers: int32(r.Master.Chunkservers), Restarts: int32(r.Master.Restarts), Error: r.Master.Error,
 		},
 		Metalogger: &antlerv1.Metalogger{MetaVersion: r.Metalogger.MetaVersion, LastChange: wallToWire(r.Metalogger.LastChange)},
+		Follower:   followerToWire(r.Follower),
 	}
 }
 
@@ -113,6 +114,22 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 		Metalogger: resources.MetaloggerReport{
 			MetaVersion: r.GetMetalogger().GetMetaVersion(), LastChange: wallFromWire(r.GetMetalogger().GetLastChange()),
 		},
+		Follower: followerFromWire(r.GetFollower()),
+	}
+}
+
+func followerToWire(f resources.FollowerStatusSpec) *antlerv1.Follower {
+	if f.Phase == "" {
+		return nil
+	}
+
+	return &antlerv1.Follower{Phase: string(f.Phase), MetaVersion: f.MetaVersion, Lag: f.Lag, LoadTime: durationpb.New(f.LoadTime), Error: f.Error}
+}
+
+func followerFromWire(f *antlerv1.Follower) resources.FollowerStatusSpec {
+	return resources.FollowerStatusSpec{
+		Phase: resources.FollowerPhase(f.GetPhase()), MetaVersion: f.GetMetaVersion(), Lag: f.GetLag(),
+		LoadTime: f.GetLoadTime().AsDuration(), Error: f.GetError(),
 	}
 }
 

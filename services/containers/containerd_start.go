@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -61,6 +62,18 @@ func (c *Containerd) Prepare(ctx context.Context, name string, spec resources.Co
 	c.spares.put(name, s)
 
 	return nil
+}
+
+// SpareExited implements Runtime.
+func (c *Containerd) SpareExited(name string) bool {
+	s := c.spares.get(name)
+	if s == nil {
+		return false
+	}
+
+	alive, err := populated(c.paths.cgroup(s.id))
+
+	return err == nil && !alive
 }
 
 // freeSlot returns the slot that the current instance does not occupy.
@@ -142,21 +155,21 @@ func (c *Containerd) create(ctx context.Context, name, id string, spec resources
 		return nil, err
 	}
 
+	labels := map[string]string{
+		labelName:   name,
+		labelDigest: Digest(spec),
+		labelShared: strings.Join(sharedPaths(spec), ":"),
+	}
+
 	args := spec.Args
 
 	if asSpare {
-		args = spareArgs("/etc/"+pipeName, args)
+		args, spec.Env = spareArgs("/etc/"+pipeName, spec), slices.Concat(spec.Env, spec.SpareEnv)
 
 		err = c.paths.makePipe(id)
 		if err != nil {
 			return nil, err
 		}
-	}
-
-	labels := map[string]string{
-		labelName:   name,
-		labelDigest: Digest(spec),
-		labelShared: strings.Join(sharedPaths(spec), ":"),
 	}
 
 	container, err := c.client.NewContainer(ctx, id,

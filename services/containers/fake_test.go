@@ -18,7 +18,9 @@ type fakeRuntime struct {
 	tasks map[string]*fakeTask
 	// spares holds the digest of each prepared spare.
 	spares map[string]string
-	down   bool
+	// spareExited is set while the spares are dead.
+	spareExited bool
+	down        bool
 	// latency is how long Find and Start take.
 	latency time.Duration
 	// events records the calls that changed state, with their times.
@@ -136,9 +138,23 @@ func (f *fakeRuntime) Prepare(_ context.Context, name string, spec resources.Con
 	}
 
 	f.record("prepare %s %v", name, spec.Args)
-	f.spares[name] = Digest(spec)
+	f.spares[name], f.spareExited = Digest(spec), false
 
 	return nil
+}
+
+func (f *fakeRuntime) SpareExited(string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	return f.spareExited
+}
+
+func (f *fakeRuntime) killSpares() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.spareExited = true
 }
 
 func (f *fakeRuntime) RemoveSpare(_ context.Context, name string) error {

@@ -20,6 +20,8 @@ type Runtime interface {
 	// Prepare creates the spare for the next Start. An existing spare is kept if it matches spec, and replaced
 	// otherwise.
 	Prepare(ctx context.Context, name string, spec resources.ContainerSpecSpec) error
+	// SpareExited reports whether the prepared spare's process has exited. It does not ask containerd.
+	SpareExited(name string) bool
 	// Stop sends signal to the container's processes, and SIGKILL after timeout. It succeeds if nothing is running.
 	Stop(ctx context.Context, name string, signal syscall.Signal, timeout time.Duration) error
 	// Delete deletes the remains of a stopped container, but not its spare. It succeeds if there is nothing to delete.

@@ -8,20 +8,31 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"antler/api/resources"
 )
 
 // A spare is a shell that blocks until it reads a line from its start pipe, and then execs the program. Starting it
 // therefore costs only an exec. runc's own create/start split needs another invocation of runc, which takes half a
 // second on the smallest machines.
+//
+// A program that can wait by itself gets the pipe as its standard input instead (ContainerSpecSpec.SpareEnv). The pipe
+// is opened for writing too, because opening it only for reading would block until the start.
 const (
 	shell    = "/usr/bin/sh"
 	pipeName = "start"
 	waitLine = `read -r _ <"$0" && exec "$@"`
+	passPipe = `exec "$@" <>"$0"`
 )
 
-// spareArgs returns the command line of a spare that waits on pipe and then execs args.
-func spareArgs(pipe string, args []string) []string {
-	return append([]string{shell, "-c", waitLine, pipe}, args...)
+// spareArgs returns the command line of a spare that waits on pipe.
+func spareArgs(pipe string, spec resources.ContainerSpecSpec) []string {
+	script := waitLine
+	if len(spec.SpareEnv) > 0 {
+		script = passPipe
+	}
+
+	return append([]string{shell, "-c", script, pipe}, spec.Args...)
 }
 
 func (p Paths) pipe(id string) string { return filepath.Join(p.etc(id), pipeName) }
@@ -60,7 +71,7 @@ func (p Paths) cancelSpare(id string) (bool, error) {
 		return false, err
 	}
 
-	// The shell reads EOF instead of a line, and exits.
+	// The shell reads EOF instead of a line, and exits. A program that waits by itself is killed with its container.
 	return true, pipe.Close()
 }
 

@@ -13,15 +13,20 @@ import (
 // until it has listed its chunks: concurrently with a container's creation, that took 8 s under emulation.
 const spareDelay = 15 * time.Second
 
-// untilSpare returns the time until the spare must be created or the previous container deleted, or 0 if neither is
-// pending.
+// untilSpare returns the time until the spare must be created or checked, or the previous container deleted. It returns
+// 0 if none of that is pending.
 func (sv *supervisor) untilSpare(want *resources.ContainerSpecSpec) time.Duration {
 	due := want != nil && want.Spare && sv.spare != Digest(*want) && (sv.task != nil || want.Stopped)
-	if !due && !sv.leftover {
-		return 0
+
+	switch {
+	case due || sv.leftover:
+		return max(spareDelay-time.Since(sv.since), time.Millisecond)
+	// Unlike a waiting shell, a program can crash.
+	case want != nil && sv.spare != "" && len(want.SpareEnv) > 0:
+		return spareDelay
 	}
 
-	return max(spareDelay-time.Since(sv.since), time.Millisecond)
+	return 0
 }
 
 // prepare deletes the remains of the previous container and creates the spare if the spec asks for one. It does
@@ -40,6 +45,15 @@ func (sv *supervisor) prepare(ctx context.Context, want resources.ContainerSpecS
 
 	if !want.Spare {
 		return nil
+	}
+
+	if sv.spare != "" && sv.runtime.SpareExited(sv.name) {
+		sv.logger.Warn("the spare has exited, and is being replaced")
+
+		err := sv.removeSpare(ctx)
+		if err != nil {
+			return err
+		}
 	}
 
 	digest := Digest(want)

@@ -309,3 +309,17 @@ func TestSupervisorMaintainsSpare(t *testing.T) {
 		assert.Equal(t, []string{"32s remove the spare of chunkserver"}, runtime.log())
 	})
 }
+
+func TestSupervisorReplacesCrashedSpare(t *testing.T) {
+	withSupervisor(t, func(sv *supervisor, runtime *fakeRuntime) {
+		want := daemon("a")
+		want.Spare, want.SpareEnv, want.Stopped = true, []string{"WAIT=1"}, true
+		sv.set(want)
+		time.Sleep(2*spareDelay + time.Second)
+		assert.Equal(t, []string{"0s prepare chunkserver [a]"}, runtime.log())
+
+		runtime.killSpares()
+		time.Sleep(3 * spareDelay)
+		assert.Equal(t, []string{"45s remove the spare of chunkserver", "45s prepare chunkserver [a]"}, runtime.log())
+	})
+}

@@ -23,6 +23,7 @@ import (
 	"antler/services/host/process"
 	"antler/services/metadata"
 	"antler/services/mfs/files"
+	"antler/services/mfs/follower"
 	"antler/services/moosefs"
 	"antler/services/node"
 	"antler/services/replication"
@@ -92,6 +93,13 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 		d.logger.Warn("end a leftover client pause", zap.Error(err))
 	}
 
+	keeper := &follower.Keeper{Dir: constants.StandbyDir, Timing: follower.DefaultTiming()}
+
+	err = metadata.MakeStandbyDir()
+	if err != nil {
+		d.logger.Warn("this node cannot keep a follower; a takeover will be slower", zap.Error(err))
+	}
+
 	return []controller.Controller{
 		&authority.HolderController{
 			Authority: d.authority, PeerUpToDate: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
@@ -115,7 +123,9 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 			Gate: gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
 			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.selfFence,
 			FastShutdown: d.fastShutdown, FastShutdownSaveTimeout: d.platform.timeouts.save,
+			Follower: keeper, Peer: d.authority.PeerReport,
 		},
+		&metadata.FollowerStatusController{Status: keeper.Status, Interval: metadata.FollowerStatusInterval},
 		&address.SpecController{},
 		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lifetime: d.addressLifetime}, Events: d.events, Timing: address.DefaultTiming()},
 		&moosefs.StatusController{

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
@@ -138,6 +139,12 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 	if member.Has(config.RoleMetalogger) {
 		logger := report.Report.Metalogger
 		out.Metalogger = &antlerv1.Metalogger{MetaVersion: logger.MetaVersion, LastChange: Timestamp(logger.LastChange)}
+	}
+
+	if f := report.Report.Follower; f.Phase != "" && report.Alive {
+		out.Follower = &antlerv1.Follower{
+			Phase: string(f.Phase), MetaVersion: f.MetaVersion, Lag: f.Lag, LoadTime: durationpb.New(f.LoadTime), Error: f.Error,
+		}
 	}
 
 	if v.HoldsReplica(member) {

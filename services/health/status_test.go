@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/resources"
 	"antler/services/health/healthtest"
 )
 
@@ -32,4 +33,21 @@ func TestStatusOnInactiveNode(t *testing.T) {
 	require.Equal(t, "serving", status.Serving.Phase)
 	require.Equal(t, []string{"10.5.0.250/24"}, status.Serving.Addresses)
 	require.Nil(t, status.Serving.Since)
+}
+
+func TestStatusShowsFollowerOfLiveNode(t *testing.T) {
+	view := healthtest.View()
+	report := view.Reports["n2"]
+	report.Report.Follower = resources.FollowerStatusSpec{Phase: resources.FollowerPhaseReady, MetaVersion: 70, Lag: 3}
+	view.Reports["n2"] = report
+
+	nodes := view.Status().GetNodes()
+	require.Nil(t, nodes[0].GetFollower())
+	require.Equal(t, "ready", nodes[1].GetFollower().GetPhase())
+	require.Equal(t, uint64(70), nodes[1].GetFollower().GetMetaVersion())
+	require.Equal(t, uint64(3), nodes[1].GetFollower().GetLag())
+
+	report.Alive = false
+	view.Reports["n2"] = report
+	require.Nil(t, view.Status().GetNodes()[1].GetFollower(), "the last report of an unreachable node is stale")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"syscall"
@@ -65,6 +66,12 @@ type fakeNode struct {
 	// fastShutdown is closed when the node begins a fast shutdown. If it is set, the settle time is an hour and Save
 	// blocks until it is canceled.
 	fastShutdown chan struct{}
+	// doubt is the result of Promote. noFollowers turns followers off.
+	doubt       error
+	noFollowers bool
+	// peer is the other replica's report. peerOutdated means that the quorum would not let it take over.
+	peer         resources.NodeReportSpec
+	peerOutdated bool
 	// afterRestart means that antlerd has just restarted and the container inventory is incomplete.
 	afterRestart bool
 	// ahead is the clock's offset.
@@ -387,6 +394,9 @@ func start(t *testing.T, m *fakeNode) {
 		cfg.Cluster.Storage.Durability = config.DurabilityLoseSecondsOnPowerCut
 	}
 
+	cfg.Cluster.Floating = []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}
+	cfg.Cluster.Metadata.DisableFollowers = m.noFollowers
+
 	require.NoError(t, m.state.Create(ctx, resources.NewNodeConfig(cfg)))
 
 	inventory := resources.NewInventory()
@@ -402,6 +412,7 @@ func start(t *testing.T, m *fakeNode) {
 
 			return m.reachable
 		},
+		Follower: m, Peer: m.peerReport,
 		Gate: m, FastShutdown: m.fastShutdown, FastShutdownSaveTimeout: time.Millisecond,
 	}))
 

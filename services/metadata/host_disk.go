@@ -116,12 +116,6 @@ func (HostDisk) Prepare(empty bool) error {
 		return fmt.Errorf("chown the data directory to mfs: %w", err)
 	}
 
-	// The lock died with its process. After a power cut or a kill, only the file remains.
-	err = os.Remove(inData(".mfsmaster.lock"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the stale lock: %w", err)
-	}
-
 	err = files.FlushChangelog(DataPath)
 	if err != nil {
 		return err

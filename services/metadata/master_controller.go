@@ -113,6 +113,10 @@ type MasterController struct {
 	Events events.Emitter
 	Timing timing.Timing
 	Now    func() time.Time
+	// Follower keeps the metadata in the spare's memory while another node is active.
+	Follower Follower
+	// Peer returns the last report of the other replica's node, and false if the quorum would not let it take over.
+	Peer func() (resources.NodeReportSpec, bool)
 	// Gate blocks client requests to the master.
 	Gate ClientGate
 	// Reachable reports whether clients can still reach this node's master, that is, whether it has a floating
@@ -161,6 +165,7 @@ func (c *MasterController) Run(ctx context.Context, r controller.Runtime, logger
 
 	defer timer.Stop()
 	defer m.pending.discard()
+	defer c.Follower.Close()
 
 	for {
 		select {

@@ -38,6 +38,7 @@ func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSp
 			// The container is created before the replica is mounted.
 			{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true},
 			{Source: filepath.Dir(constants.LeasePath), Destination: filepath.Dir(constants.LeasePath), ReadOnly: true},
+			{Source: constants.StandbyDir, Destination: constants.StandbyDir, Slave: true},
 		},
 		Capabilities: []string{"CAP_SYS_NICE"},
 		// MasterController decides on restarts.
@@ -46,6 +47,7 @@ func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSp
 		Generation:      generation,
 		StopTimeout:     stopSeconds,
 		Spare:           true,
+		SpareEnv:        standbyEnv(cfg.Cluster),
 		// mfsmaster is single-threaded, and every client waits for it.
 		Nice: masterNice,
 		// mfsmaster runs chunk maintenance 50 times a second, and polls with a 10 ms timeout.

@@ -66,8 +66,9 @@ func TestMasterCanWriteOnlyDataPath(t *testing.T) {
 	// Below this mount, mfs owns only the data path.
 	require.Equal(t, resources.ContainerMount{Source: constants.MetadataParent, Destination: constants.MetadataParent, Slave: true}, spec.Mounts[0])
 
+	// mfsmaster leaves the standby's directory before it can dump anything, and never looks for metadata there.
 	for _, other := range spec.Mounts[1:] {
-		require.True(t, other.ReadOnly, other)
+		require.True(t, other.ReadOnly || other.Source == constants.StandbyDir, other)
 	}
 
 	require.True(t, strings.HasPrefix(DataPath, constants.MetadataPath+"/"))

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -234,8 +235,10 @@ func (m *master) requestStop(ctx context.Context) error {
 	return m.writeSpec(ctx, true)
 }
 
-// standBy requests a spare container that is ready to start.
-func (m *master) standBy(ctx context.Context) error { return m.writeSpec(ctx, true) }
+// standBy requests a spare container that is ready to start, and keeps a follower in it.
+func (m *master) standBy(ctx context.Context) error {
+	return errors.Join(m.writeSpec(ctx, true), m.follow(ctx))
+}
 
 // writeSpec writes the desired ContainerSpec.
 func (m *master) writeSpec(ctx context.Context, stopped bool) error {

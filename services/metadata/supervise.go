@@ -23,7 +23,7 @@ func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) 
 		m.emit(events.MetadataMasterStopped, "mfsmaster exited: see `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
 		m.startFailed = m.status.Phase == resources.MasterPhaseStarting
 
-		return m.restart(ctx, "mfsmaster exited")
+		return m.replace(ctx, "mfsmaster exited")
 	case current && m.exited():
 		m.startFailed = true
 
@@ -183,7 +183,7 @@ func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, err
 
 	reason := fmt.Sprintf("mfsmaster failed %d consecutive probes: %s", m.failures, m.lastActivity.DescribeSince(m.firstActivity))
 
-	wait, err := m.restart(ctx, "mfsmaster is running but not responding")
+	wait, err := m.replace(ctx, "mfsmaster is running but not responding")
 	if err == nil {
 		m.emit(events.MetadataMasterKilled, "%s", reason)
 	}

@@ -190,6 +190,8 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 
 	m.ObserveTime("the last metadata change", last)
 
+	m.promoteFollower(stored)
+
 	m.generation = max(m.generation, m.container.Generation) + 1
 
 	// An in-place restart keeps its phase until the master responds: see checkHealth.

@@ -308,7 +308,10 @@ func (answeringMaster) Sessions(context.Context) ([]protocol.Session, error) {
 }
 
 func (answeringMaster) Metaloggers(context.Context) ([]protocol.Metalogger, error) {
-	return []protocol.Metalogger{{Address: netip.MustParseAddr("10.77.0.1")}}, nil
+	address := netip.MustParseAddr("10.77.0.1")
+
+	// The second is a follower's feed.
+	return []protocol.Metalogger{{Address: address}, {Address: address, Version: protocol.StreamVersion}}, nil
 }
 
 func (answeringMaster) Health(context.Context) (protocol.Health, error) {

@@ -16,6 +16,7 @@ import (
 	"antler/api/config"
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/mfs/protocol"
 )
 
 // statusInterval is how often the master is polled. The five queries cost it less than one second of a client's
@@ -241,6 +242,11 @@ func queryStatus(ctx context.Context, master Master, cluster config.Cluster) (re
 	}
 
 	for _, ml := range metaloggers {
+		// A follower's feed uses the same protocol.
+		if ml.Version == protocol.StreamVersion {
+			continue
+		}
+
 		spec.Metaloggers = append(spec.Metaloggers, resources.ConnectedMetalogger{
 			Address: ml.Address.String(), Node: nodeName(cluster, ml.Address), Version: ml.Version.String(),
 		})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
 	"antler/services/health"
 )
@@ -69,6 +70,17 @@ func flag(name, help string, value func(metricInput) bool) metric {
 	return gauge(name, help, func(in metricInput) float64 { return boolToFloat(value(in)) })
 }
 
+// followerGauge defines a gauge with a sample for each node that keeps a follower.
+func followerGauge(name, help string, value func(*antlerv1.Follower) float64) metric {
+	return metric{MetricInfo{name, typeGauge, []string{"node"}, help}, func(in metricInput, emit emitFunc) {
+		for _, member := range in.ReplicaNodes() {
+			if follower := in.NodeStatus(member).GetFollower(); follower != nil {
+				emit(value(follower), member.Name)
+			}
+		}
+	}}
+}
+
 func upMetric() metric {
 	return flag("antler_up", "1 if the node's state can be read; otherwise the scrape fails.", func(metricInput) bool { return true })
 }
@@ -87,6 +99,14 @@ func metricTable() []metric {
 			MetricInfo{"antler_replica_up_to_date", typeGauge, []string{"node", "disk"}, "1 if the node's replica has every acknowledged write."},
 			collectReplicas,
 		},
+		followerGauge("antler_follower_ready", "1 if the node's follower has caught up with the master; absent for a node that keeps none.",
+			func(f *antlerv1.Follower) float64 {
+				return boolToFloat(f.GetPhase() == string(resources.FollowerPhaseReady))
+			}),
+		followerGauge("antler_follower_meta_version", "The metadata version that the node's follower has reached.",
+			func(f *antlerv1.Follower) float64 { return float64(f.GetMetaVersion()) }),
+		followerGauge("antler_follower_lag_changes", "Number of changes that the node's follower had not applied a few seconds after they were made.",
+			func(f *antlerv1.Follower) float64 { return float64(f.GetLag()) }),
 		gauge("antler_space_total_bytes", "Total space of all chunkservers.", func(in metricInput) uint64 { return in.Space().TotalBytes }),
 		gauge("antler_space_free_bytes", "Free space of all chunkservers.", func(in metricInput) uint64 { return in.Space().FreeBytes }),
 		gauge("antler_chunkservers", "Number of connected chunkservers.", func(in metricInput) uint32 { return in.Space().Chunkservers }),

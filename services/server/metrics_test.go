@@ -124,9 +124,18 @@ func TestMetricsDescribesExportedMetrics(t *testing.T) {
 	c := newCluster(t)
 	require.NoError(t, c.node("n1").state.Create(t.Context(), resources.NewProvisionerStatus()))
 
+	standby := resources.NewNodeReport("n2")
+	standby.TypedSpec().Alive = true
+	standby.TypedSpec().Report.Follower = resources.FollowerStatusSpec{Phase: resources.FollowerPhaseReady, MetaVersion: 70, Lag: 3}
+	c.put(c.node("n1"), standby)
+
 	_, body, err := scrape(t, "http://127.0.0.1:"+c.serveMetrics("127.0.0.1:0"), nil)
 	require.NoError(t, err)
 	require.Len(t, Metrics(), strings.Count(body, "# TYPE antler_"))
+
+	for _, sample := range []string{`ready{node="n2"} 1`, `meta_version{node="n2"} 70`, `lag_changes{node="n2"} 3`} {
+		require.Contains(t, body, "\nantler_follower_"+sample+"\n")
+	}
 
 	for _, m := range Metrics() {
 		require.Contains(t, body, "# HELP "+m.Name+" "+m.Help+"\n# TYPE "+m.Name+" "+m.Type+"\n")

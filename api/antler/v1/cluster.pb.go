@@ -130,7 +130,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10, 0}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // GetStatusRequest requests the cluster status.
@@ -599,7 +599,9 @@ type NodeStatus struct {
 	// metalogger is set for nodes with the metalogger role.
 	Metalogger *Metalogger `protobuf:"bytes,12,opt,name=metalogger,proto3" json:"metalogger,omitempty"`
 	// k3s is set for nodes that run k3s and report it, which older versions do not.
-	K3S           *K3S `protobuf:"bytes,13,opt,name=k3s,proto3" json:"k3s,omitempty"`
+	K3S *K3S `protobuf:"bytes,13,opt,name=k3s,proto3" json:"k3s,omitempty"`
+	// follower is set for a standby node that keeps a follower.
+	Follower      *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -725,6 +727,96 @@ func (x *NodeStatus) GetK3S() *K3S {
 	return nil
 }
 
+func (x *NodeStatus) GetFollower() *Follower {
+	if x != nil {
+		return x.Follower
+	}
+	return nil
+}
+
+// Follower describes a standby node's follower, which holds the metadata in memory for a takeover. antlerd checks
+// it every few seconds.
+type Follower struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// phase is one of: waiting (there is none yet), loading, ready.
+	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
+	// meta_version is the metadata version that the follower has reached.
+	MetaVersion uint64 `protobuf:"varint,2,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
+	// lag is the number of changes that the follower had not applied a few seconds after the master made them.
+	Lag uint64 `protobuf:"varint,3,opt,name=lag,proto3" json:"lag,omitempty"`
+	// load_time estimates how long a start without a follower would take to load the metadata.
+	LoadTime *durationpb.Duration `protobuf:"bytes,4,opt,name=load_time,json=loadTime,proto3" json:"load_time,omitempty"`
+	// error explains why there is no follower, or why it receives no changes.
+	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Follower) Reset() {
+	*x = Follower{}
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Follower) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Follower) ProtoMessage() {}
+
+func (x *Follower) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Follower.ProtoReflect.Descriptor instead.
+func (*Follower) Descriptor() ([]byte, []int) {
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Follower) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *Follower) GetMetaVersion() uint64 {
+	if x != nil {
+		return x.MetaVersion
+	}
+	return 0
+}
+
+func (x *Follower) GetLag() uint64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *Follower) GetLoadTime() *durationpb.Duration {
+	if x != nil {
+		return x.LoadTime
+	}
+	return nil
+}
+
+func (x *Follower) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // K3s is the state of k3s on a node.
 type K3S struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -747,7 +839,7 @@ type K3S struct {
 
 func (x *K3S) Reset() {
 	*x = K3S{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +851,7 @@ func (x *K3S) String() string {
 func (*K3S) ProtoMessage() {}
 
 func (x *K3S) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +864,7 @@ func (x *K3S) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use K3S.ProtoReflect.Descriptor instead.
 func (*K3S) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *K3S) GetRole() string {
@@ -832,7 +924,7 @@ type Metalogger struct {
 
 func (x *Metalogger) Reset() {
 	*x = Metalogger{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +936,7 @@ func (x *Metalogger) String() string {
 func (*Metalogger) ProtoMessage() {}
 
 func (x *Metalogger) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +949,7 @@ func (x *Metalogger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metalogger.ProtoReflect.Descriptor instead.
 func (*Metalogger) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Metalogger) GetMetaVersion() uint64 {
@@ -904,7 +996,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -916,7 +1008,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -929,7 +1021,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Replica) GetPhase() string {
@@ -1014,7 +1106,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1118,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1131,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Space) GetTotalBytes() uint64 {
@@ -1101,7 +1193,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1205,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1218,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Problem) GetSeverity() Problem_Severity {
@@ -1189,7 +1281,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1201,7 +1293,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1214,7 +1306,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WatchEventsRequest) GetSince() *timestamppb.Timestamp {
@@ -1255,7 +1347,7 @@ type WatchEventsResponse struct {
 
 func (x *WatchEventsResponse) Reset() {
 	*x = WatchEventsResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1359,7 @@ func (x *WatchEventsResponse) String() string {
 func (*WatchEventsResponse) ProtoMessage() {}
 
 func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1372,7 @@ func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchEventsResponse) GetEvent() *Event {
@@ -1311,7 +1403,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1415,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1428,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Event) GetTime() *timestamppb.Timestamp {
@@ -1395,7 +1487,7 @@ type SwitchoverRequest struct {
 
 func (x *SwitchoverRequest) Reset() {
 	*x = SwitchoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1499,7 @@ func (x *SwitchoverRequest) String() string {
 func (*SwitchoverRequest) ProtoMessage() {}
 
 func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1512,7 @@ func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverRequest.ProtoReflect.Descriptor instead.
 func (*SwitchoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SwitchoverRequest) GetTarget() string {
@@ -1447,7 +1539,7 @@ type SwitchoverResponse struct {
 
 func (x *SwitchoverResponse) Reset() {
 	*x = SwitchoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1551,7 @@ func (x *SwitchoverResponse) String() string {
 func (*SwitchoverResponse) ProtoMessage() {}
 
 func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1564,7 @@ func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverResponse.ProtoReflect.Descriptor instead.
 func (*SwitchoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SwitchoverResponse) GetProgress() *Progress {
@@ -1497,7 +1589,7 @@ type FailoverRequest struct {
 
 func (x *FailoverRequest) Reset() {
 	*x = FailoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1601,7 @@ func (x *FailoverRequest) String() string {
 func (*FailoverRequest) ProtoMessage() {}
 
 func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1614,7 @@ func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRequest.ProtoReflect.Descriptor instead.
 func (*FailoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailoverRequest) GetTarget() string {
@@ -1556,7 +1648,7 @@ type FailoverResponse struct {
 
 func (x *FailoverResponse) Reset() {
 	*x = FailoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1660,7 @@ func (x *FailoverResponse) String() string {
 func (*FailoverResponse) ProtoMessage() {}
 
 func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1673,7 @@ func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverResponse.ProtoReflect.Descriptor instead.
 func (*FailoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FailoverResponse) GetProgress() *Progress {
@@ -1613,7 +1705,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1717,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1730,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Progress) GetEvent() *Event {
@@ -1698,7 +1790,7 @@ type ReplaceNodeRequest struct {
 
 func (x *ReplaceNodeRequest) Reset() {
 	*x = ReplaceNodeRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1802,7 @@ func (x *ReplaceNodeRequest) String() string {
 func (*ReplaceNodeRequest) ProtoMessage() {}
 
 func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1815,7 @@ func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplaceNodeRequest) GetNode() string {
@@ -1769,7 +1861,7 @@ type ReplaceNodeResponse struct {
 
 func (x *ReplaceNodeResponse) Reset() {
 	*x = ReplaceNodeResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1873,7 @@ func (x *ReplaceNodeResponse) String() string {
 func (*ReplaceNodeResponse) ProtoMessage() {}
 
 func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1886,7 @@ func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReplaceNodeResponse) GetNode() string {
@@ -1852,7 +1944,7 @@ type ChangeVotersRequest struct {
 
 func (x *ChangeVotersRequest) Reset() {
 	*x = ChangeVotersRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1956,7 @@ func (x *ChangeVotersRequest) String() string {
 func (*ChangeVotersRequest) ProtoMessage() {}
 
 func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1969,7 @@ func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeVotersRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeVotersRequest) GetApply() bool {
@@ -1914,7 +2006,7 @@ type ChangeVotersResponse struct {
 
 func (x *ChangeVotersResponse) Reset() {
 	*x = ChangeVotersResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2018,7 @@ func (x *ChangeVotersResponse) String() string {
 func (*ChangeVotersResponse) ProtoMessage() {}
 
 func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2031,7 @@ func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeVotersResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeVotersResponse) GetVoters() []string {
@@ -1990,7 +2082,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2094,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2107,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MoveReplicaRequest) GetApply() bool {
@@ -2054,7 +2146,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2158,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2171,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MoveReplicaResponse) GetReplicas() []string {
@@ -2139,7 +2231,7 @@ type ResolveSplitBrainRequest struct {
 
 func (x *ResolveSplitBrainRequest) Reset() {
 	*x = ResolveSplitBrainRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2243,7 @@ func (x *ResolveSplitBrainRequest) String() string {
 func (*ResolveSplitBrainRequest) ProtoMessage() {}
 
 func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2256,7 @@ func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainRequest.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResolveSplitBrainRequest) GetKeep() string {
@@ -2209,7 +2301,7 @@ type ResolveSplitBrainResponse struct {
 
 func (x *ResolveSplitBrainResponse) Reset() {
 	*x = ResolveSplitBrainResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2313,7 @@ func (x *ResolveSplitBrainResponse) String() string {
 func (*ResolveSplitBrainResponse) ProtoMessage() {}
 
 func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2326,7 @@ func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainResponse.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResolveSplitBrainResponse) GetKeep() *SplitBrainSide {
@@ -2289,7 +2381,7 @@ type SplitBrainSide struct {
 
 func (x *SplitBrainSide) Reset() {
 	*x = SplitBrainSide{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[27]
+	mi := &file_antler_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2393,7 @@ func (x *SplitBrainSide) String() string {
 func (*SplitBrainSide) ProtoMessage() {}
 
 func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[27]
+	mi := &file_antler_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2406,7 @@ func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrainSide.ProtoReflect.Descriptor instead.
 func (*SplitBrainSide) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SplitBrainSide) GetNode() string {
@@ -2385,7 +2477,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"up_to_date\x18\x06 \x03(\tR\bupToDate\x12\x16\n" +
 	"\x06voters\x18\a \x01(\rR\x06voters\x12!\n" +
-	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xaf\x03\n" +
+	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xe0\x03\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2404,7 +2496,14 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
 	"metalogger\x12 \n" +
-	"\x03k3s\x18\r \x01(\v2\x0e.antler.v1.K3sR\x03k3s\"\x95\x01\n" +
+	"\x03k3s\x18\r \x01(\v2\x0e.antler.v1.K3sR\x03k3s\x12/\n" +
+	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\"\xa3\x01\n" +
+	"\bFollower\x12\x14\n" +
+	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
+	"\fmeta_version\x18\x02 \x01(\x04R\vmetaVersion\x12\x10\n" +
+	"\x03lag\x18\x03 \x01(\x04R\x03lag\x126\n" +
+	"\tload_time\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bloadTime\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\x95\x01\n" +
 	"\x03K3s\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -2557,7 +2656,7 @@ func file_antler_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_antler_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_antler_v1_cluster_proto_goTypes = []any{
 	(Health)(0),                       // 0: antler.v1.Health
 	(Problem_Severity)(0),             // 1: antler.v1.Problem.Severity
@@ -2567,79 +2666,82 @@ var file_antler_v1_cluster_proto_goTypes = []any{
 	(*Serving)(nil),                   // 5: antler.v1.Serving
 	(*Authority)(nil),                 // 6: antler.v1.Authority
 	(*NodeStatus)(nil),                // 7: antler.v1.NodeStatus
-	(*K3S)(nil),                       // 8: antler.v1.K3s
-	(*Metalogger)(nil),                // 9: antler.v1.Metalogger
-	(*Replica)(nil),                   // 10: antler.v1.Replica
-	(*Space)(nil),                     // 11: antler.v1.Space
-	(*Problem)(nil),                   // 12: antler.v1.Problem
-	(*WatchEventsRequest)(nil),        // 13: antler.v1.WatchEventsRequest
-	(*WatchEventsResponse)(nil),       // 14: antler.v1.WatchEventsResponse
-	(*Event)(nil),                     // 15: antler.v1.Event
-	(*SwitchoverRequest)(nil),         // 16: antler.v1.SwitchoverRequest
-	(*SwitchoverResponse)(nil),        // 17: antler.v1.SwitchoverResponse
-	(*FailoverRequest)(nil),           // 18: antler.v1.FailoverRequest
-	(*FailoverResponse)(nil),          // 19: antler.v1.FailoverResponse
-	(*Progress)(nil),                  // 20: antler.v1.Progress
-	(*ReplaceNodeRequest)(nil),        // 21: antler.v1.ReplaceNodeRequest
-	(*ReplaceNodeResponse)(nil),       // 22: antler.v1.ReplaceNodeResponse
-	(*ChangeVotersRequest)(nil),       // 23: antler.v1.ChangeVotersRequest
-	(*ChangeVotersResponse)(nil),      // 24: antler.v1.ChangeVotersResponse
-	(*MoveReplicaRequest)(nil),        // 25: antler.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),       // 26: antler.v1.MoveReplicaResponse
-	(*ResolveSplitBrainRequest)(nil),  // 27: antler.v1.ResolveSplitBrainRequest
-	(*ResolveSplitBrainResponse)(nil), // 28: antler.v1.ResolveSplitBrainResponse
-	(*SplitBrainSide)(nil),            // 29: antler.v1.SplitBrainSide
-	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 31: google.protobuf.Duration
+	(*Follower)(nil),                  // 8: antler.v1.Follower
+	(*K3S)(nil),                       // 9: antler.v1.K3s
+	(*Metalogger)(nil),                // 10: antler.v1.Metalogger
+	(*Replica)(nil),                   // 11: antler.v1.Replica
+	(*Space)(nil),                     // 12: antler.v1.Space
+	(*Problem)(nil),                   // 13: antler.v1.Problem
+	(*WatchEventsRequest)(nil),        // 14: antler.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),       // 15: antler.v1.WatchEventsResponse
+	(*Event)(nil),                     // 16: antler.v1.Event
+	(*SwitchoverRequest)(nil),         // 17: antler.v1.SwitchoverRequest
+	(*SwitchoverResponse)(nil),        // 18: antler.v1.SwitchoverResponse
+	(*FailoverRequest)(nil),           // 19: antler.v1.FailoverRequest
+	(*FailoverResponse)(nil),          // 20: antler.v1.FailoverResponse
+	(*Progress)(nil),                  // 21: antler.v1.Progress
+	(*ReplaceNodeRequest)(nil),        // 22: antler.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),       // 23: antler.v1.ReplaceNodeResponse
+	(*ChangeVotersRequest)(nil),       // 24: antler.v1.ChangeVotersRequest
+	(*ChangeVotersResponse)(nil),      // 25: antler.v1.ChangeVotersResponse
+	(*MoveReplicaRequest)(nil),        // 26: antler.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),       // 27: antler.v1.MoveReplicaResponse
+	(*ResolveSplitBrainRequest)(nil),  // 28: antler.v1.ResolveSplitBrainRequest
+	(*ResolveSplitBrainResponse)(nil), // 29: antler.v1.ResolveSplitBrainResponse
+	(*SplitBrainSide)(nil),            // 30: antler.v1.SplitBrainSide
+	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
 }
 var file_antler_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: antler.v1.GetStatusResponse.cluster:type_name -> antler.v1.ClusterStatus
-	30, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
+	31, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
 	0,  // 2: antler.v1.ClusterStatus.health:type_name -> antler.v1.Health
 	5,  // 3: antler.v1.ClusterStatus.serving:type_name -> antler.v1.Serving
 	6,  // 4: antler.v1.ClusterStatus.authority:type_name -> antler.v1.Authority
 	7,  // 5: antler.v1.ClusterStatus.nodes:type_name -> antler.v1.NodeStatus
-	11, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
-	12, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
-	30, // 8: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
-	30, // 9: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
-	10, // 10: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
-	9,  // 11: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
-	8,  // 12: antler.v1.NodeStatus.k3s:type_name -> antler.v1.K3s
-	30, // 13: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
-	1,  // 14: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
-	30, // 15: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
-	15, // 16: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
-	30, // 17: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
-	20, // 18: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
-	20, // 19: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
-	15, // 20: antler.v1.Progress.event:type_name -> antler.v1.Event
-	31, // 21: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
-	10, // 22: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
-	29, // 23: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
-	29, // 24: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
-	30, // 25: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
-	2,  // 26: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
-	13, // 27: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
-	16, // 28: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
-	18, // 29: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
-	21, // 30: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
-	23, // 31: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
-	25, // 32: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
-	27, // 33: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
-	3,  // 34: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
-	14, // 35: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
-	17, // 36: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
-	19, // 37: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
-	22, // 38: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
-	24, // 39: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
-	26, // 40: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
-	28, // 41: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
-	34, // [34:42] is the sub-list for method output_type
-	26, // [26:34] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	12, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
+	13, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
+	31, // 8: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
+	31, // 9: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
+	11, // 10: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
+	10, // 11: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
+	9,  // 12: antler.v1.NodeStatus.k3s:type_name -> antler.v1.K3s
+	8,  // 13: antler.v1.NodeStatus.follower:type_name -> antler.v1.Follower
+	32, // 14: antler.v1.Follower.load_time:type_name -> google.protobuf.Duration
+	31, // 15: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
+	1,  // 16: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
+	31, // 17: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
+	16, // 18: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
+	31, // 19: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
+	21, // 20: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
+	21, // 21: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
+	16, // 22: antler.v1.Progress.event:type_name -> antler.v1.Event
+	32, // 23: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
+	11, // 24: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
+	30, // 25: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
+	30, // 26: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
+	31, // 27: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
+	2,  // 28: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
+	14, // 29: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
+	17, // 30: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
+	19, // 31: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
+	22, // 32: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
+	24, // 33: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
+	26, // 34: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
+	28, // 35: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
+	3,  // 36: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
+	15, // 37: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
+	18, // 38: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
+	20, // 39: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
+	23, // 40: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
+	25, // 41: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
+	27, // 42: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
+	29, // 43: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
+	36, // [36:44] is the sub-list for method output_type
+	28, // [28:36] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_cluster_proto_init() }
@@ -2653,7 +2755,7 @@ func file_antler_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_cluster_proto_rawDesc), len(file_antler_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

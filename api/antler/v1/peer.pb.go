@@ -1152,6 +1152,9 @@ type NodeReport struct {
 	// cluster_digest identifies the cluster section of the node's configuration. It is empty if the node or the
 	// Raft leader runs the first release.
 	ClusterDigest string `protobuf:"bytes,13,opt,name=cluster_digest,json=clusterDigest,proto3" json:"cluster_digest,omitempty"`
+	// follower is the state of the node's follower. It is unset if the node keeps none, or if the Raft leader runs
+	// the first release.
+	Follower      *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1275,6 +1278,13 @@ func (x *NodeReport) GetClusterDigest() string {
 		return x.ClusterDigest
 	}
 	return ""
+}
+
+func (x *NodeReport) GetFollower() *Follower {
+	if x != nil {
+		return x.Follower
+	}
+	return nil
 }
 
 // ReplicaReport is the state of a replica, in DRBD's terms.
@@ -2086,7 +2096,7 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05alive\x18\x02 \x01(\bR\x05alive\x12+\n" +
 	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12-\n" +
-	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\xe3\x04\n" +
+	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\x94\x05\n" +
 	"\n" +
 	"NodeReport\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x122\n" +
@@ -2106,7 +2116,8 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
 	"metalogger\x12%\n" +
-	"\x0ecluster_digest\x18\r \x01(\tR\rclusterDigest\x1a;\n" +
+	"\x0ecluster_digest\x18\r \x01(\tR\rclusterDigest\x12/\n" +
+	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\x1a;\n" +
 	"\rServicesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x02\n" +
@@ -2228,6 +2239,7 @@ var file_antler_v1_peer_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
 	(*Metalogger)(nil),            // 29: antler.v1.Metalogger
+	(*Follower)(nil),              // 30: antler.v1.Follower
 }
 var file_antler_v1_peer_proto_depIdxs = []int32{
 	13, // 0: antler.v1.RenewRequest.report:type_name -> antler.v1.NodeReport
@@ -2253,27 +2265,28 @@ var file_antler_v1_peer_proto_depIdxs = []int32{
 	9,  // 20: antler.v1.NodeReport.guard:type_name -> antler.v1.Guard
 	28, // 21: antler.v1.NodeReport.clock_ahead:type_name -> google.protobuf.Duration
 	29, // 22: antler.v1.NodeReport.metalogger:type_name -> antler.v1.Metalogger
-	10, // 23: antler.v1.Record.GiveUpsEntry.value:type_name -> antler.v1.GiveUp
-	9,  // 24: antler.v1.Record.GuardsEntry.value:type_name -> antler.v1.Guard
-	0,  // 25: antler.v1.PeerService.Hello:input_type -> antler.v1.HelloRequest
-	2,  // 26: antler.v1.PeerService.Renew:input_type -> antler.v1.RenewRequest
-	4,  // 27: antler.v1.PeerService.RenewStream:input_type -> antler.v1.RenewStreamRequest
-	6,  // 28: antler.v1.PeerService.Propose:input_type -> antler.v1.ProposeRequest
-	16, // 29: antler.v1.PeerService.ReplaceStore:input_type -> antler.v1.ReplaceStoreRequest
-	18, // 30: antler.v1.PeerService.AcceptStore:input_type -> antler.v1.AcceptStoreRequest
-	20, // 31: antler.v1.PeerService.AlignVoters:input_type -> antler.v1.AlignVotersRequest
-	1,  // 32: antler.v1.PeerService.Hello:output_type -> antler.v1.HelloResponse
-	3,  // 33: antler.v1.PeerService.Renew:output_type -> antler.v1.RenewResponse
-	5,  // 34: antler.v1.PeerService.RenewStream:output_type -> antler.v1.RenewStreamResponse
-	7,  // 35: antler.v1.PeerService.Propose:output_type -> antler.v1.ProposeResponse
-	17, // 36: antler.v1.PeerService.ReplaceStore:output_type -> antler.v1.ReplaceStoreResponse
-	19, // 37: antler.v1.PeerService.AcceptStore:output_type -> antler.v1.AcceptStoreResponse
-	21, // 38: antler.v1.PeerService.AlignVoters:output_type -> antler.v1.AlignVotersResponse
-	32, // [32:39] is the sub-list for method output_type
-	25, // [25:32] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	30, // 23: antler.v1.NodeReport.follower:type_name -> antler.v1.Follower
+	10, // 24: antler.v1.Record.GiveUpsEntry.value:type_name -> antler.v1.GiveUp
+	9,  // 25: antler.v1.Record.GuardsEntry.value:type_name -> antler.v1.Guard
+	0,  // 26: antler.v1.PeerService.Hello:input_type -> antler.v1.HelloRequest
+	2,  // 27: antler.v1.PeerService.Renew:input_type -> antler.v1.RenewRequest
+	4,  // 28: antler.v1.PeerService.RenewStream:input_type -> antler.v1.RenewStreamRequest
+	6,  // 29: antler.v1.PeerService.Propose:input_type -> antler.v1.ProposeRequest
+	16, // 30: antler.v1.PeerService.ReplaceStore:input_type -> antler.v1.ReplaceStoreRequest
+	18, // 31: antler.v1.PeerService.AcceptStore:input_type -> antler.v1.AcceptStoreRequest
+	20, // 32: antler.v1.PeerService.AlignVoters:input_type -> antler.v1.AlignVotersRequest
+	1,  // 33: antler.v1.PeerService.Hello:output_type -> antler.v1.HelloResponse
+	3,  // 34: antler.v1.PeerService.Renew:output_type -> antler.v1.RenewResponse
+	5,  // 35: antler.v1.PeerService.RenewStream:output_type -> antler.v1.RenewStreamResponse
+	7,  // 36: antler.v1.PeerService.Propose:output_type -> antler.v1.ProposeResponse
+	17, // 37: antler.v1.PeerService.ReplaceStore:output_type -> antler.v1.ReplaceStoreResponse
+	19, // 38: antler.v1.PeerService.AcceptStore:output_type -> antler.v1.AcceptStoreResponse
+	21, // 39: antler.v1.PeerService.AlignVoters:output_type -> antler.v1.AlignVotersResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_peer_proto_init() }

@@ -22,7 +22,7 @@ type ClusterFile struct {
 	Networks []netip.Prefix `yaml:"networks"`
 	// Storage sets the defaults for new data and the durability of metadata.
 	Storage Storage `yaml:"storage"`
-	// Metadata configures metadata backups and restores.
+	// Metadata configures metadata backups, restores and followers.
 	Metadata config.Metadata `yaml:"metadata"`
 	// Kubernetes configures the CSI driver and the provisioner. Both are disabled by default.
 	Kubernetes config.Kubernetes `yaml:"kubernetes"`

@@ -18,6 +18,9 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: `Show the active node, the quorum, the storage space, each node with its replica, and every
 problem with advice. With --node, show only what that node knows locally.
 
+The follower holds the metadata in the standby node's memory. Its lag is the number of
+changes that it is behind. Until it is ready, a failover loads the metadata from disk.
+
 METALOGGER is the age of the newest change in the node's metalogger. Even an idle cluster
 makes a change every 30 s. A replica is marked "(outdated)" if DRBD reports it as UpToDate
 but the quorum has recorded that it may lack acknowledged writes.
@@ -49,6 +52,12 @@ func showStatus(out io.Writer, c *antlerv1.ClusterStatus) error {
 		{"active", activeLine(c)},
 		{"quorum", quorumLine(c.GetAuthority())},
 		{"space", spaceLine(c.GetSpace())},
+	}
+
+	for _, node := range c.GetNodes() {
+		if follower := node.GetFollower(); follower != nil {
+			head = append(head, [2]string{"follower", followerLine(node.GetName(), follower)})
+		}
 	}
 
 	for _, line := range head {
@@ -145,6 +154,19 @@ func quorumLine(authority *antlerv1.Authority) string {
 	}
 
 	return fmt.Sprintf("%s, %d of %d voters reachable", leader, authority.GetVotersAlive(), authority.GetVoters())
+}
+
+func followerLine(node string, follower *antlerv1.Follower) string {
+	line := fmt.Sprintf("%s is %s", node, follower.GetPhase())
+	if follower.GetMetaVersion() > 0 {
+		line += fmt.Sprintf(" at version %d, lag %d", follower.GetMetaVersion(), follower.GetLag())
+	}
+
+	if follower.GetError() != "" {
+		line += ": " + follower.GetError()
+	}
+
+	return line
 }
 
 func spaceLine(space *antlerv1.Space) string {

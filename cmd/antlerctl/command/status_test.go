@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -128,6 +129,20 @@ func TestStatusMarksOutdatedReplica(t *testing.T) {
 	node.Replica.UpToDate = false
 	require.Equal(t, "Secondary UpToDate (outdated)", replicaState(node, true))
 	require.Equal(t, "Secondary UpToDate", replicaState(node, false), "the cluster is not formed yet")
+}
+
+func TestStatusShowsFollower(t *testing.T) {
+	for want, follower := range map[string]*antlerv1.Follower{
+		"follower n2 is ready at version 70, lag 3\n": {Phase: "ready", MetaVersion: 70, Lag: 3},
+		"follower n2 is waiting: no master\n":         {Phase: "waiting", Error: "no master"},
+	} {
+		var out strings.Builder
+
+		status := healthy()
+		status.GetNodes()[1].Follower = follower
+		require.NoError(t, showStatus(&out, status))
+		require.Contains(t, out.String(), want)
+	}
 }
 
 func TestFormatDuration(t *testing.T) {

@@ -15,9 +15,12 @@ const (
 	// reservedAgent and reservedServer cover k3s itself (its documentation, "Resource Profiling").
 	reservedAgent  = 256
 	reservedServer = 1024
+	// reservedStandby covers the empty standby mfsmaster that waits beside the active one.
+	reservedStandby = 32
 )
 
-// reservedByRole covers the MooseFS processes. A standby node needs the master's share too, for a failover.
+// reservedByRole covers the MooseFS processes. A standby node needs the master's share too: for its follower, which
+// becomes the master, or else for a failover.
 var reservedByRole = map[config.Role]int{
 	config.RoleMetadata: 384, config.RoleChunkserver: 128, config.RoleClient: 192, config.RoleMetalogger: 16,
 }
@@ -35,6 +38,10 @@ func kubeletMemoryArgs(cfg *config.Config, root string) []string {
 
 	for _, role := range cfg.Self().Roles {
 		reserved += reservedByRole[role]
+	}
+
+	if cfg.Self().Has(config.RoleMetadata) && !cfg.Cluster.Metadata.DisableFollowers {
+		reserved += reservedStandby
 	}
 
 	// Kubelet does not start if the reservation exceeds the capacity, and a small board must still run pods.

@@ -163,8 +163,11 @@ func TestMemoryIsReservedByRoleUpToHalf(t *testing.T) {
 	root, cfg := t.TempDir(), etcdCluster("n1")
 	cfg.Cluster.Nodes[0].Roles = []config.Role{config.RoleMetadata, config.RoleChunkserver, config.RoleMetalogger, config.RoleClient}
 
-	for totalKiB, want := range map[int]string{8 << 20: "2000Mi", 2 << 20: "1024Mi"} {
+	for totalKiB, want := range map[int]string{8 << 20: "2032Mi", 2 << 20: "1024Mi"} {
 		putFile(t, root, "proc/meminfo", fmt.Sprintf("MemTotal:        %d kB\nMemFree:          1 kB\n", totalKiB))
 		require.Equal(t, "system-reserved=memory="+want, kubeletMemoryArgs(cfg, root)[0])
 	}
+
+	cfg.Cluster.Metadata.DisableFollowers = true
+	require.Equal(t, "system-reserved=memory=2000Mi", kubeletMemoryArgs(cfg, t.TempDir())[0])
 }
