@@ -4,7 +4,6 @@ go 1.26.1
 
 require (
 	github.com/anishathalye/porcupine v1.1.0
-	github.com/cilium/ebpf v0.21.0
 	github.com/container-storage-interface/spec v1.13.0
 	github.com/containerd/containerd/api v1.10.0
 	github.com/containerd/containerd/v2 v2.2.1

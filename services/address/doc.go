@@ -10,8 +10,8 @@
 // The address is added when this node holds the lease of the epoch and the master of that epoch answers. It is removed
 // immediately when the lease is lost, the epoch changes, or the master stops or fails. A missed probe, or a master
 // that restarts in place for a second, does not move it. With the address present and no listener, the kernel answers
-// with RST and clients retry two seconds later (traffic.ClientGate drops these RSTs to shorten the delay). Without the
-// address, clients would wait for their timeouts.
+// with RST and stock clients retry two seconds later (traffic.ClientGate drops these RSTs to shorten the delay).
+// Without the address, clients would wait for their timeouts.
 //
 // # Interface and prefix length
 //

@@ -176,7 +176,7 @@ func (d *antlerd) storageControllers() []controller.Controller {
 			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Persistent() },
 			VolumeDir: constants.VolumeMountDir, Events: d.events,
 		},
-		&traffic.Reconnector{Sockets: traffic.HostSockets{}, FastSYN: traffic.HostSockets{}, Neighbors: traffic.HostNeighbors{}, Probe: traffic.ProbeMaster, Events: d.events},
+		&traffic.Reconnector{Sockets: traffic.HostSockets{}, Neighbors: traffic.HostNeighbors{}, Events: d.events},
 		&traffic.Disconnector{Sockets: traffic.HostSockets{}, Prober: traffic.TCPProber{}, Events: d.events},
 	}
 }

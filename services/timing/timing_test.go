@@ -28,7 +28,7 @@ func TestScaledTimingIsValid(t *testing.T) {
 }
 
 // A power cut must delay a client by at most 8 s, assuming that the takeover needs up to 2.5 s and the client's retry
-// up to 1.2 s. The client retransmits an unanswered SYN after 1 s (traffic.ClientGate).
+// up to 1.2 s. A stock client retransmits an unanswered SYN after 1 s (traffic.ClientGate).
 func TestDefaultTimingMeetsFailoverTarget(t *testing.T) {
 	const takeOver, retry, commit = 2500 * time.Millisecond, 1200 * time.Millisecond, 100 * time.Millisecond
 

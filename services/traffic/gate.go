@@ -15,7 +15,7 @@ const gateTable = "antler"
 // is implemented as an nftables table.
 //
 // In every state, the gate stops this host from answering a SYN with RST while there is no listener, which is briefly
-// the case after mfsmaster exits and before it listens. A MooseFS client that is refused sleeps for two seconds, while
+// the case after mfsmaster exits and before it listens. A stock client that is refused sleeps for two seconds, while
 // one that gets no answer retransmits its SYN after one. Only the RST for a closed port has sequence number 0, so
 // established connections are still reset normally.
 type ClientGate struct {

@@ -10,15 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"antler/api/constants"
-	"antler/services/mfs/protocol"
 )
-
-// ProbeMaster returns nil if the master at addr answers a request.
-func ProbeMaster(ctx context.Context, addr netip.AddrPort) error {
-	_, err := protocol.Probe(ctx, addr.String())
-
-	return err
-}
 
 // TCPProber probes a host by connecting to the port of the Antler API.
 type TCPProber struct{}

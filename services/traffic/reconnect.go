@@ -3,7 +3,6 @@ package traffic
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"antler/api/constants"
 	"antler/api/events"
 	"antler/api/resources"
-	"antler/services/host/wait"
 )
 
 // Sockets aborts TCP connections of any process on this host.
@@ -27,13 +25,6 @@ type Sockets interface {
 	// AbortWithPeer is like AbortOutbound, but matches connections with remote that have one of the ports at either
 	// end.
 	AbortWithPeer(remote netip.Addr, ports []uint16, since time.Time) (int, error)
-}
-
-// FastSYN provides fast SYN retransmission.
-type FastSYN interface {
-	// EnableFastSYN makes this host retransmit SYNs to the master's ports at remote without TCP's initial timeout of
-	// one second, until the returned closer is closed.
-	EnableFastSYN(remote netip.Addr) (io.Closer, error)
 }
 
 // Neighbors reports which host on the local network has an IP address.
@@ -58,22 +49,14 @@ const localMAC = "here"
 // silent for longer, because its successor had to be granted the epoch, mount the replica and start.
 const minSilence = 150 * time.Millisecond
 
-// admissionTimeout is how long a new master may block client requests while it waits for chunkservers: timing's
-// ChunkserverWait plus a margin.
-const admissionTimeout = 12 * time.Second
-
-// probeInterval is how long a probe of a gated master may stay unanswered before another probe starts. It is about one
-// retransmission of a request that the gate dropped, and tens of round trips.
-const probeInterval = 300 * time.Millisecond
-
 // settleTime has two uses. Epochs that antlerd sees within this time after its first one are treated as history: the
 // replicated state is catching up, all clients are already connected, and aborting their connections would turn every
 // restart of antlerd into a short outage. It is also the time within which all signals of one failover arrive.
 const settleTime = 5 * time.Second
 
-// Reconnector aborts this node's connections to the old master as soon as a new master accepts requests at the
-// floating address. Their owners then reconnect immediately. Otherwise they would notice the failover only when a TCP
-// retransmission reaches the new host, and retransmissions back off exponentially.
+// Reconnector aborts this node's connections to the old master as soon as a new master has the floating address. Their
+// owners then reconnect immediately. Otherwise they would notice the failover only when a TCP retransmission reaches
+// the new host, and retransmissions back off exponentially.
 //
 // Any one of three signals is enough:
 //
@@ -83,28 +66,15 @@ const settleTime = 5 * time.Second
 //   - If both were missed, a node reports that its master answers in a new epoch. A connection that has been silent
 //     since that epoch began has lost its peer.
 //
-// Connections that are still being established are not aborted: their next SYN, which FastSYN sends early, reaches the
-// new host.
-//
-// If a client's connection is aborted before the new master's ClientGate lets requests in, the client retries its
-// requests with delays that grow by 0.3 s. Reconnector therefore probes the new master first. Once the probe is
-// answered, the requests of this node's clients will be too.
-//
 // The connections of chunkservers and metaloggers are aborted earlier, when a new epoch is granted, in which the old
-// master has no part. These daemons retry once a second, all at the start of the second (masterconn_reconnect), so
-// most are already connecting when the new master listens. A client that is reset this early would sleep for two
-// seconds.
+// master has no part. They are then already connecting when the address moves.
 //
-// The signals of one failover arrive close together, and the later ones find connections to the new master. Aborting
-// such a connection could lose the response to a request that was executed, and the client's retry would then fail
-// with "file exists". Connections that have received anything since the first signal are therefore kept.
+// The signals of one failover arrive close together, and the later ones find connections to the new master.
+// Connections that have received anything since the first signal are therefore kept.
 type Reconnector struct {
 	Sockets   Sockets
-	FastSYN   FastSYN
 	Neighbors Neighbors
-	// Probe returns nil once the master answers a request.
-	Probe  func(ctx context.Context, master netip.AddrPort) error
-	Events events.Emitter
+	Events    events.Emitter
 
 	// firstEpochSeen is when the controller first saw any epoch.
 	firstEpochSeen time.Time
@@ -119,9 +89,6 @@ type Reconnector struct {
 	signaled, signaledEarly bool
 	// ownerMAC is the last known holder of the floating address.
 	ownerMAC string
-	// admitted receives a failover once the new master accepts client requests. cancelProbe cancels the wait for that.
-	admitted    chan failover
-	cancelProbe context.CancelFunc
 	// lastSignal is when the last signal was acted on.
 	lastSignal time.Time
 	// localEpoch is the last epoch for which the second signal (the address was added to this node) was acted on.
@@ -152,8 +119,6 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 
 	var macs <-chan string
 
-	c.admitted = make(chan failover)
-
 	for {
 		mac := ""
 
@@ -165,10 +130,6 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 			if mac == "" {
 				return fmt.Errorf("watch the neighbor table: netlink subscription closed")
 			}
-		case to := <-c.admitted:
-			c.abortStale(to.floating, clientPorts, to.since, to.signal, logger)
-
-			continue
 		}
 
 		cfg, err := safe.ReaderGetByID[*resources.NodeConfig](ctx, r, resources.NodeConfigID)
@@ -186,8 +147,6 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 			if err != nil {
 				return err
 			}
-
-			defer c.enableFastSYN(floating, logger)()
 		}
 
 		err = c.reconcile(ctx, r, floating, mac, logger)
@@ -197,18 +156,6 @@ func (c *Reconnector) Run(ctx context.Context, r controller.Runtime, logger *zap
 
 		r.ResetRestartBackoff()
 	}
-}
-
-// enableFastSYN enables fast SYN retransmission and returns a function that disables it.
-func (c *Reconnector) enableFastSYN(floating netip.Addr, logger *zap.Logger) func() {
-	fastSYN, err := c.FastSYN.EnableFastSYN(floating)
-	if err != nil {
-		logger.Warn("fast SYN retransmission is unavailable; reconnecting to a new master may take up to a second longer", zap.Error(err))
-
-		return func() {}
-	}
-
-	return func() { _ = fastSYN.Close() }
 }
 
 // reconcile acts on the current state. mac is the MAC address that the kernel has just reported for the floating
@@ -238,73 +185,10 @@ func (c *Reconnector) reconcile(ctx context.Context, r controller.Reader, floati
 	c.storageAborted, c.epochIsNew = c.storageAborted || c.epochIsNew || signal != "", false
 
 	if signal != "" {
-		c.awaitAdmission(ctx, failover{floating, since, signal})
+		c.abortStale(floating, clientPorts, since, signal, logger)
 	}
 
 	return nil
-}
-
-// failover is a move of the floating address to a new master, detected by signal. Connections that have been silent
-// after since lead to the old master.
-type failover struct {
-	floating netip.Addr
-	since    time.Time
-	signal   string
-}
-
-// awaitAdmission sends the failover to c.admitted when the new master accepts client requests, or after
-// admissionTimeout.
-func (c *Reconnector) awaitAdmission(ctx context.Context, to failover) {
-	if c.cancelProbe != nil {
-		c.cancelProbe()
-	}
-
-	waiting, stop := context.WithCancel(ctx)
-	c.cancelProbe = stop
-
-	go func() {
-		c.probeUntilAdmitted(waiting, to.floating)
-
-		select {
-		case c.admitted <- to:
-		case <-waiting.Done():
-		}
-	}()
-}
-
-// probeUntilAdmitted returns when the master answers, or after admissionTimeout. A probe that ClientGate drops is
-// retransmitted with growing backoff, so further probes start on new connections, and the first answer counts.
-func (c *Reconnector) probeUntilAdmitted(ctx context.Context, floating netip.Addr) {
-	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
-	defer cancel()
-
-	results := make(chan error)
-
-	for {
-		go func() {
-			err := c.Probe(ctx, netip.AddrPortFrom(floating, constants.MasterClientPort))
-
-			select {
-			case results <- err:
-			case <-ctx.Done():
-			}
-		}()
-
-		select {
-		case err := <-results:
-			if err == nil {
-				return
-			}
-		case <-time.After(probeInterval):
-			continue
-		case <-ctx.Done():
-			return
-		}
-
-		if wait.Sleep(ctx, synInterval) != nil {
-			return
-		}
-	}
 }
 
 func (c *Reconnector) abortStale(floating netip.Addr, ports []uint16, since time.Time, signal string, logger *zap.Logger) {

@@ -3,12 +3,10 @@ package traffic
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -34,28 +32,15 @@ type outboundAbort struct {
 	ports []uint16
 }
 
-// fakeSockets records the calls of AbortOutbound, and counts how often fast SYN retransmission is enabled.
+// fakeSockets records the calls of AbortOutbound.
 type fakeSockets struct {
 	aborted chan outboundAbort
-	fastSYN atomic.Int32
 }
 
 func (f *fakeSockets) AbortOutbound(remote netip.Addr, ports []uint16, since time.Time) (int, error) {
 	f.aborted <- outboundAbort{abort{remote, since}, ports}
 
 	return 2, nil
-}
-
-func (f *fakeSockets) EnableFastSYN(netip.Addr) (io.Closer, error) {
-	f.fastSYN.Add(1)
-
-	return f, nil
-}
-
-func (f *fakeSockets) Close() error {
-	f.fastSYN.Add(-1)
-
-	return nil
 }
 
 func (*fakeSockets) AbortWithPeer(netip.Addr, []uint16, time.Time) (int, error) {
@@ -80,12 +65,7 @@ func (f *fakeNeighbors) Flush(netip.Addr) error {
 
 func TestReconnectorAbortsStaleConnectionsAfterFailover(t *testing.T) {
 	sockets, neighbors := &fakeSockets{aborted: make(chan outboundAbort, 1)}, &fakeNeighbors{macs: make(chan string)}
-	probeResults := make(chan error)
-	c := &Reconnector{Sockets: sockets, FastSYN: sockets, Neighbors: neighbors, Events: &recordedEvents{}, Probe: func(ctx context.Context, master netip.AddrPort) error {
-		assert.Equal(t, "10.0.0.100:9421", master.String())
-
-		return <-probeResults
-	}}
+	c := &Reconnector{Sockets: sockets, Neighbors: neighbors, Events: &recordedEvents{}}
 	ctx, st := startControllers(t, c)
 
 	// The state that antlerd finds at startup is not a failover: all clients are connected.
@@ -107,60 +87,17 @@ func TestReconnectorAbortsStaleConnectionsAfterFailover(t *testing.T) {
 	assert.Equal(t, storagePorts, got.ports)
 	assert.WithinRange(t, got.since, before.Add(-minSilence), time.Now().Add(-minSilence))
 
-	// Nothing else was aborted: client connections are kept until the master accepts requests.
-	assert.Empty(t, sockets.aborted)
-
-	probeResults <- errors.New("i/o timeout")
-	probeResults <- nil
-
 	clients := <-sockets.aborted
 	assert.Equal(t, clientPorts, clients.ports)
 	assert.Equal(t, got.since, clients.since, "connections that were active since the signal lead to the new master")
 	assert.Empty(t, sockets.aborted)
-	assert.Equal(t, int32(1), sockets.fastSYN.Load())
-}
-
-// Clients do not wait for a probe that the gate dropped, however late it is retransmitted.
-func TestDroppedProbeDoesNotDelayAdmission(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var tries atomic.Int32
-
-		start := time.Now()
-		c := &Reconnector{Probe: func(ctx context.Context, _ netip.AddrPort) error {
-			try := tries.Add(1)
-
-			switch {
-			case time.Since(start) >= time.Second:
-				return nil
-			case try == 2:
-				return errors.New("no route to host")
-			}
-
-			<-ctx.Done()
-
-			return ctx.Err()
-		}}
-
-		c.probeUntilAdmitted(t.Context(), netip.MustParseAddr("10.0.0.100"))
-		assert.GreaterOrEqual(t, time.Since(start), time.Second, "neither an error nor silence is an answer")
-		assert.LessOrEqual(t, time.Since(start), time.Second+probeInterval)
-		assert.LessOrEqual(t, tries.Load(), int32(6))
-
-		// The wait has a timeout.
-		c.Probe = func(ctx context.Context, _ netip.AddrPort) error { <-ctx.Done(); return ctx.Err() }
-		restart := time.Now()
-
-		c.probeUntilAdmitted(t.Context(), netip.MustParseAddr("10.0.0.100"))
-		assert.Equal(t, admissionTimeout, time.Since(restart))
-	})
 }
 
 // Chunkserver connections are aborted when an epoch begins, unless its master has already been detected.
 func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	ctx, st := startControllers(t)
-	sockets := &fakeSockets{aborted: make(chan outboundAbort, 1)}
-	c := &Reconnector{Sockets: sockets, Neighbors: &fakeNeighbors{}, Events: &recordedEvents{}, firstEpochSeen: time.Now().Add(-time.Hour), epoch: 4}
-	c.admitted, c.Probe = make(chan failover), func(context.Context, netip.AddrPort) error { return nil }
+	sockets, recorded := &fakeSockets{aborted: make(chan outboundAbort, 2)}, &recordedEvents{}
+	c := &Reconnector{Sockets: sockets, Neighbors: &fakeNeighbors{}, Events: recorded, firstEpochSeen: time.Now().Add(-time.Hour), epoch: 4}
 	floating := netip.MustParseAddr("10.0.0.100")
 
 	record := resources.NewAuthorityStatus()
@@ -179,8 +116,9 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 	require.NoError(t, st.Create(ctx, answeringReport(5)))
 	require.NoError(t, c.reconcile(ctx, reader{st}, floating, "", zaptest.NewLogger(t)))
 
-	assert.Empty(t, sockets.aborted)
-	assert.Equal(t, "node n2 is active", (<-c.admitted).signal)
+	require.Len(t, sockets.aborted, 1)
+	assert.Equal(t, clientPorts, (<-sockets.aborted).ports)
+	assert.Contains(t, recorded.text(), "node n2 is active")
 
 	_, err := safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {
 		r.TypedSpec().Epoch = 6
@@ -200,14 +138,16 @@ func TestNewEpochAbortsStorageConnections(t *testing.T) {
 		require.NoError(t, c.reconcile(ctx, reader{st}, floating, mac, zaptest.NewLogger(t)))
 	}
 
-	assert.Equal(t, "floating address moved", (<-c.admitted).signal)
+	require.Len(t, sockets.aborted, 1)
+	assert.Equal(t, clientPorts, (<-sockets.aborted).ports)
+	assert.Contains(t, recorded.text(), "floating address moved")
 
 	// This node is partitioned, and learns of the epoch long after it has detected that epoch's master.
 	c.lastSignal = time.Now().Add(-time.Minute)
 	require.NoError(t, c.reconcile(ctx, reader{st}, floating, "02:00:00:00:00:03", zaptest.NewLogger(t)))
-	require.Len(t, sockets.aborted, 1)
+	require.Len(t, sockets.aborted, 2)
 	assert.Equal(t, storagePorts, (<-sockets.aborted).ports)
-	assert.Equal(t, "floating address moved", (<-c.admitted).signal)
+	assert.Equal(t, clientPorts, (<-sockets.aborted).ports)
 
 	c.lastSignal = time.Now().Add(-time.Minute)
 	_, err = safe.StateUpdateWithConflicts(ctx, st, record.Metadata(), func(r *resources.AuthorityStatus) error {

@@ -16,7 +16,7 @@ import (
 	"antler/services/host/sockdiag"
 )
 
-// HostSockets implements Sockets and FastSYN for the local host. See package sockdiag.
+// HostSockets implements Sockets for the local host. See package sockdiag.
 type HostSockets struct{}
 
 // abortableStates are the TCP states in which a connection still depends on its peer (enum in net/tcp_states.h):

@@ -107,8 +107,8 @@ func NewTalosPatches(node *config.Config, version TalosVersion, drbd TalosDRBD) 
 	// mfsmaster forks to dump its metadata. Without overcommit, the fork fails once the metadata uses more than half
 	// of the memory.
 	//
-	// Linear timeouts replace TCP's exponential backoff: a request that reaches a new master too early is
-	// retransmitted every 0.2 s, and a SYN every 0.1 s. The client gate and the reconnect controller rely on this.
+	// Linear timeouts replace TCP's exponential backoff: a request that the client gate or a snapshot's pause drops is
+	// retransmitted every 0.2 s, and the metalogger's SYN every second.
 	machine.Machine.Sysctls = map[string]string{
 		"vm.overcommit_memory": "1", "net.ipv4.tcp_thin_linear_timeouts": "1", "net.ipv4.tcp_syn_linear_timeouts": "20",
 	}
