@@ -24,6 +24,8 @@ const (
 	LeasePath = RunDir + "/serving/lease"
 	// StandbyDir is the working directory of an mfsmaster that has not been started yet. It holds the follower's socket.
 	StandbyDir = RunDir + "/standby"
+	// ChunkserverCountPath is the file that holds the number of chunkservers that a new mfsmaster waits for.
+	ChunkserverCountPath = RunDir + "/serving/chunkservers"
 	// WatchdogDevice is the watchdog, which resets the node if antlerd stops feeding it.
 	WatchdogDevice = "/dev/watchdog"
 	// APISocket is antlerd's local API socket. Only root can connect to it.

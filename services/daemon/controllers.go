@@ -120,7 +120,8 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
 		&metadata.MasterController{
 			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
-			Gate: gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
+			ChunkserverCountPath: constants.ChunkserverCountPath,
+			Gate:                 gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
 			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.selfFence,
 			FastShutdown: d.fastShutdown, FastShutdownSaveTimeout: d.platform.timeouts.save,
 			Follower: keeper, Peer: d.authority.PeerReport,

@@ -2,44 +2,49 @@ package metadata_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"antler/api/resources"
-	"antler/services/timing"
 )
 
-// With one chunkserver connected, writes would be acknowledged with a single copy.
-func TestAdmissionWaitsForChunkservers(t *testing.T) {
-	m := formattedNode()
-	m.chunkservers = 1
-	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
-	m.awaitPass(t)
-	require.Equal(t, []string{"prepare", "drop requests"}, m.only("prepare", "drop requests", "allow"))
+func (m *fakeNode) awaitCount(t *testing.T, want string) {
+	t.Helper()
 
-	m.set(func() { m.chunkservers = 2 })
-	require.Eventually(t, func() bool { return m.called("allow") }, 5*time.Second, time.Millisecond)
-	m.awaitPass(t)
-	require.Equal(t, []string{"drop requests", "allow"}, m.only("drop requests", "allow"), "the gate is opened once")
+	require.Eventually(t, func() bool {
+		content, _ := os.ReadFile(m.countPath)
 
-	// MooseFS itself handles a chunkserver that disconnects later.
-	m.set(func() { m.chunkservers = 0 })
-	m.awaitPass(t)
-	require.Equal(t, []string{"drop requests", "allow"}, m.only("drop requests", "allow"))
+		return string(content) == want
+	}, 5*time.Second, time.Millisecond)
 }
 
-// Until it has totaled the space, the master reports "no space" to every user but root.
-func TestAdmissionWaitsForTotalSpaceInLossyMode(t *testing.T) {
+// The master itself holds writes, so the gate opens although too few chunkservers are connected.
+func TestAdmissionTellsMasterTheChunkserverCount(t *testing.T) {
 	m := formattedNode()
-	m.lossy, m.chunkservers = true, 2
-	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
-	m.awaitPass(t)
-	require.False(t, m.called("allow"))
+	spec := resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2}
+	serve(t, m, spec)
+	m.awaitCount(t, "2\n")
 
-	m.set(func() { m.space = 1 << 30 })
-	require.Eventually(t, func() bool { return m.called("allow") }, 5*time.Second, time.Millisecond)
+	// A chunkserver's node is declared dead during the wait.
+	spec.Chunkservers = 1
+	m.setSpec(t, spec)
+	m.awaitCount(t, "1\n")
+	require.Equal(t, []string{"prepare", "drop requests", "allow"}, m.only("prepare", "drop requests", "allow"), "the gate is opened once")
+}
+
+func TestAdmissionRemovesCountThatCannotBeReplaced(t *testing.T) {
+	m := formattedNode()
+	m.countPath = filepath.Join(t.TempDir(), "chunkservers")
+	require.NoError(t, os.WriteFile(m.countPath, []byte("1\n"), 0o600))
+	require.NoError(t, os.Mkdir(m.countPath+".new", 0o700))
+
+	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
+	require.True(t, m.called("allow"))
+	require.NoFileExists(t, m.countPath)
 }
 
 func TestAdmissionRetriesFailedGate(t *testing.T) {
@@ -51,14 +56,4 @@ func TestAdmissionRetriesFailedGate(t *testing.T) {
 
 	m.set(func() { m.gateErr = nil })
 	require.Eventually(t, func() bool { return m.called("metadata.clients-admitted") }, 5*time.Second, time.Millisecond)
-}
-
-func TestAdmissionProceedsAfterChunkserverTimeout(t *testing.T) {
-	m := formattedNode()
-	serve(t, m, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0", Chunkservers: 2})
-	m.awaitPass(t)
-	require.False(t, m.called("allow"))
-
-	m.set(func() { m.ahead += timing.Default().ChunkserverWait })
-	require.Eventually(t, func() bool { return m.called("allow") }, 5*time.Second, time.Millisecond)
 }

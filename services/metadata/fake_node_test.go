@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -49,9 +50,9 @@ type fakeNode struct {
 	// noCopy means that no restore is staged on this node.
 	noCopy bool
 	// alive means that an mfsmaster process exists.
-	alive        bool
-	chunkservers int
-	space        uint64
+	alive bool
+	// countPath is the controller's ChunkserverCountPath.
+	countPath string
 	// gateErr is the result of Allow.
 	gateErr error
 	// exitUnreported means that containerd does not report the exit after a kill.
@@ -250,7 +251,7 @@ func (m *fakeNode) Probe(context.Context) (metadata.Info, error) {
 		return metadata.Info{}, errors.New("no response")
 	}
 
-	return metadata.Info{Version: "4.57.5", MetaVersion: m.version, MetadataID: 7, Chunkservers: m.chunkservers, TotalSpace: m.space}, nil
+	return metadata.Info{Version: "4.57.5", MetaVersion: m.version, MetadataID: 7}, nil
 }
 
 func (m *fakeNode) Save(ctx context.Context) error {
@@ -387,6 +388,10 @@ func start(t *testing.T, m *fakeNode) {
 		timing.SettleTime, timing.StopDeadline = time.Hour, time.Hour
 	}
 
+	if m.countPath == "" {
+		m.countPath = filepath.Join(t.TempDir(), "chunkservers")
+	}
+
 	r, err := runtime.NewRuntime(m.state, zaptest.NewLogger(t))
 	require.NoError(t, err)
 	cfg := &config.Config{}
@@ -413,7 +418,7 @@ func start(t *testing.T, m *fakeNode) {
 			return m.reachable
 		},
 		Follower: m, Peer: m.peerReport,
-		Gate: m, FastShutdown: m.fastShutdown, FastShutdownSaveTimeout: time.Millisecond,
+		Gate: m, ChunkserverCountPath: m.countPath, FastShutdown: m.fastShutdown, FastShutdownSaveTimeout: time.Millisecond,
 	}))
 
 	var running sync.WaitGroup

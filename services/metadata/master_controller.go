@@ -99,9 +99,6 @@ const fastPoll = 50 * time.Millisecond
 // master is still running and still wanted.
 const startupProbeTimeout = 200 * time.Millisecond
 
-// admissionPoll is how often chunkservers are counted while client requests are blocked.
-const admissionPoll = 100 * time.Millisecond
-
 // loadCheckInterval is how often a master that is loading its metadata is checked for progress.
 const loadCheckInterval = time.Second
 
@@ -119,6 +116,8 @@ type MasterController struct {
 	Peer func() (resources.NodeReportSpec, bool)
 	// Gate blocks client requests to the master.
 	Gate ClientGate
+	// ChunkserverCountPath is constants.ChunkserverCountPath, except in tests.
+	ChunkserverCountPath string
 	// Reachable reports whether clients can still reach this node's master, that is, whether it has a floating
 	// address.
 	Reachable func() bool
@@ -228,6 +227,8 @@ type master struct {
 	// responded.
 	gated, gateErrorLogged bool
 	answeredAt             time.Time
+	// chunkserverCount is the last content for ChunkserverCountPath.
+	chunkserverCount string
 	// consecutiveRestarts counts the restarts since a master last served for restartResetAfter.
 	consecutiveRestarts int
 	// startFailed is set if the previous mfsmaster exited before its first response.

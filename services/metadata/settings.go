@@ -10,6 +10,7 @@ import (
 	"antler/api/config"
 	"antler/api/constants"
 	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // Container is the name of mfsmaster's container.
@@ -30,7 +31,7 @@ func masterSpec(cfg *config.Config, generation uint64) resources.ContainerSpecSp
 		Env:  []string{"ANTLER_LEASE=" + constants.LeasePath, heapSteps},
 		Files: map[string]resources.ContainerFile{
 			// mfsmaster reads these both before and after it switches to the user mfs.
-			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath) + noStartupWait, Owner: constants.MFSUser},
+			"mfs/mfsmaster.cfg":   {Content: masterSettings(cfg.Cluster, DataPath) + startupSettings(), Owner: constants.MFSUser},
 			"mfs/mfsexports.cfg":  {Content: Exports(cfg.Cluster), Owner: constants.MFSUser},
 			"mfs/mfstopology.cfg": {World: true},
 		},
@@ -65,9 +66,12 @@ const masterNice = -10
 // 128 KiB, its charts alone cause thousands of page faults while clients wait for it to start.
 const heapSteps = "GLIBC_TUNABLES=glibc.malloc.top_pad=33554432"
 
-// noStartupWait skips the 6 s for which a new master waits for chunkservers, even dead ones. antlerd knows how many to
-// wait for: see admit.
-const noStartupWait = "ANTLER_STARTUP_WAIT = 0\n"
+// startupSettings replaces the 6 s for which a new master waits for chunkservers, even dead ones, with a wait for the
+// number that antlerd expects: see expectChunkservers.
+func startupSettings() string {
+	return fmt.Sprintf("ANTLER_STARTUP_WAIT = 0\nANTLER_CHUNKSERVER_COUNT_FILE = %s\nANTLER_CHUNKSERVER_WAIT_MS = %d\n",
+		constants.ChunkserverCountPath, timing.Default().ChunkserverWait.Milliseconds())
+}
 
 func masterSettings(cluster config.Cluster, data string) string {
 	// Mode 2 syncs the changelog before replying to a client. Mode 0 writes it in the background, so a power cut loses

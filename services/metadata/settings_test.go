@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -58,6 +59,13 @@ func TestSaveModeFollowsDurability(t *testing.T) {
 	lossy := cluster()
 	lossy.Storage.Durability = config.DurabilityLoseSecondsOnPowerCut
 	require.Contains(t, masterSettings(lossy, DataPath), "CHANGELOG_SAVE_MODE = 0\n")
+}
+
+func TestMasterCanReadChunkserverCount(t *testing.T) {
+	spec, dir := masterSpec(&config.Config{Cluster: cluster()}, 1), filepath.Dir(constants.ChunkserverCountPath)
+
+	require.Contains(t, spec.Files["mfs/mfsmaster.cfg"].Content, "ANTLER_CHUNKSERVER_COUNT_FILE = "+constants.ChunkserverCountPath+"\n")
+	require.Contains(t, spec.Mounts, resources.ContainerMount{Source: dir, Destination: dir, ReadOnly: true})
 }
 
 func TestMasterCanWriteOnlyDataPath(t *testing.T) {

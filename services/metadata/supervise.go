@@ -94,41 +94,13 @@ func (m *master) checkHealth(ctx context.Context, spec *resources.MasterSpecSpec
 	m.status.TotalSpace, m.status.FreeSpace, m.status.Chunks = info.TotalSpace, info.FreeSpace, info.Chunks
 	m.status.Chunkservers = info.Chunkservers
 
+	m.expectChunkservers(spec.Chunkservers)
+
 	if m.gated {
-		return m.admit(spec), nil
+		m.admit(spec)
 	}
 
 	return m.Timing.ProbeInterval, nil
-}
-
-// admit allows client requests once enough chunkservers are connected, or after ChunkserverWait. With too few, MooseFS
-// would create a new chunk with one copy, acknowledge writes to it, and add the second copy a minute later.
-func (m *master) admit(spec *resources.MasterSpecSpec) time.Duration {
-	have, want := m.status.Chunkservers, spec.Chunkservers
-
-	// Until mfsmaster has totaled the chunkservers' space, it reports "no space" to every user but root. It avoids
-	// that without a wait (antler_settle.h in image/moosefs), but only in safe mode.
-	spaceUnknown := want > 0 && m.status.TotalSpace == 0 && !m.syncsChangelog()
-
-	if (have < want || spaceUnknown) && m.Now().Sub(m.answeredAt) < m.Timing.ChunkserverWait {
-		return admissionPoll
-	}
-
-	err := m.Gate.Allow()
-	if err != nil {
-		if !m.gateErrorLogged {
-			m.logger.Warn("failed to open the client gate; clients may be blocked", zap.Error(err))
-		}
-
-		m.gateErrorLogged = true
-
-		return m.Timing.ProbeInterval
-	}
-
-	m.gated = false
-	m.emit(events.MetadataClientsAdmitted, "client requests are admitted: %d chunkservers connected, %d expected", have, want)
-
-	return m.Timing.ProbeInterval
 }
 
 // probe queries the master. A starting master is polled in a way that costs it little and detects its first response

@@ -207,7 +207,7 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 
 	err = m.Gate.DropRequests()
 	if err != nil {
-		m.logger.Warn("failed to block client requests; clients may briefly write to only one chunkserver, or to none", zap.Error(err))
+		m.logger.Warn("failed to block client requests; clients may briefly write to too few chunkservers", zap.Error(err))
 	}
 
 	return fastPoll, m.requestStart(ctx)

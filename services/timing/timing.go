@@ -125,8 +125,8 @@ type Timing struct {
 	// StopDeadline is the time for a clean stop, after which mfsmaster gets SIGKILL.
 	StopDeadline time.Duration
 
-	// ChunkserverWait is the longest time for which client requests to a newly started master are blocked, while too
-	// few chunkservers have registered for the configured copies.
+	// ChunkserverWait is the longest time for which a newly started master holds writes, while too few chunkservers
+	// are connected for the configured copies.
 	ChunkserverWait time.Duration
 	// Multiplier is the timeout multiplier that has been applied to the defaults. See Scaled.
 	Multiplier int
