@@ -305,7 +305,7 @@ func (s *scenario) awaitReplica(m *lab.Machine, what string, condition func(repl
 }
 
 // MooseFS omits a session that its client has closed from the metadata dump, and logs the session's removal later.
-// mfsmaster cannot start from these files without a repair: see files.IdleUnknownSessions.
+// The stock mfsmaster cannot start from these files: see image/moosefs/patches/11-closed-sessions.patch.
 func TestPlannedGoodbye(t *testing.T) {
 	s := begin(t, "a master that dumped its metadata while a client session was closing can restart from that dump")
 	s.awaitService(s.inject(s.active, lab.SignalMaster("KILL")), gapKill)
@@ -326,7 +326,6 @@ func TestPlannedGoodbye(t *testing.T) {
 	s.run(serving, "until [ $(cat /var/lib/antler/meta/replica/mfs/changelog.*.mfs | grep -c SESDEL) -gt "+deletions+" ]; do sleep 1; done; echo noted")
 
 	s.awaitService(s.inject(serving, lab.SignalMaster("KILL")), gapPowerCut)
-	s.expectEvent("metadata.mended")
 	s.awaitHealthy()
 	s.checkNoLoss()
 }

@@ -45,8 +45,6 @@ type fakeNode struct {
 	// pruneBlock, if set, blocks Prune until it is closed.
 	pruneBlock   chan struct{}
 	unresponsive bool
-	// repaired is the result of Repair.
-	repaired string
 	// noCopy means that no restore is staged on this node.
 	noCopy bool
 	// alive means that an mfsmaster process exists.
@@ -169,10 +167,10 @@ func (m *fakeNode) Prepare(empty bool) error {
 	return nil
 }
 
-func (m *fakeNode) Repair() (string, error) {
+func (m *fakeNode) Repair() error {
 	m.record("repair")
 
-	return m.repaired, nil
+	return nil
 }
 
 func (m *fakeNode) Install(want files.Stored, _ uint64) error {

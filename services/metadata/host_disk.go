@@ -142,22 +142,13 @@ func (HostDisk) Prepare(empty bool) error {
 }
 
 // Repair implements Disk.
-func (HostDisk) Repair() (string, error) {
+func (HostDisk) Repair() error {
 	err := files.RetireJournal(DataPath)
 	if err != nil {
-		return "", err
+		return err
 	}
 
-	n, err := files.IdleUnknownSessions(DataPath)
-	if err == nil {
-		err = ensureJournal()
-	}
-
-	if err != nil || n == 0 {
-		return "", err
-	}
-
-	return fmt.Sprintf("mfsmaster could not load its own saved metadata: replaced %d changes to sessions that are missing from it with no-ops", n), nil
+	return ensureJournal()
 }
 
 // writeEmptyMetadata writes the empty metadata, unless a metadata file exists.

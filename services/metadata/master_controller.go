@@ -58,9 +58,9 @@ type Disk interface {
 	// Prepare creates the data directory and removes partial writes of a killed mfsmaster. With empty, it also creates
 	// the empty metadata if there is none. mfsmaster must not be running.
 	Prepare(empty bool) error
-	// Repair fixes known defects that keep mfsmaster from loading its own files. It returns a description of the
-	// repair, or "" if it found no such defect. It is called only after a failed start.
-	Repair() (string, error)
+	// Repair replaces the changelog's journal with an empty one, so that no replay undoes an operator's edit of the
+	// changelog. It is called only after a failed start.
+	Repair() error
 	// Install moves the current content of the data directory aside and installs the metadata that a restore has
 	// staged. It is called only at an operator's request, made in the given epoch.
 	Install(want files.Stored, epoch uint64) error

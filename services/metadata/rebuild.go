@@ -37,33 +37,23 @@ type Rebuilder struct {
 
 // Rebuild returns nil once a complete dump with the version and ID of want is staged.
 func (r *Rebuilder) Rebuild(ctx context.Context, want files.Stored) error {
-	for {
-		output, err := r.load(ctx)
-		if err != nil {
-			return fmt.Errorf("load the copy with mfsmaster: %w", err)
-		}
-
-		got, err := files.FinishRebuild(r.Stage)
-
-		switch {
-		case err != nil:
-			return err
-		case got.Version == want.Version && got.ID == want.ID:
-			return nil
-		case got.Version > 0:
-			return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, instead of version %d of %016X", got.Version, got.ID, want.Version, want.ID)
-		}
-
-		// Apply the same repair as after a failed start (see Disk.Repair), and retry.
-		repaired, err := files.IdleUnknownSessions(r.Stage)
-		if err != nil {
-			return fmt.Errorf("repair the copy: %w", err)
-		}
-
-		if repaired == 0 {
-			return fmt.Errorf("mfsmaster cannot load the copy: %s", output)
-		}
+	output, err := r.load(ctx)
+	if err != nil {
+		return fmt.Errorf("load the copy with mfsmaster: %w", err)
 	}
+
+	got, err := files.FinishRebuild(r.Stage)
+
+	switch {
+	case err != nil:
+		return err
+	case got.Version == want.Version && got.ID == want.ID:
+		return nil
+	case got.Version > 0:
+		return fmt.Errorf("mfsmaster reached version %d of %016X with the copy, instead of version %d of %016X", got.Version, got.ID, want.Version, want.ID)
+	}
+
+	return fmt.Errorf("mfsmaster cannot load the copy: %s", output)
 }
 
 // load runs mfsmaster and returns the last lines of its log.

@@ -100,10 +100,9 @@ func TestOnlyConsecutiveRestartsFailNode(t *testing.T) {
 	}
 }
 
-// The repair runs only after a failed start, because it reads every change.
 func TestRepairRunsOnlyAfterFailedStart(t *testing.T) {
 	m := formattedNode()
-	m.unresponsive, m.repaired = true, "a session was missing"
+	m.unresponsive = true
 
 	start(t, m)
 	m.setSpec(t, resources.MasterSpecSpec{Run: true, Epoch: 2, Device: "/dev/drbd0"})
@@ -120,7 +119,7 @@ func TestRepairRunsOnlyAfterFailedStart(t *testing.T) {
 	m.awaitStatus(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) {
 		a.Equal(resources.MasterPhaseServing, s.Phase)
 	})
-	require.Equal(t, []string{"prepare", "prepare", "repair", "metadata.mended"}, m.only("prepare", "repair", "metadata.mended"))
+	require.Equal(t, []string{"prepare", "prepare", "repair"}, m.only("prepare", "repair"))
 
 	// The exit of a master that has served is not a failed start.
 	require.NoError(t, m.setRunning(false))

@@ -164,10 +164,12 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 
 	afterFailure := m.startFailed
 	if afterFailure {
-		err = m.repair()
+		err = m.Disk.Repair()
 		if err != nil {
-			return 0, err
+			return 0, fmt.Errorf("repair the metadata: %w", err)
 		}
+
+		m.startFailed = false
 	}
 
 	stored, err := m.Disk.Stored(afterFailure)
@@ -211,22 +213,6 @@ func (m *master) start(ctx context.Context, spec *resources.MasterSpecSpec) (tim
 	}
 
 	return fastPoll, m.requestStart(ctx)
-}
-
-// repair fixes known defects of the metadata that may have caused the previous start to fail.
-func (m *master) repair() error {
-	repaired, err := m.Disk.Repair()
-	if err != nil {
-		return fmt.Errorf("repair the metadata: %w", err)
-	}
-
-	m.startFailed = false
-
-	if repaired != "" {
-		m.emit(events.MetadataMended, "%s", repaired)
-	}
-
-	return nil
 }
 
 // idle reports whether no mfsmaster is running or about to start, and no prune is in progress. Preparing the data

@@ -13,10 +13,10 @@ import (
 
 // Files that mfsmaster does not need in order to start. oldDumps are the copies of dumps older than the last two
 // (BACK_META_KEEP_PREVIOUS), which a running mfsmaster does not need either. partialFiles are left by interrupted
-// writes.
+// writes; ".mending" only by earlier releases.
 var (
 	oldDumps     = []string{"metadata.mfs.back.3", "metadata.mfs.back.2"}
-	partialFiles = []string{"metadata.mfs.back.tmp", "metadata.mfs.tmp", rewriteTemp}
+	partialFiles = []string{"metadata.mfs.back.tmp", "metadata.mfs.tmp", ".mending"}
 )
 
 // emergency is the file that mfsmaster writes when a regular dump fails. If it is newer than the last dump, it may

@@ -279,11 +279,8 @@ func copyDirectory(from, to string) error {
 	return errors.Join(copyOwner(from, to), syncPath(to))
 }
 
-// fileAccess is the owner, group and permissions of a file.
-type fileAccess struct {
-	uid, gid int
-	mode     fs.FileMode
-}
+// fileAccess is the owner and group of a file.
+type fileAccess struct{ uid, gid int }
 
 // copyOwner gives path the owner and group of from.
 func copyOwner(from, path string) error {

@@ -199,6 +199,9 @@ func endsBefore(path string, version uint64) bool {
 	return err == nil && last > 0 && last < version
 }
 
+// idle is the no-op change, which only increments the version (do_idle in mfsmaster's restore.c).
+const idle = "IDLE()"
+
 // ChangedSince reports whether the current changelog has a change other than IDLE() at or after version. It also
 // returns true if the changelog's tail does not reach back that far. mfsmaster itself logs IDLE() after every 30 s
 // without a change.

@@ -194,11 +194,10 @@ func TestOldCompleteChangelogsAreNotRead(t *testing.T) {
 		return counts.RChar
 	}
 
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), dumpWithSessions(20_001, sessionsSection), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.mfs.back"), []byte(metadataFile(20_001, 99)), 0o600))
 
 	for step, take := range map[string]func() (any, error){
 		"every start":                func() (any, error) { return CutTornChange(dir) },
-		"repair":                     func() (any, error) { return IdleUnknownSessions(dir) },
 		"start after a failed start": func() (any, error) { return ReadStored(dir, true) },
 	} {
 		before := read()

@@ -32,5 +32,5 @@ func accessOf(path string) (fileAccess, error) {
 
 	err := unix.Stat(path, &stat)
 
-	return fileAccess{uid: int(stat.Uid), gid: int(stat.Gid), mode: os.FileMode(stat.Mode & 0o777)}, err
+	return fileAccess{uid: int(stat.Uid), gid: int(stat.Gid)}, err
 }
