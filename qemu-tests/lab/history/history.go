@@ -88,8 +88,8 @@ func (o Op) overlaps(faults []Window) bool {
 	return false
 }
 
-// unavoidable reports whether the error is one that MooseFS's client returns when it retries a request that the master
-// executed just before it died (docs/limits.md).
+// unavoidable reports whether the error is one that a stock client or master causes by repeating a request that the
+// master executed just before it died (docs/limits.md).
 func (o Op) unavoidable() bool {
 	const done, undone = syscall.EEXIST, syscall.ENOENT
 
@@ -146,8 +146,8 @@ func Hash(content []byte) string {
 type Result struct {
 	// The numbers of acknowledged operations, of failed ones, and of those that never returned.
 	Acknowledged, Errors, Pending int
-	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them. MooseFS does
-	// not deduplicate requests: its client retries one whose response was lost with the master, and may then get
+	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them. Stock MooseFS
+	// does not deduplicate requests: its client retries one whose response was lost with the master, and may then get
 	// EEXIST or ENOENT for its own change.
 	Interrupted int
 	// Unexpected are the interrupted operations that failed with any other error, such as a write to a chunk that the
