@@ -24,6 +24,7 @@ const (
 	rawSetTrashPath  = 456
 	rawUndelete      = 458
 	rawPurge         = 460
+	rawFlock         = 492
 	rawSetAttributes = 554
 	rawOpenFiles     = 700
 	rawSetTimes      = 701

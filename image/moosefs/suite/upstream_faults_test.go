@@ -87,6 +87,41 @@ func TestFaultBadSessionID(t *testing.T) {
 	c.Mount(testcluster.Options{}).Run("test -d kept")
 }
 
+// TestFaultLockOfClosedSession saves the metadata just after a client that held a lock has closed its session.
+func TestFaultLockOfClosedSession(t *testing.T) {
+	t.Parallel()
+
+	const tryExclusive, closeSession = uint8(3), uint8(6)
+
+	for _, build := range []testcluster.Build{testcluster.Stock, testcluster.Ours} {
+		t.Run(string(build), func(t *testing.T) {
+			t.Parallel()
+
+			c := testcluster.New(t)
+			master := c.Master(testcluster.Options{Build: build})
+			session := newRawSession(t, c, "locking", 0)
+			session.send(rawOpenFiles, rootInode)
+			session.call(rawFlock, rootInode, uint32(1), uint64(1), tryExclusive)
+			session.send(rawRegister, registerBlob, closeSession, session.id)
+			require.Equal(t, []byte{0}, session.receive(rawRegister+1))
+			require.NoError(t, c.Client().Save(t.Context(), c.Addr(testcluster.MetaloggerPort)))
+
+			master.Kill()
+			master.Build = testcluster.Stock
+			master.Start()
+
+			if build == testcluster.Ours {
+				c.AwaitMaster()
+
+				return
+			}
+
+			require.False(t, master.Wait().Success())
+			require.Contains(t, master.Output(), "lock on closed file")
+		})
+	}
+}
+
 // TestFaultReadDuringRegistration reads a chunk that the chunkserver has yet to list. A mount that is told "no copies"
 // sleeps for 10 s before its next try. These mounts have no next try, so they fail instead.
 func TestFaultReadDuringRegistration(t *testing.T) {
