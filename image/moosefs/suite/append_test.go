@@ -14,7 +14,8 @@ import (
 )
 
 // TestAppendAcrossRestart appends before and after a restart of the master, while the first write is still buffered in
-// the mount. The stock mount writes the second over the first.
+// the mount. The second comes through a descriptor that is opened after the restart, and the third through the first
+// descriptor. The stock mount writes the second over the first.
 func TestAppendAcrossRestart(t *testing.T) {
 	t.Parallel()
 
@@ -34,13 +35,16 @@ func TestAppendAcrossRestart(t *testing.T) {
 			mount := c.Mount(testcluster.Options{Build: build, MasterPort: link.Port})
 			c.AwaitChunkservers(1)
 
-			// The mount cannot flush while its requests for the chunk are dropped. The shell runs only built-in commands
-			// while the file is open, because a child process would wait for the flush.
+			// The mount cannot flush while its requests for the chunk are dropped. Closing a descriptor would wait
+			// for the flush, so the script closes none before it has signalled.
 			dropped, signals := link.Drop(writeChunk), t.TempDir()
 			restarted, appended := filepath.Join(signals, "restarted"), filepath.Join(signals, "appended")
 			require.NoError(t, unix.Mkfifo(restarted, 0o600))
 
-			done := mount.Begin("{ echo one; read line < " + restarted + "; echo two; echo three; : 3> " + appended + "; } >> log")
+			done := mount.Begin(`perl -e '
+				open(A, ">>", "log") && syswrite(A, "one\n") && open(R, "<", $ARGV[0]) && <R> &&
+				open(B, ">>", "log") && syswrite(B, "two\n") && syswrite(A, "three\n") &&
+				open(S, ">", $ARGV[1]) && close(A) && close(B) || die $!' ` + restarted + " " + appended)
 
 			dropped()
 			master.Kill()
