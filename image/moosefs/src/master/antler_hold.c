@@ -22,7 +22,8 @@ void matocsserv_calculate_space(void);
 void matocsserv_recalculate_server_counters(void);
 void matoclserv_gotpacket(struct matoclserventry *client, uint32_t type, const uint8_t *data, uint32_t length);
 
-// In seconds. Each run of a request can send a packet to the chunkservers, which wakes the main loop again.
+// The pause between reruns, in seconds for each held request. A run can send a packet to every chunkserver, and too
+// many of those would delay the registration that the requests wait for.
 static const double RERUN_INTERVAL = 0.002;
 
 struct request {
@@ -149,6 +150,7 @@ void antler_hold_drop(struct matoclserventry *client)
 static void rerun(void)
 {
 	static double due;
+	unsigned count = 0;
 	struct queue all = STAILQ_HEAD_INITIALIZER(all);
 
 	if (STAILQ_EMPTY(&held) || monotonic_seconds() < due)
@@ -158,8 +160,9 @@ static void rerun(void)
 		STAILQ_REMOVE_HEAD(&all, link);
 		matoclserv_gotpacket(request->client, request->type, request->data, request->length);
 		free(request);
+		count++;
 	}
-	due = monotonic_seconds() + RERUN_INTERVAL;
+	due = monotonic_seconds() + count * RERUN_INTERVAL;
 }
 
 void antler_hold_init(void)
