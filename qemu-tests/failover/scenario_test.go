@@ -349,7 +349,7 @@ func (s *scenario) checkNoLoss() {
 		s.Errorf("the client got error %q for %s of %s, from %s to %s", op.Err, op.Kind, op.Path, s.offset(op.Start), s.offset(op.End))
 	}
 
-	for _, op := range result.Unexpected {
+	for _, op := range slices.Concat(result.Repeated, result.Unexpected) {
 		s.Errorf("the client got error %q for %s of %s, which was in flight during the fault", op.Err, op.Kind, op.Path)
 	}
 

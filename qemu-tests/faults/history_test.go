@@ -169,10 +169,10 @@ func (r *run) readBack(figures map[string]any) (suspects []*lab.Workload) {
 	return suspects
 }
 
-// checkNoErrors fails if the client got an unexcused error. Mounts wait a day for a master, and no fault here lasts
+// checkNoErrors fails if the client got an error. Mounts wait a day for a master, and no fault here lasts
 // that long.
 func (r *run) checkNoErrors(w *lab.Workload, result history.Result) {
-	for _, op := range slices.Concat(result.Unexpected, result.Failed) {
+	for _, op := range slices.Concat(result.Repeated, result.Unexpected, result.Failed) {
 		r.Errorf("a client on %s got error %q for %s of %s", w.Machine().Name, op.Err, op.Kind, op.Path)
 	}
 }

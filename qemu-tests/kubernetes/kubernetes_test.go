@@ -273,7 +273,7 @@ func (k *testCase) checkWorkload(workload *lab.Workload, faults ...history.Windo
 		k.fail("the pod got %d errors", result.Errors)
 	}
 
-	for _, op := range result.Unexpected {
+	for _, op := range append(result.Repeated, result.Unexpected...) {
 		k.fail("the pod got the unexpected error %q for its %s of %s, which was in flight during the fault", op.Err, op.Kind, op.Path)
 	}
 

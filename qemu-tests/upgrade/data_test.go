@@ -114,8 +114,8 @@ func (s *suite) checkWorkloads(ctx context.Context) error {
 		acknowledged, lost, failed, interrupted int
 	)
 
-	// MooseFS repeats a request that was in flight when the master stopped, and may then return EEXIST or ENOENT for
-	// an operation that it has carried out (docs/limits.md). No other error is excused.
+	// The release's MooseFS repeats a request that was in flight when the master stopped, and may then return EEXIST or
+	// ENOENT for an operation that it has carried out (docs/limits.md). No other error is excused.
 	masterStops := s.cluster.MasterExits(s.marks)
 
 	for _, workload := range s.workloads {

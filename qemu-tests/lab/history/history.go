@@ -88,9 +88,9 @@ func (o Op) overlaps(faults []Window) bool {
 	return false
 }
 
-// unavoidable reports whether the error is one that a stock client or master causes by repeating a request that the
+// repeated reports whether the error is one that a stock client or master causes by repeating a request that the
 // master executed just before it died (docs/limits.md).
-func (o Op) unavoidable() bool {
+func (o Op) repeated() bool {
 	const done, undone = syscall.EEXIST, syscall.ENOENT
 
 	var known []syscall.Errno
@@ -146,10 +146,11 @@ func Hash(content []byte) string {
 type Result struct {
 	// The numbers of acknowledged operations, of failed ones, and of those that never returned.
 	Acknowledged, Errors, Pending int
-	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them. Stock MooseFS
-	// does not deduplicate requests: its client retries one whose response was lost with the master, and may then get
-	// EEXIST or ENOENT for its own change.
+	// Interrupted counts the failed operations that were in flight during a fault; Errors excludes them.
 	Interrupted int
+	// Repeated are the interrupted operations that got EEXIST or ENOENT for their own change. Stock MooseFS does that when
+	// it retries a request whose response was lost with the master. Antler's must not.
+	Repeated []Op
 	// Unexpected are the interrupted operations that failed with any other error, such as a write to a chunk that the
 	// master had allocated and no chunkserver created.
 	Unexpected []Op
@@ -226,7 +227,9 @@ func expect(ops []Op, faults ...Window) (Result, map[string]expectation) {
 		case op.Done && op.overlaps(faults):
 			result.Interrupted++
 
-			if !op.unavoidable() {
+			if op.repeated() {
+				result.Repeated = append(result.Repeated, op)
+			} else {
 				result.Unexpected = append(result.Unexpected, op)
 			}
 

@@ -226,7 +226,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// During a fault, only the errors caused by MooseFS's retries are excused.
+// The errors that stock MooseFS's retries cause are told apart from all others.
 func TestUnexpectedErrors(t *testing.T) {
 	fault := history.Window{From: time.Unix(10, 0), To: time.Unix(20, 0)}
 
@@ -245,6 +245,7 @@ func TestUnexpectedErrors(t *testing.T) {
 		result := history.Check([]history.Op{op}, nil, fault)
 		require.Equal(t, 1, result.Interrupted, test.err)
 		require.Equal(t, test.ok, len(result.Unexpected) == 0, test.err)
+		require.Equal(t, test.ok, len(result.Repeated) == 1, test.err)
 	}
 }
 
