@@ -37,7 +37,7 @@ demo-stop: ## Stop the demo cluster
 	@if [ -x $(BUILD)/bin/demo ]; then $(BUILD)/bin/demo down; else echo "no demo was built, so none runs"; fi
 
 .PHONY: test
-test: packages check unit test-moosefs test-failover ## Run the linters, unit tests, MooseFS tests and VM failover tests
+test: packages check unit test-moosefs test-smoke ## Run the linters, unit tests, MooseFS tests and VM failover tests
 
 .PHONY: help
 help: ## List the targets
@@ -247,6 +247,11 @@ test-provisioner: ## Claims and snapshots against a Kubernetes control plane
 test-powercut: build image ## First boot and one power cut
 	REPORT=powercut $(GO) test -tags vm -count=1 -v -timeout 30m -run 'TestPowerCutOfTheServingNode' ./qemu-tests/failover/...
 
+.PHONY: test-smoke
+test-smoke: build $(IMAGE) ## The part of test-failover that make test runs
+	REPORT=smoke $(GO) test -tags vm -count=1 -v -timeout 40m \
+		-run '^Test(ChunkserverMemory|PowerCutOf|MasterKilled|AntlerdKilled|Switchover|ActiveNodeIsolated|ReplicationLinkCut)' ./qemu-tests/failover/...
+
 .PHONY: test-failover
 test-failover: build $(IMAGE) ## First boot and the common failovers
 	REPORT=promises $(GO) test -tags vm -count=1 -v -timeout 55m -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
@@ -305,7 +310,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
+test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
 
 ##@ Benchmarks
 
@@ -321,6 +326,12 @@ bench-takeover: packages ## Client gap and errors when a follower takes over, wi
 	mkdir -p $(BUILD)/reports
 	$(GO) test -tags packages -count=1 -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./image/moosefs/suite \
 		-rounds $(or $(ROUNDS),10) -takeovers $(or $(TAKEOVERS),500) -report $(abspath $(BUILD))/reports/takeover.json
+
+# Takes about 40 minutes, and fails if a target is missed.
+.PHONY: bench-against-release
+bench-against-release: build image ## Client gap after a power cut, compared with the last release
+	scripts/build-released
+	ROUNDS="$(ROUNDS)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench PowerCutAgainstRelease -benchtime 1x ./qemu-tests/upgrade
 
 .PHONY: bench-durability
 bench-durability: build image ## Cost of safe metadata durability

@@ -21,7 +21,7 @@ const (
 func TestPowerCutOfTheServingNode(t *testing.T) {
 	s := begin(t, "acknowledged operations survive a power cut of the active node")
 
-	s.awaitFollower(true)
+	s.must(s.cluster.AwaitFollower(s.ctx))
 
 	cut := s.powerCut(s.active)
 	s.awaitService(cut, gapPowerCut)
@@ -93,12 +93,12 @@ func TestSwitchoverAndBack(t *testing.T) {
 	from, to := s.active, s.otherReplica()
 
 	// A follower that crashes is replaced.
-	s.awaitFollower(true)
+	s.must(s.cluster.AwaitFollower(s.ctx))
 	s.run(to, "kill -KILL $("+lab.StandbyPIDs+")")
-	s.awaitFollower(false)
+	s.must(s.cluster.AwaitNoFollower(s.ctx))
 
 	for _, step := range []struct{ from, to *lab.Machine }{{from, to}, {to, from}} {
-		s.awaitFollower(true)
+		s.must(s.cluster.AwaitFollower(s.ctx))
 
 		asked := time.Now()
 

@@ -123,7 +123,7 @@ func boot(ctx context.Context) error {
 	options := lab.Options{
 		Dir: root + "lab/failover", Image: image, Agent: root + "lab/agent", Seed: suite.seed, Progress: os.Stdout,
 	}
-	sizeForFiles(maxFileCount(), &options)
+	options.SizeForFiles(maxFileCount())
 
 	booted, err := lab.Boot(ctx, options)
 	if booted == nil {

@@ -59,8 +59,7 @@ const (
 	clientServed = "client.served"
 )
 
-// takeovers are measured in this order. A switchover dumps the metadata, so the other kinds start from that dump
-// instead of replaying an hour of changelogs. ONLY= selects them by name, and the names key the report.
+// takeovers are measured in this order. ONLY= selects them by name, and the names key the report.
 var takeovers = []takeover{
 	{
 		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, limit: gapSwitchover,
@@ -283,7 +282,7 @@ func (s *scenario) awaitSpares() {
 		s.must(err)
 	}
 
-	s.awaitFollower(true)
+	s.must(s.cluster.AwaitFollower(s.ctx))
 }
 
 // awaitSteps waits until every step has finished, and returns their durations.

@@ -270,11 +270,19 @@ func (r *run) stopProcess(m *lab.Machine, program string) (heal func()) {
 }
 
 // awaitSelfFence waits until the floating address is gone from a machine whose antlerd is stopped. It must expire without
-// antlerd's help before another node takes over. mfsmaster has paused by then.
+// antlerd's help before another node takes over. mfsmaster must have paused by then.
 func (r *run) awaitSelfFence(m *lab.Machine) {
 	r.cluster.MarkAntlerdStopped(m)
 	r.runFault(m, "while ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
 	r.cluster.MarkSuspended(m)
+
+	// The watchdog may reset the machine meanwhile, so only a response counts.
+	ctx, cancel := context.WithTimeout(r.ctx, commandTimeout)
+	defer cancel()
+
+	if version, err := m.Console().Run(ctx, lab.Agent+" probe 127.0.0.1"); err == nil {
+		r.Errorf("%s: mfsmaster still responds without a lease, at metadata version %s", m.Name, version)
+	}
 }
 
 func (r *run) pause(m *lab.Machine, d time.Duration) {

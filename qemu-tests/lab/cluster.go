@@ -82,6 +82,9 @@ type Cluster struct {
 	reinstalled time.Time
 	// labEvents are the lab's own events, by machine.
 	labEvents map[string][]Event
+	// fillDir is the directory to which Fill has added filledFiles.
+	fillDir     string
+	filledFiles int
 }
 
 // FloatingAddress is the floating IPv4 address of the cluster's master.

@@ -8,6 +8,7 @@
 //	agent lines|blocks PATH TIME              append lines or overwrite blocks synchronously, and print the count
 //	agent names|files DIR N TIME              run N workers that change names or write small files, and print the count
 //	agent lock PATH [keep]                    take a file's locks and print which were free; keep holds them until SIGTERM
+//	agent probe|save HOST                     print the metadata version of that master, or make it save its metadata
 package main
 
 import (
@@ -50,6 +51,10 @@ func run(args []string) error {
 		return order(args[1], args[2])
 	case len(args) >= 2 && args[0] == "lock":
 		return lock(args[1], slices.Contains(args[2:], "keep"))
+	case len(args) == 2 && args[0] == "probe":
+		return probeMaster(args[1])
+	case len(args) == 2 && args[0] == "save":
+		return saveMetadata(args[1])
 	}
 
 	host, err := openHost()
@@ -71,7 +76,7 @@ func run(args []string) error {
 		return walk(host, args[1], heads)
 	}
 
-	return errors.New("usage: agent work DIR SEED WORKERS THINK [MASTER] | walk DIR [PATH=N...] | order LOG PAGE | lines|blocks PATH TIME | names|files DIR N TIME | lock PATH [keep]")
+	return errors.New("usage: agent work DIR SEED WORKERS THINK [MASTER] | walk DIR [PATH=N...] | order LOG PAGE | lines|blocks PATH TIME | names|files DIR N TIME | lock PATH [keep] | probe|save HOST")
 }
 
 // host is the guest's connection to the lab.
