@@ -127,7 +127,12 @@ func decide(record resources.AuthorityStatusSpec, master *resources.MasterStatus
 		if current && (master.Answering || held) {
 			return hold
 		}
-	case resources.MasterPhaseRestarting, resources.MasterPhaseSaving:
+	case resources.MasterPhaseSaving:
+		// The master serves meanwhile, also after a pause has removed the address.
+		if current {
+			return hold
+		}
+	case resources.MasterPhaseRestarting:
 		if current && held {
 			return hold
 		}

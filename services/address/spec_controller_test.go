@@ -56,6 +56,8 @@ func TestDecide(t *testing.T) {
 		{"restarted in place", holder, master(resources.MasterPhaseRestarting, epoch, false), held, hold},
 		{"restarted before its first answer", holder, master(resources.MasterPhaseRestarting, epoch, false), free, release},
 		{"restarted in place without a lease", noLease, master(resources.MasterPhaseRestarting, epoch, false), held, release},
+		{"saving after a pause", holder, master(resources.MasterPhaseSaving, epoch, true), free, hold},
+		{"saving without a lease", noLease, master(resources.MasterPhaseSaving, epoch, true), held, release},
 		{"stopping", holder, master(resources.MasterPhaseStopping, epoch, true), held, release},
 		{"unmounting", holder, master(resources.MasterPhaseUnmounting, epoch, false), held, release},
 		{"failed", holder, master(resources.MasterPhaseFailed, epoch, true), held, release},

@@ -27,7 +27,7 @@ type Follower interface {
 }
 
 // handoverTime is about how much longer than a restart it takes to release the epoch, and to move the replica and the
-// floating address to the other node.
+// floating address to the other node. It is scaled by the timeout multiplier, which indicates a slow machine.
 const handoverTime = 2 * time.Second
 
 // standbyEnv makes the spare an mfsmaster that can hold a follower. Without followers, the spare is only a shell.
@@ -91,7 +91,7 @@ func (m *master) promoteFollower(stored files.Stored) {
 // replace kills a master that has failed, and either restarts it in place or fails over, whichever is faster.
 func (m *master) replace(ctx context.Context, reason string) (time.Duration, error) {
 	peer, upToDate := m.Peer()
-	if m.status.Phase != resources.MasterPhaseServing || !upToDate || !failoverIsFaster(peer) {
+	if m.status.Phase != resources.MasterPhaseServing || !upToDate || !m.failoverIsFaster(peer) {
 		return m.restart(ctx, reason)
 	}
 
@@ -100,10 +100,11 @@ func (m *master) replace(ctx context.Context, reason string) (time.Duration, err
 }
 
 // failoverIsFaster reports whether the peer can take over now, and would serve sooner than a restart here.
-func failoverIsFaster(peer resources.NodeReportSpec) bool {
+func (m *master) failoverIsFaster(peer resources.NodeReportSpec) bool {
 	report := peer.Report
 	available := peer.Alive && !report.Leaving && report.AddressError == "" &&
 		report.Replica.Connection == "Connected" && report.Replica.Disk == "UpToDate"
 
-	return available && report.Follower.Phase == resources.FollowerPhaseReady && report.Follower.LoadTime > handoverTime
+	return available && report.Follower.Phase == resources.FollowerPhaseReady &&
+		report.Follower.LoadTime > handoverTime*time.Duration(m.Timing.Multiplier)
 }
