@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"antler/qemu-tests/lab"
-	"antler/services/timing"
 )
 
 // Limits for the longest gap in client service, under emulation.
@@ -54,18 +53,17 @@ func TestAntlerdKilled(t *testing.T) {
 	s.checkNoLoss()
 }
 
-// The stall outlasts the lease, but is shorter than the grant wait. The last renewal precedes it by up to one interval.
+// antlerd is stopped until mfsmaster logs that it pauses.
 func TestShortStallPausesMaster(t *testing.T) {
 	s := begin(t, "a stall of antlerd that just outlasts the lease pauses mfsmaster, and restarts nothing")
-
-	table, err := timing.Default().Scaled(lab.TimeoutMultiplier())
-	s.must(err)
 
 	// The holder's own election would add to the stall.
 	s.awaitLeader(s.cluster.Machine("n3"))
 
-	stall := table.LeaseTTL + 50*time.Millisecond
-	stalled := s.inject(s.active, fmt.Sprintf("p=$(pidof antlerd); kill -STOP $p; sleep %.2f; kill -CONT $p", stall.Seconds()))
+	const count = "$(grep -c '%s' /run/antler/log/mfsmaster.log)"
+
+	stalled := s.inject(s.active, fmt.Sprintf("p=$(pidof antlerd); a=%[1]s; b=%[2]s; kill -STOP $p; while [ %[1]s = $a ]; do sleep 0.05; done; "+
+		"kill -CONT $p; while [ %[2]s = $b ]; do sleep 0.5; done", fmt.Sprintf(count, ": pausing"), fmt.Sprintf(count, ": resuming")))
 
 	s.awaitService(stalled, gapPowerCut)
 	s.expectActive(s.active)
@@ -136,7 +134,7 @@ func TestWitnessDown(t *testing.T) {
 	cut := s.powerCut(witness)
 	s.awaitService(cut, gapPowerCut)
 	s.expectActive(s.active)
-	s.expectNoEvent("authority.lease-lost")    // the property under test: a new leader was elected before the lease expired
+	s.expectLeaseKept()                        // the property under test: a new leader was elected before the lease expired
 	s.expectEvent("chunkservers.disconnected") // so clients did not wait for MooseFS's own timeout
 
 	s.powerOn(witness)

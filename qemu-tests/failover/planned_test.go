@@ -189,7 +189,7 @@ func TestPlannedLinkToTheLeaderCut(t *testing.T) {
 	s.awaitLeader(s.otherReplica())
 	s.must(s.workload.AwaitAcknowledged(s.ctx, time.Now().Add(3*timing.Default().TransferDelay), minOps))
 	s.expectActive(s.active)
-	s.expectNoEvent("authority.lease-lost")
+	s.expectLeaseKept()
 
 	s.cluster.Switch.Heal(s.active.Name, leader.Name)
 	s.awaitHealthy()

@@ -234,6 +234,13 @@ func (s *scenario) expectNoEvent(kind string) {
 	}
 }
 
+// expectLeaseKept checks that no lease expired during the scenario, even briefly.
+func (s *scenario) expectLeaseKept() {
+	s.Helper()
+	s.expectNoEvent("authority.paused")
+	s.expectNoEvent("authority.lease-lost")
+}
+
 func (s *scenario) events(kind string) []lab.Event {
 	return slices.DeleteFunc(s.cluster.EventsSince(s.marks, s.began), func(e lab.Event) bool { return e.Kind != kind })
 }

@@ -134,6 +134,8 @@ func (k takeover) measure(b *testing.B, files, rounds int) []string {
 		s.awaitVerified()
 	}
 
+	s.awaitSpares()
+
 	var all []roundResult
 
 	for i := range rounds {
@@ -151,6 +153,7 @@ func (k takeover) measure(b *testing.B, files, rounds int) []string {
 	s.checkNoLoss()
 
 	s.result.Figures["rounds"], s.result.Figures["files"] = rounds, files
+	s.result.Figures["cold_starts"] = len(s.events("metadata.cold-start"))
 	s.result.Figures["gap_target_ms"] = k.target.Milliseconds()
 
 	gap, worst := k.report(s, fmt.Sprintf("%s, %d files, %d rounds", k.promise, files, rounds), all)

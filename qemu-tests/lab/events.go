@@ -129,8 +129,18 @@ type Interval struct {
 // of nodeLost occurs. A zero To means that the master still serves.
 func ServingIntervals(events []Event) []Interval {
 	// Either of two events starts an interval, because kernel output may corrupt one of them on the console.
-	return intervals(events, []string{"metadata.master-started", "metadata.master-answering", "authority.resumed"},
-		"authority.paused", "metadata.master-stopped", "metadata.master-killed", "replication.demoted")
+	starts := []string{"metadata.master-started", "metadata.master-answering"}
+	stops := slices.Concat(nodeLost, []string{"metadata.master-stopped", "metadata.master-killed", "replication.demoted"})
+
+	// A holder's lease can also be resumed before it has started a master.
+	running := false
+	events = slices.DeleteFunc(slices.Clone(events), func(e Event) bool {
+		running = slices.Contains(starts, e.Kind) || running && !slices.Contains(stops, e.Kind)
+
+		return e.Kind == "authority.resumed" && !running
+	})
+
+	return intervals(events, append(starts, "authority.resumed"), append(stops, "authority.paused")...)
 }
 
 // nodeLost are the event kinds that end every interval of a node.

@@ -59,6 +59,12 @@ func TestServingIntervalsAndOverlaps(t *testing.T) {
 		"between two intervals of n1":  {n2: []Event{at(2, "n2", "metadata.master-started", 2), at(3, "n2", "metadata.master-stopped", 2)}},
 		"earlier master was demoted":   {n2: []Event{at(0, "n2", "metadata.master-started", 0), at(1, "n2", "replication.demoted", 0)}},
 		"earlier master never stopped": {n2: []Event{at(0, "n2", "metadata.master-started", 0)}, problems: 2},
+		"earlier master was paused":    {n2: []Event{at(0, "n2", "metadata.master-started", 0), at(1, "n2", "authority.paused", 0)}},
+		"resumed without a master":     {n2: []Event{at(0, "n2", "authority.paused", 0), at(1, "n2", "authority.resumed", 0)}},
+		"earlier master was resumed": {
+			n2:       []Event{at(0, "n2", "metadata.master-started", 0), at(1, "n2", "authority.paused", 0), at(9, "n2", "authority.resumed", 0)},
+			problems: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			intervals := append(ServingIntervals(n1), ServingIntervals(test.n2)...)

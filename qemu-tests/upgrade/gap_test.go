@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -112,6 +113,10 @@ func (g *gapRun) measure() (medians []time.Duration) {
 		medians = append(medians, g.powerCuts(ctx, target.files))
 	}
 
+	if g.build == currentBuild {
+		g.killMaster(ctx)
+	}
+
 	g.checkNoLoss(ctx)
 
 	return medians
@@ -120,6 +125,7 @@ func (g *gapRun) measure() (medians []time.Duration) {
 // powerCuts runs the rounds for one file count, reports them, and returns the median gap.
 func (g *gapRun) powerCuts(ctx context.Context, files int) time.Duration {
 	times := map[string][]time.Duration{}
+	marks, began := g.cluster.Marks(), time.Now()
 
 	for round := range g.rounds {
 		gap, steps := g.powerCut(ctx)
@@ -131,7 +137,7 @@ func (g *gapRun) powerCuts(ctx context.Context, files int) time.Duration {
 		}
 	}
 
-	figures := map[string]any{"rounds": g.rounds}
+	figures := map[string]any{"rounds": g.rounds, "followers_promoted": g.promotions(marks, began)}
 
 	for name, all := range times {
 		median, worst := lab.Median(all)
@@ -149,8 +155,8 @@ func (g *gapRun) powerCuts(ctx context.Context, files int) time.Duration {
 	return median
 }
 
-// powerCut runs one round, and returns the longest gap and the duration of each of powerCutSteps.
-func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.Duration) {
+// awaitReady waits until the cluster has recovered from the previous round, and returns the active node.
+func (g *gapRun) awaitReady(ctx context.Context) *lab.Machine {
 	require.NoError(g, g.cluster.AwaitSettled(ctx))
 
 	if g.build == currentBuild {
@@ -162,6 +168,12 @@ func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.
 	active, err := g.cluster.AwaitServing(ctx, "")
 	require.NoError(g, err)
 
+	return active
+}
+
+// powerCut runs one round, and returns the longest gap and the duration of each of powerCutSteps.
+func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.Duration) {
+	active := g.awaitReady(ctx)
 	marks, before := g.cluster.Marks(), time.Now()
 	cut := g.cluster.PowerCut(active)
 	g.faults = append(g.faults, history.Window{From: before, To: time.Now()})
@@ -170,8 +182,8 @@ func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.
 	for unfinished := true; unfinished; {
 		require.NoError(g, g.workload.AwaitAcknowledged(ctx, time.Now(), minOps))
 
-		steps, err = lab.StepTimes(cut, g.cluster.EventsSince(marks, before), powerCutSteps)
-		unfinished = err != nil
+		times, err := lab.StepTimes(cut, g.cluster.EventsSince(marks, before), powerCutSteps)
+		steps, unfinished = times, err != nil
 	}
 
 	gap = history.GapAround(g.workload.Ops(), cut, time.Now())
@@ -179,6 +191,33 @@ func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.
 	require.NoError(g, g.cluster.PowerOn(ctx, active))
 
 	return gap, steps
+}
+
+// killMaster checks that a master with many files is replaced by the other node's follower, and reports the gap.
+func (g *gapRun) killMaster(ctx context.Context) {
+	active := g.awaitReady(ctx)
+	marks, before := g.cluster.Marks(), time.Now()
+
+	_, err := active.Console().Run(ctx, lab.SignalMaster("KILL"))
+	require.NoError(g, err)
+
+	g.faults = append(g.faults, history.Window{From: before, To: time.Now()})
+	require.NoError(g, g.workload.AwaitAcknowledged(ctx, time.Now(), minOps))
+
+	promoted := g.promotions(marks, before) == 1
+	if !promoted {
+		g.Error("the killed master was not replaced by the follower")
+	}
+
+	g.report.Add(lab.Case{
+		Name: "MasterKilled", Promise: "a killed master with many files fails over to the follower", Passed: promoted,
+		Figures: map[string]any{"gap_ms": history.GapAround(g.workload.Ops(), before, time.Now()).Milliseconds()},
+	})
+}
+
+// promotions returns the number of followers that have been promoted since the marks.
+func (g *gapRun) promotions(marks map[string]int, since time.Time) int {
+	return len(slices.DeleteFunc(g.cluster.EventsSince(marks, since), func(e lab.Event) bool { return e.Kind != "metadata.follower-promoted" }))
 }
 
 func (g *gapRun) checkNoLoss(ctx context.Context) {
