@@ -203,7 +203,7 @@ func (m *Machine) arguments() []string {
 	}
 
 	arguments := []string{
-		"-M", board, "-cpu", "cortex-a72", "-accel", "tcg,thread=multi", "-smp", "1", "-m", strconv.Itoa(m.memory),
+		"-M", board, "-cpu", "cortex-a72", "-accel", "tcg,thread=multi", "-smp", strconv.Itoa(m.image.processors()), "-m", strconv.Itoa(m.memory),
 		// Preallocate the memory, so that the first start of a program does not wait for the host to supply pages.
 		"-object", fmt.Sprintf("memory-backend-ram,id=ram,size=%dM,prealloc=on", m.memory), "-machine", "memory-backend=ram",
 		"-nodefaults", "-display", "none", "-rtc", "base=" + clock,

@@ -27,9 +27,10 @@ const talosPort = 50000
 
 // talosArguments are the kernel arguments of a Talos image that reads its configuration from a partition. The
 // dashboard is disabled because it needs a screen. udev gets one worker: Talos restarts `udevadm trigger` if it takes
-// 55 s, and on an emulated CPU that it shares with many workers it never finishes.
+// 55 s, and on an emulated CPU that it shares with many workers it never finishes. The last two arguments turn off
+// hardening that is slow under emulation.
 const talosArguments = "console=ttyAMA0 talos.platform=metal talos.config=metal-iso talos.dashboard.disabled=1 " +
-	"slab_nomerge pti=on net.ifnames=0 printk.devkmsg=on panic=5 udev.children_max=1"
+	"slab_nomerge pti=on net.ifnames=0 printk.devkmsg=on panic=5 udev.children_max=1 mitigations=off init_on_alloc=0"
 
 // OpenTalos returns the image that `make talos-node` built in dir.
 func OpenTalos(dir string) (Image, error) {
@@ -81,7 +82,8 @@ var talosPartitions = []*gpt.Partition{
 const talosConfigOffset = 36864 * layout.Sector
 
 // labPatch adapts a machine configuration to the lab. There is no time server and no name server, service logs go to
-// the console, and the machine's second network reaches only the host.
+// the console, and the machine's second network reaches only the host. Talos's OOM handler, which reads the cgroups'
+// statistics twice a second, is slowed down to save emulated CPU time.
 const labPatch = `debug: true
 machine:
   time: {disabled: true}
@@ -93,6 +95,10 @@ machine:
       addresses: [10.77.0.1%[1]d/24, "fd77::1%[1]d/64"]
     - deviceSelector: {hardwareAddr: "%[3]s"}
       dhcp: true
+---
+apiVersion: v1alpha1
+kind: OOMConfig
+sampleInterval: 30s
 `
 
 // configureTalos generates the machine configurations as `talosctl gen config` does, and applies the patches that
@@ -287,4 +293,14 @@ func (i Image) memory() int {
 	}
 
 	return memoryMiB
+}
+
+// processors returns the number of processors of a machine that boots the image. With one, Talos's own services make a
+// restart of antlerd outlast its lease.
+func (i Image) processors() int {
+	if i.talos {
+		return 2
+	}
+
+	return 1
 }

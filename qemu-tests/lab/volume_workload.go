@@ -29,6 +29,10 @@ const createTimeout = 20 * time.Second
 // the active node's only CPU, and Talos then needs minutes to restart a service.
 const maxThinkTime = 10 * time.Second
 
+// retryDelay is the pause after all nodes have refused a call. Each call costs them a TLS handshake, which delays a node
+// that is restarting antlerd.
+const retryDelay = 3 * time.Second
+
 // StartVolumeWorkload creates volumes whose names start with prefix, until Stop is called or ctx is done.
 func (c *Cluster) StartVolumeWorkload(ctx context.Context, prefix string) *VolumeWorkload {
 	ctx, cancel := context.WithCancel(ctx)
@@ -69,7 +73,7 @@ func (c *Cluster) createWithRetry(ctx context.Context, name string) bool {
 
 		select {
 		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(retryDelay):
 		}
 	}
 

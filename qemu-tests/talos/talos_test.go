@@ -71,6 +71,93 @@ func TestFloatingAddressIsNotUsedAsNodeIP(t *testing.T) {
 	}
 }
 
+// TestReconfigurationRestartsOnlyAntlerd checks that a configuration change does not affect the master, its clients or
+// acknowledged writes.
+func TestReconfigurationRestartsOnlyAntlerd(t *testing.T) {
+	ctx, c, figures := begin(t, "talosctl patch mc on the active node and apply-config on another node restart antlerd, and the master keeps running")
+
+	active, err := c.AwaitServing(ctx, "")
+	require.NoError(t, err)
+
+	before := masterPID(ctx, t, c, active)
+	workload := c.StartVolumeWorkload(ctx, "w2")
+
+	require.NoError(t, workload.AwaitMore(ctx, 3))
+
+	patch, err := c.RenewTalos(active)
+	require.NoError(t, err)
+
+	figures["restarted_s"] = reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+patch)
+
+	other := c.Machine(c.Others(active)[0])
+	patch, err = c.RenewTalos(other)
+	require.NoError(t, err)
+
+	figures["applied_s"] = reconfigure(ctx, t, other, "apply-config", "--mode", "no-reboot",
+		"--file", c.ConfigFile(other.Name+".talos"), "--config-patch", "@"+patch)
+
+	require.NoError(t, workload.AwaitMore(ctx, 3))
+
+	acknowledged, longest := workload.Stop()
+	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
+
+	require.NoError(t, c.AwaitSettled(ctx))
+
+	after, err := c.AwaitServing(ctx, "")
+	require.NoError(t, err)
+	require.Equal(t, active.Name, after.Name, "the active node must not change")
+	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
+
+	lost, err := c.MissingVolumes(ctx, active, acknowledged)
+	require.NoError(t, err)
+	require.Empty(t, lost)
+}
+
+// quietPeriod is how long nothing may happen after a configuration is rejected. A service that exited because of it
+// would be restarted after about 15 s.
+const quietPeriod = 20 * time.Second
+
+func TestRejectedConfigurationChangesNothing(t *testing.T) {
+	ctx, c, _ := begin(t, "the active node rejects another node's configuration with a reason, antlerd and the master keep running, and the correct configuration is accepted")
+
+	active, err := c.AwaitServing(ctx, "")
+	require.NoError(t, err)
+
+	before := masterPID(ctx, t, c, active)
+	valid, err := c.RenewTalos(active)
+	require.NoError(t, err)
+
+	other := c.Others(active)[0]
+	from := active.Console().Len()
+
+	talosctl(ctx, t, active, "patch", "mc", "--patch", "@"+c.ConfigFile(other+".talos-service"))
+
+	// The error starts with the path of the rejected key.
+	const reason = "node.name: "
+
+	_, err = active.Console().Wait(ctx, from, containing(reason))
+	require.NoError(t, err)
+	require.Contains(t, talosctl(ctx, t, active, "logs", "ext-antler"), reason)
+
+	quiet, cancel := context.WithTimeout(ctx, quietPeriod)
+	defer cancel()
+
+	from = active.Console().Len()
+	line, err := active.Console().Wait(quiet, from, func(line string) bool {
+		return isStartedEvent(line) || strings.Contains(line, "service[ext-antler]") || strings.Contains(line, reason)
+	})
+	require.ErrorIs(t, err, context.DeadlineExceeded, line.Text)
+
+	_, err = c.CreateVolume(ctx, active, "third", 1<<30)
+	require.NoError(t, err)
+
+	suite.volumes = append(suite.volumes, "third")
+
+	reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+valid)
+	require.NoError(t, c.AwaitSettled(ctx))
+	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
+}
+
 // TestFenceHandlerRunsOnImmutableRoot cuts the standby's power. DRBD then completes no write until the kernel has run
 // the fence-peer handler and the handler has confirmed that the quorum recorded the outdated peer. Creating a volume
 // therefore proves that the handler ran, and the kernel log names the program.
@@ -160,93 +247,6 @@ func TestNodeIsShownByTalosctl(t *testing.T) {
 	}
 
 	require.Regexp(t, `(?m) drbd +`, talosctl(ctx, t, c.Machines[0], "get", "loadedkernelmodules"))
-}
-
-// TestReconfigurationRestartsOnlyAntlerd checks that a configuration change does not affect the master, its clients or
-// acknowledged writes.
-func TestReconfigurationRestartsOnlyAntlerd(t *testing.T) {
-	ctx, c, figures := begin(t, "talosctl patch mc on the active node and apply-config on another node restart antlerd, and the master keeps running")
-
-	active, err := c.AwaitServing(ctx, "")
-	require.NoError(t, err)
-
-	before := masterPID(ctx, t, c, active)
-	workload := c.StartVolumeWorkload(ctx, "w2")
-
-	require.NoError(t, workload.AwaitMore(ctx, 3))
-
-	patch, err := c.RenewTalos(active)
-	require.NoError(t, err)
-
-	figures["restarted_s"] = reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+patch)
-
-	other := c.Machine(c.Others(active)[0])
-	patch, err = c.RenewTalos(other)
-	require.NoError(t, err)
-
-	figures["applied_s"] = reconfigure(ctx, t, other, "apply-config", "--mode", "no-reboot",
-		"--file", c.ConfigFile(other.Name+".talos"), "--config-patch", "@"+patch)
-
-	require.NoError(t, workload.AwaitMore(ctx, 3))
-
-	acknowledged, longest := workload.Stop()
-	figures["acknowledged"], figures["longest_gap_s"] = len(acknowledged), longest.Round(100*time.Millisecond).Seconds()
-
-	require.NoError(t, c.AwaitSettled(ctx))
-
-	after, err := c.AwaitServing(ctx, "")
-	require.NoError(t, err)
-	require.Equal(t, active.Name, after.Name, "the active node must not change")
-	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
-
-	lost, err := c.MissingVolumes(ctx, active, acknowledged)
-	require.NoError(t, err)
-	require.Empty(t, lost)
-}
-
-// quietPeriod is how long nothing may happen after a configuration is rejected. A service that exited because of it
-// would be restarted after about 15 s.
-const quietPeriod = 20 * time.Second
-
-func TestRejectedConfigurationChangesNothing(t *testing.T) {
-	ctx, c, _ := begin(t, "the active node rejects another node's configuration with a reason, antlerd and the master keep running, and the correct configuration is accepted")
-
-	active, err := c.AwaitServing(ctx, "")
-	require.NoError(t, err)
-
-	before := masterPID(ctx, t, c, active)
-	valid, err := c.RenewTalos(active)
-	require.NoError(t, err)
-
-	other := c.Others(active)[0]
-	from := active.Console().Len()
-
-	talosctl(ctx, t, active, "patch", "mc", "--patch", "@"+c.ConfigFile(other+".talos-service"))
-
-	// The error starts with the path of the rejected key.
-	const reason = "node.name: "
-
-	_, err = active.Console().Wait(ctx, from, containing(reason))
-	require.NoError(t, err)
-	require.Contains(t, talosctl(ctx, t, active, "logs", "ext-antler"), reason)
-
-	quiet, cancel := context.WithTimeout(ctx, quietPeriod)
-	defer cancel()
-
-	from = active.Console().Len()
-	line, err := active.Console().Wait(quiet, from, func(line string) bool {
-		return isStartedEvent(line) || strings.Contains(line, "service[ext-antler]") || strings.Contains(line, reason)
-	})
-	require.ErrorIs(t, err, context.DeadlineExceeded, line.Text)
-
-	_, err = c.CreateVolume(ctx, active, "third", 1<<30)
-	require.NoError(t, err)
-
-	suite.volumes = append(suite.volumes, "third")
-
-	reconfigure(ctx, t, active, "patch", "mc", "--patch", "@"+valid)
-	require.NoError(t, c.AwaitSettled(ctx))
-	require.Equal(t, before, masterPID(ctx, t, c, active), "mfsmaster must not restart")
 }
 
 // TestRollingUpgrade shuts each node down through Talos, as a Talos upgrade does, and boots the next version. The

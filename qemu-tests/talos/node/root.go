@@ -27,7 +27,7 @@ var pruned = []string{
 }
 
 // kept are the exceptions to pruned: modules for QEMU's machine, modules that the node loads, and the udev rules for
-// disks and drivers. Under emulation, the other rules add minutes to a boot.
+// disks and drivers. The other rules only slow the boot.
 var kept = []string{
 	"usr/lib/modules/*/kernel/drivers/md", "usr/lib/modules/*/kernel/net/bridge", "usr/lib/modules/*/kernel/fs/configfs",
 	"usr/lib/modules/*/kernel/fs/jbd2", "usr/lib/modules/*/kernel/fs/nls", "usr/lib/modules/*/kernel/fs/overlayfs",
