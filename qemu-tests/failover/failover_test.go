@@ -92,7 +92,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 
 	// A follower that crashes is replaced.
 	s.must(s.cluster.AwaitFollower(s.ctx))
-	s.run(to, "kill -KILL $("+lab.StandbyPIDs+")")
+	s.inject(to, "kill -KILL $("+lab.StandbyPIDs+")")
 	s.must(s.cluster.AwaitNoFollower(s.ctx))
 
 	for _, step := range []struct{ from, to *lab.Machine }{{from, to}, {to, from}} {
