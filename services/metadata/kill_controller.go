@@ -79,7 +79,9 @@ func (c *KillController) Run(ctx context.Context, r controller.Runtime, _ *zap.L
 			}
 		}
 
-		message = "lease lost: killed mfsmaster"
+		if authority.Entitled() {
+			message = "lease lost: killed mfsmaster"
+		}
 
 		r.ResetRestartBackoff()
 	}

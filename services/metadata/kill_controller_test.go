@@ -26,6 +26,8 @@ type fakeKiller struct {
 	failures int
 	dead     bool
 	killed   chan struct{}
+	// messages receives the message of the first event, unless it is nil.
+	messages chan string
 }
 
 func (v *fakeKiller) Alive(string) (bool, error) {
@@ -53,7 +55,12 @@ func (v *fakeKiller) Kill(context.Context, string, syscall.Signal) error {
 	return nil
 }
 
-func (v *fakeKiller) Emit(events.Kind, uint64, string) {}
+func (v *fakeKiller) Emit(_ events.Kind, _ uint64, message string) {
+	select {
+	case v.messages <- message:
+	default:
+	}
+}
 
 func TestMasterWithoutLeaseIsKilled(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -67,7 +74,7 @@ func TestMasterWithoutLeaseIsKilled(t *testing.T) {
 		"failed kill is retried":               {[]resources.AuthorityStatusSpec{{LeaseValid: true}, {}}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := &fakeKiller{failures: tc.failures, killed: make(chan struct{})}
+			v := &fakeKiller{failures: tc.failures, killed: make(chan struct{}), messages: make(chan string, 1)}
 			st := state.WrapCore(namespaced.NewState(inmem.Build))
 
 			rt, err := runtime.NewRuntime(st, zaptest.NewLogger(t))
@@ -102,7 +109,11 @@ func TestMasterWithoutLeaseIsKilled(t *testing.T) {
 			}
 
 			select {
-			case <-v.killed:
+			case message := <-v.messages:
+				// A standby that restarts antlerd has only a spare to kill.
+				if !tc.statuses[0].Entitled() {
+					require.Contains(t, message, "this node has no lease")
+				}
 			case <-ctx.Done():
 				require.Fail(t, "mfsmaster was not killed")
 			}
