@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -126,14 +127,11 @@ func (a archiveID) archived(r record) Archived {
 
 // ListArchived returns the volumes that can be undeleted, most recently deleted first. It does not report their usage.
 func (s *Store) ListArchived(ctx context.Context) ([]Archived, error) {
-	return withTree(ctx, s, "list deleted volumes", func(_ context.Context, t *tree) ([]Archived, error) {
-		archive, err := t.track(t.volumes.sub(archiveDir))
-		if err != nil {
-			return nil, err
-		}
-
-		return t.listArchive(archive, "")
+	all, err := readSubdirectory(ctx, s, "list deleted volumes", archiveDir, func(t *tree, archive dir, entries iter.Seq[string]) ([]Archived, error) {
+		return t.loadArchived(archive, entries, "")
 	})
+
+	return latestFirst(all), err
 }
 
 // listArchive returns the archived volumes, most recently deleted first. A non-empty name filters them.
@@ -143,9 +141,16 @@ func (t *tree) listArchive(archive dir, name string) ([]Archived, error) {
 		return nil, err
 	}
 
+	all, err := t.loadArchived(archive, slices.Values(entries), name)
+
+	return latestFirst(all), err
+}
+
+// loadArchived returns the archived volumes among the entries. A non-empty name filters them.
+func (t *tree) loadArchived(archive dir, entries iter.Seq[string], name string) ([]Archived, error) {
 	var out []Archived
 
-	for _, entry := range entries {
+	for entry := range entries {
 		id, err := parseArchiveID(entry)
 		if err != nil || name != "" && id.name != name {
 			continue
@@ -163,11 +168,16 @@ func (t *tree) listArchive(archive dir, name string) ([]Archived, error) {
 		out = append(out, id.archived(r))
 	}
 
-	slices.SortFunc(out, func(a, b Archived) int {
+	return out, nil
+}
+
+// latestFirst sorts the archived volumes in place, and returns them.
+func latestFirst(all []Archived) []Archived {
+	slices.SortFunc(all, func(a, b Archived) int {
 		return cmp.Or(b.Deleted.Compare(a.Deleted), cmp.Compare(b.ID, a.ID))
 	})
 
-	return out, nil
+	return all
 }
 
 // latest returns the most recently deleted volume with the given name.

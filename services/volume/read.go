@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
-	"slices"
 	"strings"
 )
-
-// quotaBatchSize is the number of volumes per Tools.Quotas call. Each needs an open directory.
-const quotaBatchSize = 64
 
 // Get returns the named volume.
 func (s *Store) Get(ctx context.Context, name string) (Volume, error) {
@@ -33,32 +30,11 @@ func (s *Store) Get(ctx context.Context, name string) (Volume, error) {
 // List returns all volumes sorted by name. It skips entries that are not volumes, such as links and directories
 // without a record; Get reports what is wrong with them.
 func (s *Store) List(ctx context.Context) ([]Volume, error) {
-	const op = "list volumes"
-
-	names, err := withTree(ctx, s, op, func(_ context.Context, t *tree) ([]string, error) { return t.volumes.names(0) })
-	if err != nil {
-		return nil, err
-	}
-
-	slices.Sort(names)
-
-	var out []Volume
-
-	// Each batch has its own timeout, so that List works for any number of volumes.
-	for batch := range slices.Chunk(names, quotaBatchSize) {
-		volumes, err := withTree(ctx, s, op, func(ctx context.Context, t *tree) ([]Volume, error) { return s.list(ctx, t, batch) })
-		if err != nil {
-			return nil, err
-		}
-
-		out = append(out, volumes...)
-	}
-
-	return out, nil
+	return readInBatches(ctx, s, "list volumes", func(t *tree) ([]string, error) { return t.volumes.names(0) }, s.list)
 }
 
 // list returns the volumes among names. It fetches their usage with a single Tools.Quotas call.
-func (s *Store) list(ctx context.Context, t *tree, names []string) ([]Volume, error) {
+func (s *Store) list(ctx context.Context, t *tree, names iter.Seq[string]) ([]Volume, error) {
 	var (
 		records []record
 		dirs    []*os.File
@@ -70,7 +46,7 @@ func (s *Store) list(ctx context.Context, t *tree, names []string) ([]Volume, er
 		}
 	}()
 
-	for _, name := range names {
+	for name := range names {
 		if strings.HasPrefix(name, ".") || CheckName(name) != nil {
 			continue
 		}

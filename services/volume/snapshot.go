@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -218,29 +219,20 @@ func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
 
 // ListSnapshots returns all snapshots sorted by name.
 func (s *Store) ListSnapshots(ctx context.Context) ([]Snapshot, error) {
-	return withTree(ctx, s, "list snapshots", func(_ context.Context, t *tree) ([]Snapshot, error) {
-		snapshots, err := t.track(t.volumes.sub(snapshotDir))
-		if isNotExist(err) {
-			return nil, nil
-		}
-
-		if err != nil {
-			return nil, err
-		}
-
-		all, err := snapshotRecords(snapshots)
-
-		// Hide incomplete groups: their creation was never acknowledged.
-		members := countMembers(all)
-		all = slices.DeleteFunc(all, func(r snapshotRecord) bool { return members[r.Group] < r.Group.Members })
-
-		var out []Snapshot
-		for _, r := range all {
-			out = append(out, r.snapshot())
-		}
-
-		return out, err
+	all, err := readSubdirectory(ctx, s, "list snapshots", snapshotDir, func(_ *tree, snapshots dir, names iter.Seq[string]) ([]snapshotRecord, error) {
+		return loadSnapshots(snapshots, names)
 	})
+
+	// Hide incomplete groups: their creation was never acknowledged.
+	members := countMembers(all)
+	all = slices.DeleteFunc(all, func(r snapshotRecord) bool { return members[r.Group] < r.Group.Members })
+
+	var out []Snapshot
+	for _, r := range all {
+		out = append(out, r.snapshot())
+	}
+
+	return out, err
 }
 
 // snapshotRecords returns the records of all snapshots sorted by name.
@@ -252,9 +244,14 @@ func snapshotRecords(snapshots dir) ([]snapshotRecord, error) {
 
 	slices.Sort(names)
 
+	return loadSnapshots(snapshots, slices.Values(names))
+}
+
+// loadSnapshots returns the records of the snapshots among names.
+func loadSnapshots(snapshots dir, names iter.Seq[string]) ([]snapshotRecord, error) {
 	var out []snapshotRecord
 
-	for _, name := range names {
+	for name := range names {
 		if strings.HasPrefix(name, ".") || CheckName(name) != nil {
 			continue
 		}

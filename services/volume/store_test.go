@@ -370,7 +370,7 @@ func TestCreateSurvivesInterruption(t *testing.T) {
 func TestListSortsAndBatchesQuotaQueries(t *testing.T) {
 	b := newFixture(t)
 
-	for i := range quotaBatchSize + 3 {
+	for i := range batchSize + 3 {
 		b.create(t, fmt.Sprintf("v%03d", i))
 	}
 
@@ -379,14 +379,14 @@ func TestListSortsAndBatchesQuotaQueries(t *testing.T) {
 
 	list, err := b.List(t.Context())
 	require.NoError(t, err)
-	require.Len(t, list, quotaBatchSize+3)
+	require.Len(t, list, batchSize+3)
 
 	for i, v := range list {
 		require.Equal(t, fmt.Sprintf("v%03d", i), v.Name)
 	}
 
 	require.EqualValues(t, 99, list[65].Used)
-	require.Len(t, b.tools.runs, 2, "one tool run per %d volumes", quotaBatchSize)
+	require.Len(t, b.tools.runs, 2, "one tool run per %d volumes", batchSize)
 }
 
 // Each batch finishes within the call timeout, but both together would not.
@@ -394,7 +394,7 @@ func TestListTimeoutAppliesPerBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
 
-		for i := range quotaBatchSize + 1 {
+		for i := range batchSize + 1 {
 			b.create(t, fmt.Sprintf("v%03d", i))
 		}
 
@@ -406,7 +406,7 @@ func TestListTimeoutAppliesPerBatch(t *testing.T) {
 
 		list, err := b.List(t.Context())
 		require.NoError(t, err)
-		require.Len(t, list, quotaBatchSize+1)
+		require.Len(t, list, batchSize+1)
 	})
 }
 
