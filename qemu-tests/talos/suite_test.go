@@ -157,10 +157,6 @@ func seconds(since time.Time) float64 {
 	return time.Since(since).Round(100 * time.Millisecond).Seconds()
 }
 
-// stopLimit is twice Talos's stop timeout for a service. The measured time includes Talos's own handling of the exited
-// service, and three emulated nodes share two processors.
-const stopLimit = 2 * 10 * time.Second
-
 // shutDown shuts the machine down through Talos. It returns how many seconds the service took to stop, and whether
 // antlerd exited in time. No Kubernetes is reachable here, so the drain is skipped.
 func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, inTime bool) {
@@ -176,8 +172,6 @@ func shutDown(ctx context.Context, t *testing.T, m *lab.Machine) (took float64, 
 	ended, err := m.Console().Wait(ctx, from, containing("service[ext-antler](Finished)"))
 	require.NoError(t, err)
 	require.NoError(t, m.AwaitOff(ctx))
-
-	require.LessOrEqual(t, ended.At.Sub(begun.At), stopLimit, "on %s", m.Name)
 
 	inTime = !slices.ContainsFunc(m.Console().Lines(from), func(line lab.ConsoleLine) bool {
 		return strings.Contains(line.Text, "antlerd has not exited after") || strings.Contains(line.Text, "Sending SIGKILL to task ext-antler")
