@@ -8,9 +8,10 @@ import (
 	"antler/api/resources"
 )
 
-// stateQueryTimeout is how long FencePeerAndResume waits for the kernel to report its state. The query takes a tenth
-// of this on emulated CPUs, and never returns while another command hangs.
-const stateQueryTimeout = 2 * time.Second
+// stateQueryTimeout is how long FencePeerAndResume waits for the kernel to report its state. The query never returns
+// while another command hangs. A query that is only slow must not pass for that, because the handler's exit code is
+// unsafe: it takes 0.2 s on an emulated CPU, and over 2 s on a saturated one.
+const stateQueryTimeout = 10 * time.Second
 
 // FencePeerAndResume calls outdate, which must make the quorum record that the peer is outdated. If DRBD 8.4 has
 // suspended I/O for the lost peer, it disconnects the peer first and runs resume-io afterwards. If it returns no

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -66,6 +67,19 @@ func TestResumeIsDeferredWhileCommandHangs(t *testing.T) {
 }
 
 // The listed state must be unambiguous, because the handler's success lets writes continue without the peer.
+func TestSlowQueryDoesNotDeferResume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		runner := make(hangingRunner)
+		driver := Driver{Runner: runner, Module: moduleOf(resources.DRBD84)}
+
+		time.AfterFunc(8*time.Second, func() { close(runner) })
+
+		deferred, err := driver.FencePeerAndResume(t.Context(), func(context.Context) error { return nil })
+		require.ErrorContains(t, err, "reports no state", "the query's result was not used")
+		require.False(t, deferred)
+	})
+}
+
 func TestSuspendedForFencing(t *testing.T) {
 	for name, c := range map[string]struct {
 		change    func([]string)
