@@ -250,7 +250,7 @@ test-powercut: build image ## First boot and one power cut
 .PHONY: test-smoke
 test-smoke: build $(IMAGE) ## The part of test-failover that make test runs
 	REPORT=smoke $(GO) test -tags vm -count=1 -v -timeout 40m \
-		-run '^Test(ChunkserverMemory|PowerCutOf|MasterKilled|AntlerdKilled|Switchover|ActiveNodeIsolated|ReplicationLinkCut)' ./qemu-tests/failover/...
+		-run '^Test(ChunkserverMemory|PowerCutOf|MasterKilled|AntlerdKilled|ActiveNodeIsolated|ReplicationLinkCut)' ./qemu-tests/failover/...
 
 .PHONY: test-failover
 test-failover: build $(IMAGE) ## First boot and the common failovers

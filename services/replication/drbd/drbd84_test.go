@@ -66,7 +66,6 @@ func TestResumeIsDeferredWhileCommandHangs(t *testing.T) {
 	}
 }
 
-// The listed state must be unambiguous, because the handler's success lets writes continue without the peer.
 func TestSlowQueryDoesNotDeferResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runner := make(hangingRunner)
@@ -80,6 +79,7 @@ func TestSlowQueryDoesNotDeferResume(t *testing.T) {
 	})
 }
 
+// The listed state must be unambiguous, because the handler's success lets writes continue without the peer.
 func TestSuspendedForFencing(t *testing.T) {
 	for name, c := range map[string]struct {
 		change    func([]string)
