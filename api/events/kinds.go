@@ -148,7 +148,7 @@ func Kinds() []Info {
 		{MetadataMasterAnswering, "mfsmaster answers health probes"},
 		{MetadataMasterLoading, "mfsmaster is still loading its metadata and is making progress"},
 		{MetadataMasterSilent, "mfsmaster stopped answering health probes"},
-		{MetadataMended, "an earlier release repaired metadata files that kept mfsmaster from starting"},
+		{MetadataMended, "deprecated and not emitted: mfsmaster loads its metadata files without a repair"},
 		{MetadataSaving, "mfsmaster was asked to save its metadata before a switchover"},
 		{MetadataSaved, "mfsmaster saved its metadata before a switchover"},
 		{MetadataMasterStopped, "mfsmaster exited"},

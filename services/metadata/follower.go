@@ -39,8 +39,8 @@ func standbyEnv(cluster config.Cluster) []string {
 	return []string{follower.StandbyEnv(constants.StandbyDir)}
 }
 
-// MakeStandbyDir creates the standby's directory. Whoever can enter it can give the follower changes, so only mfsmaster
-// and root can.
+// MakeStandbyDir creates the standby's directory. Only mfsmaster and root have access, because it accepts changes for
+// the follower.
 func MakeStandbyDir() error {
 	const dir = constants.StandbyDir
 
