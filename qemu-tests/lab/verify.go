@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -21,6 +22,24 @@ func (c *Cluster) AwaitVerified(ctx context.Context, serving *Machine) error {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the online verify of the replicas: %w", ctx.Err())
 		case <-time.After(time.Second):
+		}
+	}
+
+	return nil
+}
+
+// AwaitVerifyStarted waits until an online verify is running on the replicas' current connection, or has passed.
+func (c *Cluster) AwaitVerifyStarted(ctx context.Context, serving *Machine) error {
+	for !c.verified() {
+		state, err := serving.Console().Run(ctx, "drbdsetup events2 --now meta")
+		if err == nil && strings.Contains(state, "replication:Verify") {
+			return nil
+		}
+
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for an online verify of the replicas to start: %w", ctx.Err())
+		case <-time.After(2 * time.Second):
 		}
 	}
 

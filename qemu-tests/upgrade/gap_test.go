@@ -40,6 +40,8 @@ const (
 	defaultRounds = 5
 	// minOps is the number of acknowledged operations that shows that the workload is served.
 	minOps = 5
+	// takeoverTimeout limits the wait for the events of one takeover.
+	takeoverTimeout = 2 * time.Minute
 )
 
 // BenchmarkPowerCutAgainstRelease cuts the power of the active node ROUNDS times for each file count, first in a cluster
@@ -163,10 +165,12 @@ func (g *gapRun) awaitReady(ctx context.Context) *lab.Machine {
 		require.NoError(g, g.cluster.AwaitFollower(ctx))
 	}
 
-	require.NoError(g, g.workload.AwaitAcknowledged(ctx, time.Now(), minOps))
-
 	active, err := g.cluster.AwaitServing(ctx, "")
 	require.NoError(g, err)
+
+	// Otherwise the wait for the follower would decide whether a verify competes with the takeover.
+	require.NoError(g, g.cluster.AwaitVerifyStarted(ctx, active))
+	require.NoError(g, g.workload.AwaitAcknowledged(ctx, time.Now(), minOps))
 
 	return active
 }
@@ -184,6 +188,8 @@ func (g *gapRun) powerCut(ctx context.Context) (gap time.Duration, steps []time.
 
 		times, err := lab.StepTimes(cut, g.cluster.EventsSince(marks, before), powerCutSteps)
 		steps, unfinished = times, err != nil
+
+		require.False(g, unfinished && time.Since(cut) > takeoverTimeout, "no complete takeover within %s: %v", takeoverTimeout, err)
 	}
 
 	gap = history.GapAround(g.workload.Ops(), cut, time.Now())
@@ -227,6 +233,10 @@ func (g *gapRun) checkNoLoss(ctx context.Context) {
 	result, err := g.workload.Check(ctx, g.cluster.Machine("n1"), g.faults...)
 	require.NoError(g, err)
 	require.True(g, result.OK(), "lost %v, altered %v, undone %v", result.Lost, result.Altered, result.Undone)
+
+	if g.build == currentBuild {
+		require.Empty(g, slices.Concat(result.Repeated, result.Unexpected, result.Failed), "programs saw errors")
+	}
 
 	g.report.Add(lab.Case{
 		Name: g.name + "/NothingLost", Promise: g.name + ": no acknowledged operation is lost", Passed: true,
