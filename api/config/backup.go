@@ -9,14 +9,18 @@ import (
 	"antler/api/constants"
 )
 
-// Metadata configures metadata backups and restores.
+// Metadata configures the replication, backups and restores of metadata.
 type Metadata struct {
+	// Replication selects the engine that replicates the metadata. `raft` needs one, three or five `metadata` nodes and
+	// nothing else. `drbd` needs two with a replica device each, a `witness`, and the DRBD kernel module. It cannot be
+	// changed once the cluster exists. Default: `drbd`.
+	Replication Replication `yaml:"replication,omitempty"`
 	// Backup schedules metadata backups, which the active node makes. They are disabled by default.
 	Backup Backup `yaml:"backup,omitempty"`
 	// AwaitRestore makes a new cluster wait for an operator to restore the metadata of a lost cluster, instead of
 	// creating an empty file system. It has no effect once a file system exists. Default: false.
 	AwaitRestore bool `yaml:"awaitRestore,omitempty"`
-	// DisableFollowers keeps the standby node from holding the metadata in memory. That frees about as much memory as
+	// DisableFollowers keeps standby nodes from holding the metadata in memory. That frees about as much memory as
 	// mfsmaster uses, but every failover then loads the metadata, which takes longer the more files there are.
 	// Default: false.
 	DisableFollowers bool `yaml:"disableFollowers,omitempty"`

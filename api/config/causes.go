@@ -12,9 +12,10 @@ var settingPath = regexp.MustCompile(`^(?:cluster\.)?(nodes\[\d+\]\.|node\.)?([\
 // consequences lists, for a key, the keys whose checks depend on it. A leading dot means a key of the same node.
 var consequences = map[string][]string{
 	".name":              {".replica.device", ".chunks", ".network.addresses", "pki.cert"},
-	".roles":             {".replica.device", ".chunks", "nodes", "storage.copies", "kubernetes"},
+	".roles":             {".replica.device", ".replica.path", ".chunks", "nodes", "storage.copies", "kubernetes"},
 	".address":           {".network.addresses", "floating", "pki.cert"},
 	".replica.device":    {"nodes"},
+	".replica.path":      {"nodes"},
 	".chunks":            {"storage.copies"},
 	".network.addresses": {".network.gateway", "floating"},
 }

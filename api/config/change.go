@@ -25,6 +25,7 @@ func (c *Config) NeedsReboot(next *Config) bool {
 func (c *Config) withoutReloadable() *Config {
 	rest := *c
 	rest.PKI = PKI{}
+	rest.Cluster.Metadata.Replication = c.Cluster.Replication()
 	rest.Cluster.Metadata.Backup = Backup{}
 	rest.Cluster.Metadata.DisableFollowers = false
 	rest.Cluster.Nodes = []Member{{Name: c.Node.Name, Roles: c.Self().Roles}}

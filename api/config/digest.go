@@ -24,6 +24,11 @@ func (c Cluster) Digest() string {
 		c.Nodes[i].Roles = slices.Compact(slices.Sorted(slices.Values(c.Nodes[i].Roles)))
 	}
 
+	// The default engine is left out, as in the files of a release without the key.
+	if c.Metadata.Replication == ReplicationDRBD {
+		c.Metadata.Replication = ""
+	}
+
 	c.Metadata.Backup.Directory = c.Metadata.Backup.Dir()
 	c.Kubernetes.KubeletDir = c.Kubernetes.KubeletRoot()
 	c.Kubernetes.DeadNode.After = cmp.Or(c.Kubernetes.DeadNode.After, DefaultDeadAfter)

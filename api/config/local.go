@@ -26,9 +26,11 @@ func ValidateLocal(c *Config, host Host) error {
 
 	self := c.Self()
 
-	if self.Has(RoleMetadata) {
+	if c.Node.Replica.Device != "" {
 		validateDevice(&problems, host, "node.replica.device", c.Node.Replica.Device, MinReplicaSize)
+	}
 
+	if self.Has(RoleMetadata) {
 		err := validateInterfaces(&problems, host, c.Cluster.Floating)
 		if err != nil {
 			return err

@@ -115,6 +115,7 @@ var absentFeatures = []struct {
 var synonyms = map[string]string{
 	"vip": "floating", "ip": "address", "hostname": "name", "nameservers": "dns", "goal": "copies", "replicas": "copies",
 	"master": "metadata", "arbiter": "witness", "worker": "agent", "disk": "device", "disks": "chunks", "interval": "every",
+	"engine": "replication", "directory": "path", "dir": "path",
 }
 
 func unknownKeyHint(e entry, section *yaml.Node, t, parent reflect.Type) string {

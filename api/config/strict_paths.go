@@ -39,6 +39,10 @@ func isWithinAny(path string, dirs []string) bool {
 func (c *Config) checkPaths(p *Problems, onImage bool) {
 	checkDevice(p, "node.replica.device", c.Node.Replica.Device)
 
+	if dir := c.Node.Replica.Path; dir != "" {
+		checkDirectory(p, "node.replica.path", dir, constants.ReplicaDir, onImage)
+	}
+
 	for i, store := range c.Node.Chunks {
 		at := index("node.chunks", i)
 

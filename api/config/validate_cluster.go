@@ -39,7 +39,7 @@ func (c Cluster) validate(p *Problems) {
 	*p = append(*p, c.SecretProblems()...)
 
 	c.validateMembers(p)
-	c.validateVoters(p)
+	c.validateReplication(p)
 	c.validateAddresses(p)
 	c.validateStorage(p)
 	c.validateBackup(p)
@@ -173,7 +173,8 @@ func (m Member) validateRoles(p *Problems, path string) {
 	}
 }
 
-// validateVoters checks that the voters can form a majority, and that there is a standby to fail over to.
+// validateVoters checks that the voters of a cluster with the drbd engine can form a majority, and that there is a
+// standby to fail over to.
 func (c Cluster) validateVoters(p *Problems) {
 	const path = "cluster.nodes"
 
@@ -187,7 +188,7 @@ func (c Cluster) validateVoters(p *Problems) {
 			"add the role to a second node, and witness to a third")
 	case len(metadata) > 2:
 		p.add(path, fmt.Sprintf("%d nodes have the role metadata (%s), but DRBD 8.4 replicates to one peer only", len(metadata), joinNames(metadata)),
-			"keep the role on two nodes, and make the others witness or chunkserver")
+			"keep the role on two nodes, and make the others witness or chunkserver; or "+raftHint)
 	}
 
 	if len(voters) > 0 && len(voters)%2 == 0 {

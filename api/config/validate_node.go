@@ -20,7 +20,12 @@ func (c *Config) validateNode(p *Problems) {
 		return
 	}
 
-	c.Node.validateReplica(p, self)
+	if c.Cluster.Replication() == ReplicationRaft {
+		c.validateReplicaPath(p, self)
+	} else {
+		c.Node.validateReplica(p, self)
+	}
+
 	c.Node.validateChunks(p, self)
 	c.Node.USB.validate(p)
 	c.Node.Network.validate(p, self)
@@ -35,9 +40,11 @@ func (n Node) validateReplica(p *Problems, self Member) {
 	device := n.Replica.Device
 
 	switch {
+	case n.Replica.Path != "":
+		p.add("node.replica.path", "is not used by drbd replication, which keeps the metadata on a device", "use replica.device, or "+raftHint)
 	case self.Has(RoleMetadata) && device == "":
 		p.add(path, fmt.Sprintf("%s has the role metadata but no replica device", self.Name),
-			fmt.Sprintf("specify an unused disk or partition of at least %d MiB", MinReplicaSize>>20))
+			fmt.Sprintf("specify an unused disk or partition of at least %d MiB, or %s", MinReplicaSize>>20, raftHint))
 	case !self.Has(RoleMetadata) && device != "":
 		p.add(path, fmt.Sprintf("%s does not have the role metadata and needs no replica", self.Name), "remove the replica, or add the role")
 	case device != "" && !isDevice(device):
@@ -195,7 +202,7 @@ func (c *Config) validateNodeFloating(p *Problems, self Member) {
 	for i, floating := range c.Cluster.Floating {
 		if floating.IsValid() && floating.Addr().Is4() != self.Address.Is4() && !within(c.Node.Network.Addresses, floating.Addr()) {
 			p.add(index("cluster.floating", i), fmt.Sprintf("%s is outside every network of %s", floating, self.Name),
-				"use a free address in a network that both metadata nodes share")
+				"use a free address in a network that the metadata nodes share")
 		}
 	}
 }

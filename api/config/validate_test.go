@@ -187,7 +187,7 @@ func TestValidateRejectsInvalidSettings(t *testing.T) {
 			c.Cluster.Nodes[2].Roles[0] = config.RoleMetadata
 		}, []string{
 			"cluster.nodes: 3 nodes have the role metadata (n1, n2, n3), but DRBD 8.4 replicates to one peer only: " +
-				"keep the role on two nodes, and make the others witness or chunkserver",
+				"keep the role on two nodes, and make the others witness or chunkserver; or set metadata: {replication: raft}",
 		}},
 		{"floating address belongs to a node", func(c *config.Config) { c.Cluster.Floating = prefixes("10.5.0.2/24") }, []string{
 			"cluster.floating[0]: 10.5.0.2 is the address of cluster.nodes[1]: use a free address, because a floating address moves between nodes",
@@ -205,7 +205,7 @@ func TestValidateRejectsInvalidSettings(t *testing.T) {
 			c.Cluster.Floating = prefixes("fd00::250/64", "10.5.0.250/24")
 			c.Node.Network = config.Network{Interface: "eth0", Addresses: prefixes("10.5.0.1/24", "fd01::1/64")}
 		}, []string{
-			"cluster.floating[0]: fd00::250/64 is outside every network of n1: use a free address in a network that both metadata nodes share",
+			"cluster.floating[0]: fd00::250/64 is outside every network of n1: use a free address in a network that the metadata nodes share",
 		}},
 		{"no floating", func(c *config.Config) { c.Cluster.Floating = nil }, []string{
 			"cluster.floating: has no IPv4 address, which clients need to reach the active master: " +
@@ -241,7 +241,7 @@ func TestValidateRejectsInvalidSettings(t *testing.T) {
 			`pki.cert: belongs to "n1", but this node is "n9": use this node's own file`,
 		}},
 		{"replica missing", func(c *config.Config) { c.Node.Replica.Device = "" }, []string{
-			"node.replica.device: n1 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB",
+			"node.replica.device: n1 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB, or set metadata: {replication: raft}",
 		}},
 		{"replica relative", func(c *config.Config) { c.Node.Replica.Device = "vdb" }, []string{
 			`node.replica.device: "vdb" is not a device path: use a stable path, such as /dev/disk/by-id/... or /dev/vdb`,

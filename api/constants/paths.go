@@ -6,6 +6,10 @@ const (
 	StateDir = "/var/lib/antler"
 	// ChunksDir is the only part of StateDir that chunk stores may use.
 	ChunksDir = StateDir + "/chunks"
+	// ReplicaDir is the raft engine's replica on a node that has neither a chunk device nor replica.path.
+	ReplicaDir = StateDir + "/" + ReplicaSubdir
+	// ReplicaSubdir is the name of the raft engine's replica at the root of a chunk device.
+	ReplicaSubdir = "metadata"
 	// RunDir holds the state that survives a restart of antlerd, but not a reboot.
 	RunDir = "/run/antler"
 	// MountPath is the node-wide MooseFS client mount.

@@ -42,6 +42,8 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 	}
 
 	switch err := running.CheckIdentity(next); {
+	case errors.Is(err, config.ErrOtherEngine):
+		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused, err.Error(), config.OtherEngineHint+"; nothing was changed")
 	case errors.Is(err, config.ErrOtherCA):
 		return nil, apierror.New(codes.InvalidArgument, reasons.ConfigRefused, err.Error(), "generate it with this cluster's ca.yaml; nothing was changed")
 	case err != nil:

@@ -22,12 +22,12 @@ type ClusterFile struct {
 	Networks []netip.Prefix `yaml:"networks"`
 	// Storage sets the defaults for new data and the durability of metadata.
 	Storage Storage `yaml:"storage"`
-	// Metadata configures metadata backups, restores and followers.
+	// Metadata configures the replication engine, backups, restores and followers.
 	Metadata config.Metadata `yaml:"metadata"`
 	// Kubernetes configures the CSI driver and the provisioner. Both are disabled by default.
 	Kubernetes config.Kubernetes `yaml:"kubernetes"`
-	// Nodes lists all members, at most 500. Exactly two must have the `metadata` role (one in a single-node cluster),
-	// and the number of voters must be odd.
+	// Nodes lists all members, at most 500. With `raft` replication, one, three or five must have the `metadata`
+	// role. With `drbd`, exactly two must (one in a single-node cluster), and the number of voters must be odd.
 	Nodes []Node `yaml:"nodes" form:"members"`
 
 	// source is nil unless the value was read from a file.
@@ -44,7 +44,7 @@ type Storage struct {
 	TrashTime *int `yaml:"trashTime" form:"seconds"`
 	// Durability selects when a metadata operation is acknowledged. `safe`, the default, waits until it is written to
 	// both replicas. `lose-seconds-on-power-cut` does not wait, so the last operations are lost if the active node
-	// loses power.
+	// loses power. With `raft` replication, metadata is always safe, and this key only decides whether chunkservers flush.
 	Durability config.Durability `yaml:"durability"`
 }
 
@@ -57,10 +57,11 @@ type Node struct {
 	// role is `witness`. Required.
 	Address netip.Addr `yaml:"address"`
 	// Roles lists the node's roles. `metadata` nodes and `witness` nodes vote, and a node cannot be both. Set it on all
-	// nodes or on none. Default: the first two nodes are `metadata`, the third is `witness`, nodes with `chunks` are
-	// `chunkserver`, and all are `metalogger` and `client`.
+	// nodes or on none. Default: nodes with `chunks` are `chunkserver`, and all are `metalogger` and `client`. With
+	// `drbd`, the first two are `metadata` and the third is `witness`. With `raft`, the first three are `metadata`, or
+	// the first one if there are fewer.
 	Roles []config.Role `yaml:"roles"`
-	// Replica configures the metadata replica. It is required on `metadata` nodes and not allowed on others.
+	// Replica configures the metadata replica. Only `metadata` nodes may set it, and with `drbd` replication they must.
 	Replica config.Replica `yaml:"replica"`
 	// Chunks lists the chunk stores, each with either `path` or `device`. At least one is required on `chunkserver`
 	// nodes, and none is allowed on others.
@@ -99,7 +100,7 @@ func (f *ClusterFile) members() []config.Member {
 	for i, n := range f.Nodes {
 		roles := n.Roles
 		if useDefaults {
-			roles = n.defaultRoles(i)
+			roles = f.defaultRoles(i)
 		}
 
 		out = append(out, config.Member{Name: n.Name, Address: n.Address, Roles: roles})
@@ -108,17 +109,24 @@ func (f *ClusterFile) members() []config.Member {
 	return out
 }
 
-func (n Node) defaultRoles(i int) []config.Role {
+func (f *ClusterFile) defaultRoles(i int) []config.Role {
 	var roles []config.Role
 
-	switch i {
-	case 0, 1:
-		roles = append(roles, config.RoleMetadata)
-	case 2:
-		roles = append(roles, config.RoleWitness)
+	voters := []config.Role{config.RoleMetadata, config.RoleMetadata, config.RoleWitness}
+
+	if f.Metadata.Replication == config.ReplicationRaft {
+		voters[2] = config.RoleMetadata
+
+		if len(f.Nodes) < len(voters) {
+			voters = voters[:1]
+		}
 	}
 
-	if len(n.Chunks) > 0 {
+	if i < len(voters) {
+		roles = append(roles, voters[i])
+	}
+
+	if len(f.Nodes[i].Chunks) > 0 {
 		roles = append(roles, config.RoleChunkserver)
 	}
 

@@ -159,7 +159,7 @@ func TestProblemsUseClusterFilePaths(t *testing.T) {
 				"- {name: n3, address: 10.5.0.2, roles: [witness]}\n",
 			"refused for 3 reasons:\n" +
 				"  line 6: nodes[2].address: 10.5.0.2 is already the address of nodes[1]: use a unique value for each node\n" +
-				"  line 5: nodes[1].replica.device: n2 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB\n" +
+				"  line 5: nodes[1].replica.device: n2 has the role metadata but no replica device: specify an unused disk or partition of at least 128 MiB, or set metadata: {replication: raft}\n" +
 				"  line 5: nodes[1].chunks[0]: needs exactly one of device and path: set one of them",
 		},
 		{

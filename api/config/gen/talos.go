@@ -91,7 +91,7 @@ func NewTalosPatches(node *config.Config, version TalosVersion, drbd TalosDRBD) 
 		return TalosPatches{}, err
 	}
 
-	modules, err := talosModules(node.Self(), drbd)
+	modules, err := talosModules(node.Node.Replica, drbd)
 	if err != nil {
 		return TalosPatches{}, err
 	}
@@ -172,8 +172,9 @@ func LastTalosDRBD(dir string) (last TalosDRBD, err error) {
 }
 
 // talosModules returns the kernel modules that Talos must load, because an extension service may not load any.
-func talosModules(self config.Member, drbd TalosDRBD) ([]talosModule, error) {
-	if !self.Has(config.RoleMetadata) {
+// Only a replica device needs one.
+func talosModules(replica config.Replica, drbd TalosDRBD) ([]talosModule, error) {
+	if replica.Device == "" {
 		return nil, nil
 	}
 
@@ -213,6 +214,10 @@ func validateTalos(node *config.Config) error {
 
 	if node.Node.Debug.ConsoleShell {
 		refuse("debug.consoleShell", "Talos has no shell", "remove it")
+	}
+
+	if dir := node.Node.Replica.Path; dir != "" && !strings.HasPrefix(dir, constants.StateDir+"/") {
+		refuse("replica.path", dir+" is not visible to the extension service on Talos", "use "+constants.ReplicaDir+", or omit the key")
 	}
 
 	for i, store := range node.Node.Chunks {

@@ -44,10 +44,23 @@ func (f *ClusterFile) Warnings() config.Problems {
 		}
 	}
 
+	warnings = append(warnings, f.replicationWarnings()...)
 	warnings = append(warnings, f.k3sNetworkWarnings()...)
 	warnings = append(warnings, f.k3sWarnings()...)
 
 	return f.source.Locate(warnings[:min(len(warnings), config.MaxProblems)])
+}
+
+// replicationWarnings warns of a cluster that could fail over, but has one metadata node. The drbd engine rejects it.
+func (f *ClusterFile) replicationWarnings() config.Problems {
+	metadata := config.Cluster{Nodes: f.members()}.WithRole(config.RoleMetadata)
+	if f.Metadata.Replication != config.ReplicationRaft || len(metadata) != 1 || len(f.Nodes) == 1 {
+		return nil
+	}
+
+	return config.Problems{{
+		Path: "nodes", Reason: "only " + metadata[0].Name + " has the role metadata, so failover is impossible", Hint: "give the role to three nodes",
+	}}
 }
 
 func widePrefixes(path string, prefixes []netip.Prefix, hint string) config.Problems {

@@ -45,7 +45,8 @@ func removeForceRequests(boot Partition) error {
 
 // checkSuccessor runs those checks of `antlerctl node configure` that need no quorum. last is nil on a new node.
 //
-// force does not allow another node's file: the Raft log and the replica on this machine belong to this node.
+// force does not allow another node's file or another engine: the Raft log and the replica on this machine belong to
+// this node and its engine.
 func checkSuccessor(last, next *config.Config, force bool) error {
 	const confirm = "put an empty file named " + ForceFile + " next to " + File
 
@@ -59,6 +60,8 @@ func checkSuccessor(last, next *config.Config, force bool) error {
 	case errors.Is(err, config.ErrOtherNode):
 		return fmt.Errorf("%w: copy this node's own file to %s; or, to erase this node's state and make it the other node, put an empty file named %s next to %s",
 			err, File, layout.ResetFile, File)
+	case errors.Is(err, config.ErrOtherEngine):
+		return fmt.Errorf("%w: %s", err, config.OtherEngineHint)
 	case force:
 		return nil
 	case err != nil:
