@@ -101,6 +101,8 @@ type ReplicaReport struct {
 	Comparison string `yaml:"comparison,omitempty"`
 	// Size is the size of the backing device, in bytes. It is set while the device is not attached.
 	Size int64 `yaml:"size,omitempty"`
+	// MetaVersion is the metadata version that a replica of the raft engine has reached.
+	MetaVersion uint64 `yaml:"metaVersion,omitempty"`
 	// Error describes a failure of the replica, and the next step.
 	Error string `yaml:"error,omitempty"`
 }

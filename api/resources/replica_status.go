@@ -109,6 +109,8 @@ type ReplicaStatusSpec struct {
 	// Comparison is the active node's online verify state for the current connection: `outstanding` until a due verify
 	// finishes, and `different` after a mismatch. It is empty if the replicas match or no verify is due.
 	Comparison VerifyState `yaml:"comparison,omitempty"`
+	// MetaVersion is the metadata version that a replica of the raft engine has reached.
+	MetaVersion uint64 `yaml:"metaVersion,omitempty"`
 	// IOErrors counts the I/O errors of the backing disk since startup. The first error detaches the disk.
 	IOErrors int `yaml:"ioErrors,omitempty"`
 	// Error describes a failure, and the next step.

@@ -44,6 +44,9 @@ type Config struct {
 	// Dir is the directory of a voter's store. It is created if it does not exist.
 	Dir    string
 	Timing timing.Timing
+	// Engine is nil unless the metadata's changelog shares the Raft log.
+	Engine Engine
+
 	// Listener accepts Raft connections. It is nil on a non-voter. The Authority closes it.
 	Listener net.Listener
 	// ServerTLS and ClientTLS are for connections from and to other nodes. Both must present this node's certificate
@@ -80,6 +83,9 @@ type Authority struct {
 	startedAt, inheritedUntil time.Time
 	// renewNow requests an immediate renewal. stopping is closed when the context of Run is done.
 	renewNow, stopping chan struct{}
+	// restartRequests and resetRequests are served by voterLoop.
+	restartRequests chan struct{}
+	resetRequests   chan chan error
 
 	// identityMu is held while the identity file is replaced.
 	identityMu sync.Mutex
@@ -101,6 +107,8 @@ type Authority struct {
 	// raftNode is nil while this node does not vote. voteError explains why a configured voter does not.
 	raftNode  *consensus.Node
 	voteError error
+	// storeUnusable is true if voteError is a fault of the store, which a new store would cure.
+	storeUnusable bool
 	// leading is set while this node is the leader and may answer renewals.
 	leading *leadership
 	// state is the latest state known to this node, from its own log or from the leader, and index is its log index.
@@ -174,6 +182,7 @@ func New(c Config) (*Authority, error) {
 	a := &Authority{
 		config: c, self: c.Members[i], startedAt: c.Now(),
 		renewNow: make(chan struct{}, 1), stopping: make(chan struct{}), changed: make(chan struct{}),
+		restartRequests: make(chan struct{}, 1), resetRequests: make(chan chan error),
 		nodes: map[string]lease.NodeView{}, alive: map[string]bool{},
 	}
 	a.inheritedUntil = a.loadInheritedLease()
@@ -225,10 +234,8 @@ func (a *Authority) Run(ctx context.Context) error {
 	case !a.self.Voter && err != nil:
 		a.config.Logger.Warn("cannot archive the Raft store; if this node becomes a voter again, it will need a new one", zap.Error(err))
 	case !a.self.Voter:
-	case err != nil:
-		a.disableVoting(err)
 	default:
-		g.Go(func() error { return a.runVoter(ctx, id) })
+		g.Go(func() error { return a.voterLoop(ctx, id, err) })
 	}
 
 	return g.Wait()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -26,7 +27,7 @@ func (a *Authority) verifyMembership(ctx context.Context, s consensus.Store) err
 
 	if a.identity.Roster != nil {
 		if !started {
-			return fmt.Errorf("join the quorum: this node has voted before, but the log in %s is empty: %s", a.config.Dir, consensus.ReplaceAdvice)
+			return fmt.Errorf("join the quorum: this node has voted before, but its Raft log is empty: %s", consensus.ReplaceAdvice)
 		}
 
 		return a.awaitStoreConfirmation(ctx)
@@ -81,7 +82,8 @@ func (a *Authority) confirmStore(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	others := a.otherVoters()
+	// A voter that has yet to join cannot confirm anything. A cluster that grows from one voter has no other.
+	others := slices.DeleteFunc(a.otherVoters(), func(m Member) bool { return a.rosterEntry(m.Name) == "" })
 	answers := make(chan *antlerv1.HelloResponse, len(others))
 
 	for _, m := range others {
@@ -103,7 +105,7 @@ func (a *Authority) confirmStore(ctx context.Context) (bool, error) {
 		case answer.GetKnownAs() == a.identity.Incarnation:
 			return true, nil
 		default:
-			next := fmt.Sprintf("in favor of store %s: stop antlerd, move %s away, start antlerd, and see \"antlerctl node replace %s\"", answer.GetKnownAs(), a.config.Dir, a.config.Self)
+			next := fmt.Sprintf("in favor of store %s: see \"antlerctl node replace %s\"", answer.GetKnownAs(), a.config.Self)
 			if answer.GetKnownAs() == "" {
 				next = fmt.Sprintf("when the node left the quorum: stop antlerd, move %s away, start antlerd, and see \"antlerctl voters\"", a.config.Dir)
 			}

@@ -27,6 +27,10 @@ func (a *Authority) checkVotersAgree(ctx context.Context, l *leadership, change 
 		return nil, err
 	}
 
+	if state, _ := l.raftNode.FSM.Read(); a.config.Engine != nil && slices.Contains(change.Leave, state.Holder) {
+		return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s must leave the quorum but is the active node: run \"antlerctl switchover\" first", state.Holder)
+	}
+
 	stores = map[string]string{}
 
 	for _, m := range a.otherVoters() {
@@ -103,6 +107,10 @@ func (a *Authority) changeVoters(ctx context.Context, l *leadership, change Vote
 		if err := consensus.Await(ctx, l.raftNode.Raft.RemoveServer(raft.ServerID(name), 0, a.config.Timing.ApplyTimeout)); err != nil {
 			return fmt.Errorf("remove %s from the quorum: %w", name, err)
 		}
+	}
+
+	if err := a.alignReplicas(ctx, l); err != nil {
+		return err
 	}
 
 	a.config.Logger.Info("the voters now match the configuration",

@@ -54,7 +54,13 @@ func (p *PeerServer) Hello(ctx context.Context, _ *antlerv1.HelloRequest) (*antl
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
+	unusable := ""
+	if a.storeUnusable && a.voteError != nil {
+		unusable = a.voteError.Error()
+	}
+
 	return &antlerv1.HelloResponse{
+		Unusable:    unusable,
 		ClusterId:   a.config.ClusterID,
 		Incarnation: a.identity.Incarnation,
 		TakenPart:   a.identity.Roster != nil,

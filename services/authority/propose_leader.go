@@ -63,7 +63,7 @@ func (l *leadership) admit(from string, c fsm.Command) error {
 	state, _ := l.raftNode.FSM.Read()
 
 	switch c.Kind {
-	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore:
+	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore, fsm.KindSetReplicas:
 		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the Raft leader and cannot be proposed by %s", c.Kind, from)
 	case fsm.KindForceGrant, fsm.KindRestore:
 		if !l.lease.MayGrant(l.now(), state) {

@@ -66,87 +66,111 @@ func (a *Authority) archiveStore() error {
 }
 
 // openStore opens a voter's store. From then on, Hello reports the store's identity.
-func (a *Authority) openStore(id identity) (consensus.Store, error) {
+func (a *Authority) openStore(ctx context.Context, id identity) (s consensus.Store, err error) {
+	a.mu.Lock()
+	if a.identity.Incarnation == id.Incarnation {
+		id = a.identity // the roster may have changed since the store was last opened
+	}
+	a.mu.Unlock()
+
 	// A node that has never joined Raft has nothing to preserve. Remove any log left by a first attempt that a power
 	// cut interrupted.
-	if id.Roster == nil {
-		if err := os.RemoveAll(filepath.Join(a.config.Dir, consensus.LogFile)); err != nil {
-			return consensus.Store{}, fmt.Errorf("remove the incomplete Raft log: %w", err)
-		}
+	fresh := id.Roster == nil
+
+	if a.config.Engine != nil {
+		s, err = a.config.Engine.OpenStore(ctx, id.Incarnation, fresh)
+	} else {
+		s, err = a.openOwnStore(fresh)
 	}
 
-	s, err := consensus.OpenStore(a.config.Dir, consensus.NewLogger(a.config.Logger))
 	if err != nil {
-		return consensus.Store{}, err
+		return s, err
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.identity = id
+	if a.identity.Incarnation != id.Incarnation {
+		a.identity = id
+	}
+
+	a.storeUnusable = a.storeUnusable && !fresh
 
 	return s, nil
 }
 
-// disableVoting keeps this node out of Raft. Everything else keeps running.
-func (a *Authority) disableVoting(err error) {
-	a.config.Logger.Error("this node does not vote", zap.Error(err))
-
-	if closeErr := a.config.Listener.Close(); closeErr != nil {
-		a.config.Logger.Info("close the Raft listener", zap.Error(closeErr))
+func (a *Authority) openOwnStore(fresh bool) (consensus.Store, error) {
+	if fresh {
+		if err := os.RemoveAll(filepath.Join(a.config.Dir, consensus.LogFile)); err != nil {
+			return consensus.Store{}, fmt.Errorf("remove the incomplete Raft log: %w", err)
+		}
 	}
 
-	a.update(func() { a.voteError = err })
+	return consensus.OpenStore(a.config.Dir, consensus.NewLogger(a.config.Logger))
 }
 
-// runVoter joins the quorum and runs Raft until ctx is done.
-func (a *Authority) runVoter(ctx context.Context, id identity) error {
-	s, err := a.openStore(id)
+// runVoter joins the quorum and runs Raft. It returns why it has stopped: ctx is done, a restart was requested, or the
+// store is unusable.
+func (a *Authority) runVoter(ctx context.Context, id identity, listener *consensus.SharedListener) error {
+	s, err := a.openStore(ctx, id)
 	if err != nil {
-		a.disableVoting(err)
-
-		return nil
+		return err
 	}
 
 	if err := a.verifyMembership(ctx, s); err != nil {
-		if ctx.Err() == nil {
-			a.disableVoting(err)
-
-			return s.Close()
-		}
-
-		return errors.Join(a.config.Listener.Close(), s.Close())
+		return errors.Join(err, s.Close())
 	}
 
-	raftNode, err := a.raftConfig().Start(s)
-	if err != nil {
-		a.disableVoting(err)
+	config := a.raftConfig()
+	config.Listener = listener.Session()
 
-		return s.Close()
+	raftNode, err := config.Start(s)
+	if err != nil {
+		return errors.Join(err, config.Listener.Close(), s.Close())
 	}
 
 	a.update(func() {
-		a.raftNode = raftNode
+		a.raftNode, a.voteError, a.storeUnusable = raftNode, nil, false
 		a.adoptStateLocked(raftNode.FSM.Read())
 	})
+
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 
 	var wg sync.WaitGroup
 
 	wg.Go(func() { a.campaignLoop(ctx, raftNode) })
+	wg.Go(func() { a.alignReplicasLoop(ctx) })
+	wg.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-a.restartRequests:
+			stop(errRestart)
+		case err := <-s.Failed:
+			// Report it now: with a hung disk, the shutdown does not finish.
+			a.disableVoting(err)
+			stop(err)
+		}
+	})
+
 	a.watchLeadership(ctx, raftNode)
 	raftNode.StopDialing() // a campaign could otherwise block on a connection
 	wg.Wait()
 
 	a.update(func() { a.raftNode = nil })
 
-	return raftNode.Shutdown()
+	if err := raftNode.Shutdown(); err != nil {
+		a.config.Logger.Warn("stop Raft", zap.Error(err))
+	}
+
+	return context.Cause(ctx)
 }
 
 func (a *Authority) raftConfig() consensus.Config {
 	return consensus.Config{
 		Self: a.self.raftPeer(), Members: raftPeers(a.config.Members), Voters: raftPeers(a.voters()),
 		Dir: a.config.Dir, Timing: a.config.Timing,
-		Listener: a.config.Listener, ServerTLS: a.config.ServerTLS, ClientTLS: a.config.ClientTLS, Dial: a.config.Dial,
+		ServerTLS: a.config.ServerTLS, ClientTLS: a.config.ClientTLS, Dial: a.config.Dial,
 		Logger: a.config.Logger, OnChange: a.onApply,
 	}
 }

@@ -30,7 +30,7 @@ import (
 type Replacement struct {
 	Node string
 	// Old is the store in the cluster's roster, and New is the store that the node has now. They are equal if an
-	// earlier attempt completed step 2.
+	// earlier attempt completed step 2. New is empty if the node's store is unusable; it then gets a new one first.
 	Old, New string
 }
 
@@ -137,8 +137,10 @@ func (a *Authority) checkReplaceable(ctx context.Context, l *leadership, node st
 	found.New = answer.GetIncarnation()
 
 	switch {
+	case answer.GetUnusable() != "":
+		found.New = ""
 	case found.New == "":
-		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store is unusable, and it has no new one: stop antlerd there, move %s away, start antlerd", node, a.config.Dir)
+		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: its store is not open: retry, or upgrade the node if the store is unusable", node)
 	case found.New == found.Old && l.isVoter(node):
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it votes with the store that the cluster knows, so it has lost nothing: %s", node, replaceHardwareAdvice)
 	case answer.GetTakenPart() && found.New != found.Old:
@@ -192,6 +194,14 @@ func (a *Authority) replaceStore(ctx context.Context, l *leadership, found Repla
 	})
 	if audited.Err != nil {
 		return audited.Err
+	}
+
+	if found.New == "" {
+		var err error
+
+		if found.New, err = a.resetStoreOn(ctx, found.Node); err != nil {
+			return fsm.Reject(fsm.ErrCannotReplace, "replace %s: %v", found.Node, err)
+		}
 	}
 
 	id := raft.ServerID(found.Node)

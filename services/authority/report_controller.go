@@ -135,7 +135,7 @@ func replicaReport(s resources.ReplicaStatusSpec) resources.ReplicaReport {
 	return resources.ReplicaReport{
 		Phase: string(s.Phase), Role: string(s.Role), Disk: s.Disk, Connection: s.Connection, PeerDisk: s.PeerDisk,
 		Suspended: s.Suspended, SyncPercent: s.SyncPercent, Error: s.Error,
-		SplitBrain: s.SplitBrain, Comparison: string(s.Comparison), Size: s.Size,
+		SplitBrain: s.SplitBrain, Comparison: string(s.Comparison), Size: s.Size, MetaVersion: s.MetaVersion,
 	}
 }
 

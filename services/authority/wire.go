@@ -79,6 +79,7 @@ func reportToWire(r resources.Report) *antlerv1.NodeReport {
 			Phase: r.Replica.Phase, Role: r.Replica.Role, Disk: r.Replica.Disk, Connection: r.Replica.Connection,
 			PeerDisk: r.Replica.PeerDisk, Suspended: r.Replica.Suspended, SyncPercent: r.Replica.SyncPercent, Error: r.Replica.Error,
 			SplitBrain: r.Replica.SplitBrain, Comparison: r.Replica.Comparison, Size: uint64(r.Replica.Size),
+			MetaVersion: r.Replica.MetaVersion,
 		},
 		Master: &antlerv1.MasterReport{
 			Phase: r.Master.Phase, Epoch: r.Master.Epoch, Answering: r.Master.Answering,
@@ -104,6 +105,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 			Phase: replica.GetPhase(), Role: replica.GetRole(), Disk: replica.GetDisk(), Connection: replica.GetConnection(),
 			PeerDisk: replica.GetPeerDisk(), Suspended: replica.GetSuspended(), SyncPercent: replica.GetSyncPercent(), Error: replica.GetError(),
 			SplitBrain: replica.GetSplitBrain(), Comparison: replica.GetComparison(), Size: int64(replica.GetSize()),
+			MetaVersion: replica.GetMetaVersion(),
 		},
 		Master: resources.MasterReport{
 			Phase: master.GetPhase(), Epoch: master.GetEpoch(), Answering: master.GetAnswering(),

@@ -24,13 +24,13 @@ func TestReleasedRaftStoreReplays(t *testing.T) {
 
 	defer func() { require.NoError(t, s.Close()) }()
 
-	last, err := s.log.LastIndex()
+	last, err := s.Log.LastIndex()
 	require.NoError(t, err)
 
 	replay := func(machine *StateMachine, first uint64) {
 		for index := first; index <= last; index++ {
 			var entry raft.Log
-			require.NoError(t, s.log.GetLog(index, &entry))
+			require.NoError(t, s.Log.GetLog(index, &entry))
 
 			if entry.Type == raft.LogCommand {
 				require.NoError(t, machine.apply(&entry).Err, "entry %d: %s", index, entry.Data)
@@ -44,11 +44,11 @@ func TestReleasedRaftStoreReplays(t *testing.T) {
 
 	replay(&StateMachine{}, 1)
 
-	snapshots, err := s.snapshots.List()
+	snapshots, err := s.Snapshots.List()
 	require.NoError(t, err)
 	require.Len(t, snapshots, 1)
 
-	meta, content, err := s.snapshots.Open(snapshots[0].ID)
+	meta, content, err := s.Snapshots.Open(snapshots[0].ID)
 	require.NoError(t, err)
 	require.Len(t, meta.Configuration.Servers, 1)
 	require.EqualValues(t, "n1", meta.Configuration.Servers[0].ID)

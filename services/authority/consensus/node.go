@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -56,7 +57,14 @@ func (c Config) Start(s Store) (n *Node, err error) {
 	}), c.Timing.HeartbeatInterval, stream.dialing.Done())
 	n = &Node{Self: c.Self, FSM: NewStateMachine(c.OnChange), store: s, stream: stream, Transport: transport}
 
-	n.Raft, err = raft.NewRaft(c.raftConfig(), n.FSM, c.cachedLog(s), s.log, s.snapshots, transport)
+	config := c.raftConfig()
+
+	if n.FSM.changelog = s.Changelog; s.Changelog != nil {
+		// There may be thousands of entries per second. A snapshot is cheap to take, but expensive to send.
+		config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = 10*time.Second, 4096, 16384
+	}
+
+	n.Raft, err = raft.NewRaft(config, n.FSM, c.cachedLog(s), s.Log, s.Snapshots, transport)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start Raft from the store in %s: %w: %s", c.Dir, err, ReplaceAdvice), transport.Close())
 	}
@@ -77,7 +85,7 @@ func (c Config) Bootstrap(s Store) error {
 		})
 	}
 
-	if err := raft.BootstrapCluster(c.raftConfig(), s.log, s.log, s.snapshots, nil, configuration); err != nil {
+	if err := raft.BootstrapCluster(c.raftConfig(), s.Log, s.Log, s.Snapshots, nil, configuration); err != nil {
 		return fmt.Errorf("write the initial Raft configuration to %s: %w", c.Dir, err)
 	}
 
@@ -103,9 +111,9 @@ func (c Config) raftConfig() *raft.Config {
 
 // cachedLog keeps the most recent entries in memory, for replication to followers.
 func (c Config) cachedLog(s Store) raft.LogStore {
-	cache, err := raft.NewLogCache(64, s.log)
+	cache, err := raft.NewLogCache(64, s.Log)
 	if err != nil {
-		return s.log // fails only for a capacity below 1
+		return s.Log // fails only for a capacity below 1
 	}
 
 	return cache
@@ -136,7 +144,11 @@ func (n *Node) Shutdown() error {
 	// Transfer the leadership first, which takes at most an election timeout. Otherwise the other voters would have to
 	// detect the loss of the leader and hold an election, and a lease could expire meanwhile.
 	if n.Raft.State() == raft.Leader {
-		_ = n.Raft.LeadershipTransfer().Error()
+		// With a hung disk, Raft would never answer.
+		ctx, cancel := context.WithTimeout(context.Background(), 2*n.Raft.ReloadableConfig().ElectionTimeout)
+		_ = Await(ctx, n.Raft.LeadershipTransfer())
+
+		cancel()
 	}
 
 	stopped := n.Raft.Shutdown()

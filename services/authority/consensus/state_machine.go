@@ -11,10 +11,22 @@ import (
 	"antler/services/authority/fsm"
 )
 
+// Changelog keeps the metadata's files in step with the state. Raft calls it from one goroutine.
+type Changelog interface {
+	// Apply is called with the state after each entry. change is nil unless the entry is a change that took effect.
+	Apply(index uint64, state fsm.State, change *fsm.Change)
+	// Snapshot returns a snapshot of the files and the encoded state.
+	Snapshot(state []byte) (raft.FSMSnapshot, error)
+	// Restore returns the files to a snapshot, and returns the encoded state in it.
+	Restore(from io.Reader) (state []byte, err error)
+}
+
 // StateMachine is the raft.FSM around fsm.State.
 type StateMachine struct {
 	// onChange is called after each change, without the lock held.
 	onChange func()
+	// changelog may be nil.
+	changelog Changelog
 
 	mu    sync.Mutex
 	state fsm.State
@@ -35,10 +47,49 @@ type Result struct {
 
 // Apply implements raft.FSM.
 func (r *StateMachine) Apply(entry *raft.Log) any {
+	if r.changelog != nil && fsm.IsChange(entry.Data) {
+		return r.applyChange(entry)
+	}
+
 	out := r.apply(entry)
+	if r.changelog != nil {
+		r.changelog.Apply(out.Index, out.State, nil)
+	}
+
 	r.onChange()
 
 	return out
+}
+
+func (r *StateMachine) applyChange(entry *raft.Log) Result {
+	state, _ := r.Read()
+	applied := false
+
+	c, err := fsm.DecodeChange(entry.Data)
+	if err == nil {
+		state, applied, err = state.ApplyChange(c)
+	}
+
+	// Appends are frequent and concern nobody else, so they neither advance the index nor wake the watchers.
+	notable := applied && c.Op != fsm.OpAppend && c.Op != fsm.OpInstallData
+
+	r.mu.Lock()
+	if r.state = state; notable {
+		r.index = entry.Index
+	}
+	r.mu.Unlock()
+
+	if applied {
+		r.changelog.Apply(entry.Index, state, &c)
+	} else {
+		r.changelog.Apply(entry.Index, state, nil)
+	}
+
+	if notable {
+		r.onChange()
+	}
+
+	return Result{State: state, Index: entry.Index, Err: err}
 }
 
 func (r *StateMachine) apply(entry *raft.Log) Result {
@@ -85,12 +136,21 @@ func (r *StateMachine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 
+	if r.changelog != nil {
+		return r.changelog.Snapshot(raw)
+	}
+
 	return encodedSnapshot(raw), nil
 }
 
 // Restore implements raft.FSM.
 func (r *StateMachine) Restore(from io.ReadCloser) error {
-	raw, err := io.ReadAll(from)
+	read := io.ReadAll
+	if r.changelog != nil {
+		read = r.changelog.Restore
+	}
+
+	raw, err := read(from)
 	if err := errors.Join(err, from.Close()); err != nil {
 		return fmt.Errorf("restore Raft snapshot: %w", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,10 +25,21 @@ const LogFile = "raft.db"
 // ReplaceAdvice is appended to every error about an unusable store.
 const ReplaceAdvice = `this node does not vote; the other voters continue, and its replica and chunks are not affected. To restore its vote, give it a new store with "antlerctl node replace"`
 
-// Store is a voter's persistent Raft state: the log, the term and vote, and the snapshots.
+// Log stores the Raft log, and the term and vote.
+type Log interface {
+	raft.LogStore
+	raft.StableStore
+	io.Closer
+}
+
+// Store is a voter's persistent Raft state.
 type Store struct {
-	log       *raftboltdb.BoltStore
-	snapshots *raft.FileSnapshotStore
+	Log       Log
+	Snapshots raft.SnapshotStore
+	// Changelog is nil unless the metadata's changelog shares the log.
+	Changelog Changelog
+	// Failed receives an error once the store can no longer be used. It may be nil.
+	Failed <-chan error
 }
 
 // OpenStore checks the entire log in dir, and opens the store.
@@ -53,19 +65,19 @@ func OpenStore(dir string, logger hclog.Logger) (s Store, err error) {
 		return Store{}, errors.Join(fmt.Errorf("open the Raft snapshots in %s: %w: %s", dir, err, ReplaceAdvice), log.Close())
 	}
 
-	return Store{log, snapshots}, nil
+	return Store{Log: log, Snapshots: snapshots}, nil
 }
 
 // HasState reports whether the store has a term, a log entry or a snapshot.
-func (s Store) HasState() (bool, error) { return raft.HasExistingState(s.log, s.log, s.snapshots) }
+func (s Store) HasState() (bool, error) { return raft.HasExistingState(s.Log, s.Log, s.Snapshots) }
 
 // Close closes the log.
 func (s Store) Close() error {
-	if s.log == nil {
+	if s.Log == nil {
 		return nil
 	}
 
-	return s.log.Close()
+	return s.Log.Close()
 }
 
 // catchFault converts a panic in bbolt, or a fault from reading past the end of a mapped file, into an error. Use it
@@ -166,6 +178,11 @@ func checkEntries(path string) (err error) {
 	// raft-boltdb ends its transactions even after a panic, so Close does not wait.
 	defer func() { err = errors.Join(err, log.Close()) }()
 
+	return CheckEntries(log)
+}
+
+// CheckEntries reads and decodes every entry of the log.
+func CheckEntries(log raft.LogStore) error {
 	first, firstErr := log.FirstIndex()
 	last, lastErr := log.LastIndex()
 
@@ -182,7 +199,9 @@ func checkEntries(path string) (err error) {
 	return nil
 }
 
-func checkEntry(log raft.LogStore, index uint64) error {
+func checkEntry(log raft.LogStore, index uint64) (err error) {
+	defer catchFault(&err, "decode the entry")()
+
 	var entry raft.Log
 	if err := log.GetLog(index, &entry); err != nil {
 		return err
@@ -198,6 +217,12 @@ func checkEntry(log raft.LogStore, index uint64) error {
 
 	if entry.Type != raft.LogCommand {
 		return nil
+	}
+
+	if fsm.IsChange(entry.Data) {
+		_, err := fsm.DecodeChange(entry.Data)
+
+		return err
 	}
 
 	// A command of a later version is accepted here; a corrupt one is not.

@@ -27,7 +27,7 @@ func TestOpenStoreDetectsCorruptFreelist(t *testing.T) {
 	require.NoError(t, err)
 
 	for i := range uint64(9) {
-		require.NoError(t, s.log.StoreLog(&raft.Log{Index: i + 1, Term: 1, Type: raft.LogNoop}))
+		require.NoError(t, s.Log.StoreLog(&raft.Log{Index: i + 1, Term: 1, Type: raft.LogNoop}))
 	}
 
 	require.NoError(t, s.Close())
@@ -51,7 +51,7 @@ func TestOpenStoreReleasesCorruptLog(t *testing.T) {
 
 		s, err := OpenStore(dir, logger)
 		require.NoError(t, err)
-		require.NoError(t, s.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: kind, Data: []byte("\xc1corrupt")}))
+		require.NoError(t, s.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: kind, Data: []byte("\xc1corrupt")}))
 		require.NoError(t, s.Close())
 
 		_, err = OpenStore(dir, logger)
@@ -130,7 +130,7 @@ func runSoleVoter(t *testing.T, dir string, do func(*Node)) error {
 	s, err := OpenStore(dir, NewLogger(parts.Logger))
 	require.NoError(t, err)
 
-	if last, _ := s.log.LastIndex(); last == 0 {
+	if last, _ := s.Log.LastIndex(); last == 0 {
 		require.NoError(t, parts.Bootstrap(s))
 	}
 

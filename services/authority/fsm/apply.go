@@ -76,6 +76,8 @@ func (s *State) apply(c Command) error {
 		return s.discard(c)
 	case KindMoveReplica:
 		return s.moveReplica(c)
+	case KindSetReplicas:
+		return s.setReplicas(c)
 	case KindGuard:
 		return s.guard(c)
 	case KindDead:

@@ -55,6 +55,7 @@ func (s *State) staleEpoch(c Command) error {
 func (s *State) beginEpoch(c Command) {
 	s.Epoch, s.Holder, s.LastHolder = c.Epoch, c.Node, c.Node
 	s.Target, s.HoldMS, s.HoldSeq, s.Observed, s.Discard = "", 0, 0, nil, ""
+	s.Log.Run, s.Log.Seq, s.Log.Installing = 0, 0, false
 }
 
 // audit appends an operator command to the audit trail. It rejects a command without an author or a reason.

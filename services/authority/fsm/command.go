@@ -19,7 +19,7 @@ type Kind string
 
 // Command kinds, by the party that proposes them:
 //
-//   - The leader: Consent, Grant, ClearTarget, Guard, Dead.
+//   - The leader: Consent, Grant, ClearTarget, Guard, Dead, SetReplicas.
 //   - The holder, about itself and its peer: Formatted, Release, Hold, Outdate, MarkUpToDate, RecordVersion.
 //   - The operator: SetTarget, ForceGrant, AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica.
 const (
@@ -41,6 +41,7 @@ const (
 	KindMoveReplica   Kind = "move-replica"
 	KindGuard         Kind = "guard"
 	KindDead          Kind = "dead"
+	KindSetReplicas   Kind = "set-replicas"
 )
 
 // Command is an entry of the Raft log. apply.go and guard.go show which fields each kind uses.

@@ -64,6 +64,9 @@ type State struct {
 	MetaVersion uint64 `json:"metaVersion,omitempty"`
 	MetadataID  uint64 `json:"metadataID,omitempty"`
 
+	// Log is the position of the changelog with the raft engine. It is not sent between nodes.
+	Log Log `json:"log,omitzero"`
+
 	// GiveUps has the last release of each node.
 	GiveUps map[string]GiveUp `json:"giveUps,omitempty"`
 	// Guards has the nodes that self-fence when they lose contact with the quorum. See guard.go.

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cfg.h"
@@ -63,12 +64,18 @@ static bool uncommitted(void)
 	return lines.count || antler_notes_changed;
 }
 
+// committed_version returns the version of the first uncommitted change.
+static uint64_t committed_version(void)
+{
+	return lines.count ? first_version : meta_version();
+}
+
 void antler_commit(void)
 {
 	if (!store || !uncommitted())
 		return;
 	store->commit(&(struct antler_batch){
-		.first_version = lines.count ? first_version : meta_version(),
+		.first_version = committed_version(),
 		.lines = {lines.items, lines.count},
 		.notes = antler_notes_encode(),
 	});
@@ -76,11 +83,10 @@ void antler_commit(void)
 	antler_notes_changed = deferred = false;
 }
 
-void antler_commit_rotate(void)
+bool antler_commit_rotate(void)
 {
 	antler_commit();
-	if (store)
-		store->rotate();
+	return !store || store->rotate(meta_version());
 }
 
 bool antler_commit_may_send(void)
@@ -121,8 +127,8 @@ int antler_commit_init(void)
 {
 	antler_lease_init();
 	if (antler_commit_enabled()) {
-		store = &antler_journal_store;
-		antler_notes_inherit(store->open());
+		store = getenv(ANTLER_COMMIT_SOCKET) ? &antler_raft_store : &antler_journal_store;
+		antler_notes_inherit(store->open(committed_version()));
 	}
 	main_eachloop_register(end_iteration);
 	// During a long operation, mfsmaster sends keepalives without returning to the main loop.

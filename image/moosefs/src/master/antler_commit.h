@@ -31,8 +31,8 @@ bool antler_commit_may_send(void);
 // antler_commit commits all lines and notes.
 void antler_commit(void);
 
-// antler_commit_rotate commits, and prepares for the renaming of the changelog files.
-void antler_commit_rotate(void);
+// antler_commit_rotate commits before the changelog is rotated. It returns true if mfsmaster is to rename the files.
+bool antler_commit_rotate(void);
 
 // The patches add these functions to MooseFS. Each writes the output queues of one kind of connection.
 void matoclserv_send_queued(void);

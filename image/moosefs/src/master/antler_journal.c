@@ -144,7 +144,7 @@ static bool inherit_file(int fd, uint64_t *next, struct antler_notes *notes)
 	return true;
 }
 
-static struct antler_notes journal_open(void)
+static struct antler_notes journal_open(uint64_t version __attribute__((unused)))
 {
 	struct antler_notes notes = {0};
 	int retired;
@@ -256,12 +256,13 @@ static void journal_commit(const struct antler_batch *batch)
 }
 
 // journal_rotate flushes the changelog, because the journal is replayed only onto the current one.
-static void journal_rotate(void)
+static bool journal_rotate(uint64_t version __attribute__((unused)))
 {
 	flush_changelog();
 	if (changelog.fd >= 0)
 		close(changelog.fd);
 	changelog.fd = -1;
+	return true;
 }
 
 const struct antler_store antler_journal_store = {.open = journal_open, .commit = journal_commit, .rotate = journal_rotate};

@@ -4,6 +4,7 @@
 #ifndef ANTLER_STORE_H
 #define ANTLER_STORE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,16 +32,21 @@ struct antler_batch {
 
 // A store's functions block until they have succeeded. On failure they call antler_fatal.
 struct antler_store {
-	// open is called once, in the data directory, after the metadata is loaded. It returns the notes that belong to
-	// that metadata, or none. They stay valid until the first commit.
-	struct antler_notes (*open)(void);
+	// open is called once, in the data directory, after the metadata is loaded up to version. It returns the notes
+	// that belong to that metadata, or none. They stay valid until the first commit.
+	struct antler_notes (*open)(uint64_t version);
 	// commit makes the batch durable.
 	void (*commit)(const struct antler_batch *batch);
-	// rotate is called after a commit, before mfsmaster renames the changelog files.
-	void (*rotate)(void);
+	// rotate is called after a commit, when the changelog continues in a new file. It returns true if mfsmaster is to
+	// rename the files.
+	bool (*rotate)(uint64_t version);
 };
 
 // antler_journal_store commits to the changelog and its journal in the data directory.
 extern const struct antler_store antler_journal_store;
+
+// antler_raft_store commits through antlerd, on the unix socket that this environment variable names.
+#define ANTLER_COMMIT_SOCKET "ANTLER_COMMIT_SOCKET"
+extern const struct antler_store antler_raft_store;
 
 #endif
