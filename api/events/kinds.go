@@ -30,6 +30,8 @@ const (
 	AuthorityReplicaMoved  Kind = "authority.replica-moved"
 	AuthorityDead          Kind = "authority.dead"
 	AuthorityBack          Kind = "authority.back"
+	AuthorityTiming        Kind = "authority.timing"
+	AuthorityUnstable      Kind = "authority.unstable"
 
 	ReplicationCreated        Kind = "replication.created"
 	ReplicationConnected      Kind = "replication.connected"
@@ -123,6 +125,8 @@ func Kinds() []Info {
 		{AuthorityReplicaMoved, "an operator moved a replica to another node"},
 		{AuthorityDead, "a node was unreachable for longer than its guard, so it is powered off or has self-fenced"},
 		{AuthorityBack, "a node that was recorded as dead is reachable again"},
+		{AuthorityTiming, "the timing profile changed"},
+		{AuthorityUnstable, "a node repeatedly lost contact with the leader, and is passed over until it has been stable"},
 
 		{ReplicationCreated, "DRBD metadata was created on the device"},
 		{ReplicationConnected, "the replicas connected"},

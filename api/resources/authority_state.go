@@ -29,11 +29,12 @@ type GiveUp struct {
 
 // Audit records an operator's command. Its YAML keys derive from the Go field names, which must not change.
 type Audit struct {
-	// Kind is the command: `force-grant`, `restore`, `accept-version`, `discard`, `move-replica` or `replace-store`.
+	// Kind is the command: `force-grant`, `restore`, `accept-version`, `discard`, `move-replica`, `replace-store` or
+	// `set-profile`.
 	Kind CommandKind `json:"kind"`
 	// Node is the node that the command applies to, if any.
 	Node string `json:"node,omitempty"`
-	// Epoch is the epoch in which the command was given. It is 0 for `replace-store`.
+	// Epoch is the epoch in which the command was given. It is 0 for `replace-store` and `set-profile`.
 	Epoch uint64 `json:"epoch"`
 	// Who is the operator's name.
 	Who string `json:"who"`

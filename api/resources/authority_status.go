@@ -82,6 +82,14 @@ type AuthorityStatusSpec struct {
 	Audit []Audit `yaml:"audit,omitempty"`
 	// Guards maps each node that self-fences on quorum loss to its guarantee.
 	Guards map[string]Guard `yaml:"guards,omitempty"`
+	// TimingProfile is the name of the recorded timing profile. Without one, each node uses the standard times,
+	// multiplied by the kernel parameter `antler.patience`.
+	TimingProfile string `yaml:"timingProfile,omitempty"`
+	// LeaseTTL is the length of a lease.
+	LeaseTTL time.Duration `yaml:"leaseTTL,omitempty"`
+	// GrantWait is how long the leader waits for a silent holder before it grants the next epoch. For some seconds after
+	// a change of the timing profile, it is that of the slowest profile.
+	GrantWait time.Duration `yaml:"grantWait,omitempty"`
 
 	// Self is this node's name.
 	Self string `yaml:"self"`
@@ -131,6 +139,10 @@ type MemberStatus struct {
 	LastSeen time.Time `yaml:"lastSeen,omitempty"`
 	// Alive is true if the node has recently contacted the leader.
 	Alive bool `yaml:"alive"`
+	// Voting is true if the node is a voter, is alive, and has not reported that it does not participate in Raft.
+	Voting bool `yaml:"voting,omitempty"`
+	// Unstable is true if the node reports that it has repeatedly lost contact with the leader.
+	Unstable bool `yaml:"unstable,omitempty"`
 }
 
 // Entitled reports whether this node keeps the active role: its lease is valid, or has only just expired.
@@ -140,7 +152,7 @@ func (s AuthorityStatusSpec) Entitled() bool { return s.LeaseValid || s.Paused }
 // its previous lease may still be valid.
 func (s AuthorityStatusSpec) MayRun() bool { return s.Entitled() || s.Starting }
 
-// OtherReplica returns the other node that holds a replica, or "" if there is none.
+// OtherReplica returns the first other node that holds a replica, which with DRBD is the peer, or "" if there is none.
 func (s AuthorityStatusSpec) OtherReplica() string { return OtherThan(s.Self, s.Replicas) }
 
 // OtherThan returns the first of nodes that is not self, or "".

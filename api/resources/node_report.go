@@ -43,7 +43,7 @@ type NodeReportSpec struct {
 }
 
 // Report is the state that a node sends with each lease renewal. It uses the values of that node's ReplicaStatus and
-// MasterStatus. The authority itself fills in Guard, Unheard and ClockAhead.
+// MasterStatus. The authority itself fills in Guard and the fields after it.
 type Report struct {
 	// Version is the version of antlerd.
 	Version string `yaml:"version,omitempty"`
@@ -77,6 +77,14 @@ type Report struct {
 	// ClockAhead is the offset of the node's wall clock from the active node's, in whole seconds. It is negative if the
 	// clock is behind.
 	ClockAhead time.Duration `yaml:"clockAhead,omitempty"`
+	// NotVoting describes why a configured voter does not participate in Raft, and the next step. It is empty if the
+	// node or the Raft leader runs the first release.
+	NotVoting string `yaml:"notVoting,omitempty"`
+	// Unstable is true if the node has lost contact with the leader twice within 30 s, until it has kept contact for
+	// 30 s. Such a node is passed over for epochs and for the Raft leadership.
+	Unstable bool `yaml:"unstable,omitempty"`
+	// Profiles lists the timing profiles that the node supports.
+	Profiles []string `yaml:"profiles,omitempty"`
 }
 
 // ReplicaReport is the part of ReplicaStatusSpec that a node reports.
@@ -149,6 +157,7 @@ type MetaloggerReport struct {
 func (s NodeReportSpec) DeepCopy() NodeReportSpec {
 	s.Report.Services = maps.Clone(s.Report.Services)
 	s.Report.Addresses = slices.Clone(s.Report.Addresses)
+	s.Report.Profiles = slices.Clone(s.Report.Profiles)
 
 	return s
 }

@@ -42,7 +42,8 @@ type Config struct {
 	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
 	// Dir is the directory of a voter's store. It is created if it does not exist.
-	Dir    string
+	Dir string
+	// Timing is this node's own table. A recorded timing profile replaces its lease times.
 	Timing timing.Timing
 	// Engine is nil unless the metadata's changelog shares the Raft log.
 	Engine Engine
@@ -119,6 +120,7 @@ type Authority struct {
 	leader      string
 	reason      string
 	lease       lease.HolderLease
+	stability   lease.Stability
 	nodes       map[string]lease.NodeView
 	alive       map[string]bool
 	report      resources.Report
@@ -260,12 +262,14 @@ func (a *Authority) adoptStateLocked(s fsm.State, index uint64) {
 	}
 
 	newEpoch := s.Epoch > a.state.Epoch
+	newProfile := s.Profile != a.state.Profile
 	a.state, a.index = s, index
 	a.lease.ObserveEpoch(s.Epoch)
 	a.notifyLocked()
 
-	if newEpoch && s.Holder == a.config.Self {
-		a.requestRenewal() // the holder has no lease on the epoch until its first renewal
+	// The holder has no lease on the epoch until its first renewal, and a new profile may have a shorter interval.
+	if newEpoch && s.Holder == a.config.Self || newProfile {
+		a.requestRenewal()
 	}
 }
 

@@ -67,7 +67,7 @@ func TestIsolatedHolderStopsBeforeNextStarts(t *testing.T) {
 
 	select {
 	case at := <-lost:
-		require.GreaterOrEqual(t, got.Sub(at), testTiming().FenceDeadline)
+		require.GreaterOrEqual(t, got.Sub(at), testTiming().AddressDeadline)
 	case <-c.ctx().Done(): // await has failed and reported the cause
 	}
 

@@ -26,22 +26,19 @@ type leaderContact struct {
 	term uint64
 }
 
-// campaignLoop monitors the contact with the leader until ctx is done, and campaigns if the lease is at risk.
+// campaignLoop monitors the contact with the leader until ctx is done, and campaigns if the leader fails.
 func (a *Authority) campaignLoop(ctx context.Context, raftNode *consensus.Node) {
-	timing := a.config.Timing
-	// Send the pre-votes early, so that their answers arrive before LeaderSilence has passed.
-	preVoteDelay := timing.PreVoteDelay()
-
 	var campaigned leaderContact
 
 	for {
-		contact := a.lastLeaderContact(raftNode)
-		wait := preVoteDelay - a.config.Now().Sub(contact.at)
+		timing, contact := a.times(), a.lastLeaderContact(raftNode)
 
+		// Ask the other voters early, so that their answers arrive before LeaderSilence has passed.
+		wait := timing.PreVoteDelay() - a.config.Now().Sub(contact.at)
 		if wait <= 0 {
 			wait = timing.RenewInterval / 2 // retry before Raft's own heartbeat timeout expires
 
-			if contact != campaigned && a.leaseAtRisk(raftNode) && a.quorumReachable(ctx, raftNode) && a.leaderStaysSilent(ctx, raftNode, contact) && a.campaign(raftNode) {
+			if contact != campaigned && a.shouldCampaign(ctx, raftNode, contact) && a.campaign(raftNode) {
 				campaigned = contact
 			}
 		}
@@ -56,11 +53,25 @@ func (a *Authority) campaignLoop(ctx context.Context, raftNode *consensus.Node) 
 	}
 }
 
+// shouldCampaign reports whether this node must replace the silent leader: to keep its lease, or because the leader was
+// the holder (election.go).
+func (a *Authority) shouldCampaign(ctx context.Context, raftNode *consensus.Node, contact leaderContact) bool {
+	if a.leaseAtRisk(raftNode) {
+		return a.quorumReachable(ctx, raftNode) && a.leaderStaysSilent(ctx, raftNode, contact)
+	}
+
+	return a.config.Timing.SharedLog && a.chosenAsCandidate(ctx, raftNode, contact)
+}
+
 // lastLeaderContact returns the later of Raft's last contact and the last answered renewal.
 func (a *Authority) lastLeaderContact(raftNode *consensus.Node) leaderContact {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
+	return a.lastLeaderContactLocked(raftNode)
+}
+
+func (a *Authority) lastLeaderContactLocked(raftNode *consensus.Node) leaderContact {
 	at := a.lastContact
 	if contact := raftNode.Raft.LastContact(); contact.After(at) {
 		at = contact
@@ -119,7 +130,7 @@ func (a *Authority) quorumReachable(ctx context.Context, raftNode *consensus.Nod
 // leaderStaysSilent waits until LeaderSilence has passed. It reports whether there was still no contact and the lease
 // is still at risk. If this node is no longer a follower, its Raft has started an election of its own.
 func (a *Authority) leaderStaysSilent(ctx context.Context, raftNode *consensus.Node, contact leaderContact) bool {
-	timer := time.NewTimer(a.config.Timing.LeaderSilence - a.config.Now().Sub(contact.at))
+	timer := time.NewTimer(a.times().LeaderSilence - a.config.Now().Sub(contact.at))
 	defer timer.Stop()
 
 	select {
@@ -134,7 +145,7 @@ func (a *Authority) leaderStaysSilent(ctx context.Context, raftNode *consensus.N
 // campaign starts an election immediately, without a pre-vote.
 func (a *Authority) campaign(raftNode *consensus.Node) bool {
 	leader := raftNode.Leader()
-	a.config.Logger.Info("campaigning for Raft leadership: the leader is unreachable and the lease would expire", zap.String("leader", leader))
+	a.config.Logger.Info("campaigning for Raft leadership: the leader is unreachable", zap.String("leader", leader))
 
 	err := raftNode.Transport.TimeoutNow(raft.ServerID(a.self.Name), raft.ServerAddress(a.self.RaftAddress),
 		&raft.TimeoutNowRequest{RPCHeader: raftNode.Header()}, &raft.TimeoutNowResponse{})

@@ -56,7 +56,7 @@ type node struct {
 func testTiming() timing.Timing {
 	timing := timing.Default()
 	for _, d := range []*time.Duration{
-		&timing.RenewInterval, &timing.ReportInterval, &timing.RenewTimeout, &timing.AliveWithin, &timing.LeaseTTL, &timing.FenceDeadline,
+		&timing.RenewInterval, &timing.ReportInterval, &timing.RenewTimeout, &timing.AliveWithin, &timing.LeaseTTL, &timing.AddressDeadline, &timing.FenceDeadline,
 		&timing.ClockMargin, &timing.GrantWait, &timing.RaftHeartbeat, &timing.RaftElection, &timing.LeaderSilence, &timing.HeartbeatInterval, &timing.RaftLeaderLease,
 		&timing.RaftCommit, &timing.RaftTakeover, &timing.TransferDelay,
 		&timing.ReplicaPingInterval, &timing.ReplicaPingTimeout,

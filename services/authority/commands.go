@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"antler/api/resources"
 	"antler/services/authority/fsm"
 )
 
@@ -121,7 +120,7 @@ func (a *Authority) BeginShutdown() {
 	a.requestRenewal()
 }
 
-// Hold asks the quorum to delay the next grant by d, at most constants.MaxHold, for a planned restart of antlerd on
+// Hold asks the quorum to delay the next grant by d, at most RestartHold, for a planned restart of antlerd on
 // the holder. During the restart mfsmaster keeps serving with no antlerd to stop it, so the caller may restart only if
 // Hold returns nil. A hold of 0 clears the hold; the next run of antlerd does that once it has a lease.
 func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
@@ -130,6 +129,7 @@ func (a *Authority) Hold(ctx context.Context, d time.Duration) error {
 		return err
 	}
 
+	d = min(d, a.times().RestartHold)
 	seq := a.nextSeq()
 	c := fsm.Command{Kind: fsm.KindHold, Epoch: epoch, Node: a.config.Self, HoldMS: d.Milliseconds(), Seq: seq}
 
@@ -202,24 +202,6 @@ func (a *Authority) MoveReplica(ctx context.Context, from, to, who, why string) 
 	return a.propose(ctx, c, func(s fsm.State) bool { return s.ConsentFor(to) == c.ConsentID })
 }
 
-// OtherReplica returns the other node that holds a replica according to the known state, or "".
-func (a *Authority) OtherReplica() string {
-	return resources.OtherThan(a.config.Self, a.knownState().Replicas)
-}
-
-// PeerCanTakeOver reports whether the other replica is up to date according to the known state.
-func (a *Authority) PeerCanTakeOver() bool {
-	state := a.knownState()
-	other := resources.OtherThan(a.config.Self, state.Replicas)
-
-	return other != "" && state.IsUpToDate(other)
-}
-
-// PeerReport returns the last report of the other replica's node, and the result of PeerCanTakeOver.
-func (a *Authority) PeerReport() (resources.NodeReportSpec, bool) {
-	return a.Reports()[resources.OtherThan(a.config.Self, a.knownState().Replicas)], a.PeerCanTakeOver()
-}
-
 // RecordVersion records the version and ID of the metadata that this node serves. After fsm.ErrOldVersion or
 // fsm.ErrForeignMetadata the node must stop serving.
 func (a *Authority) RecordVersion(ctx context.Context, metaVersion, metadataID uint64) error {
@@ -268,9 +250,9 @@ func (a *Authority) MayRunUntil() time.Time {
 		until = a.inheritedUntil
 	}
 
-	leased := a.lease.Valid(now, a.state.Epoch) || a.lease.Paused(a.config.Timing, now, a.state.Epoch)
+	leased := a.lease.Valid(now, a.state.Epoch) || a.lease.Paused(a.timesLocked(), now, a.state.Epoch)
 
-	if end := a.lease.Until().Add(a.config.Timing.MaxPause()); a.holdsLocked() && leased && end.After(until) {
+	if end := a.lease.Until().Add(a.timesLocked().MaxPause()); a.holdsLocked() && leased && end.After(until) {
 		until = end
 	}
 

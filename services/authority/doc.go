@@ -1,7 +1,8 @@
 // Package authority decides, through Raft, which node may run mfsmaster, and enforces that decision on each node. The
 // rest of antlerd asks it one question: may this node serve now?
 //
-// This package has lease renewal (renew.go), the leader's loop (leader.go), Raft membership (bootstrap.go, voters.go,
+// This package has lease renewal (renew.go), the leader's loop (leader.go), early elections (campaign.go, election.go),
+// timing profiles (profile.go), Raft membership (bootstrap.go, voters.go,
 // replace_store.go), the node's side of the self-fencing guard (guard.go), and the status, report and holder
 // controllers. The subpackages are:
 //
@@ -43,5 +44,5 @@
 // # Scope
 //
 // The state is not a general-purpose store. It has only the data needed to decide which node may serve and which
-// metadata may be started. It has no configuration.
+// metadata may be started. It has no configuration, apart from the name of the timing profile.
 package authority

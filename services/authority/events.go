@@ -1,11 +1,13 @@
 package authority
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // event is an entry for the event log.
@@ -48,7 +50,12 @@ func eventsBetween(prev, cur resources.AuthorityStatusSpec) []event {
 		add(holds && !before && after && prev.Epoch == cur.Epoch, events.AuthorityUpToDate, "the replica on %s is up to date again", n)
 	}
 
+	add(knew && leads && cur.TimingProfile != prev.TimingProfile, events.AuthorityTiming, "the timing profile is now %s", cmp.Or(cur.TimingProfile, timing.NoProfile))
+
 	for _, m := range cur.Members {
+		add(knew && leads && m.Unstable && !slices.ContainsFunc(prev.Members, func(p resources.MemberStatus) bool { return p.Name == m.Name && p.Unstable }),
+			events.AuthorityUnstable, "%s has repeatedly lost contact with the leader, and is passed over until it has been stable", m.Name)
+
 		before, after := prev.Guards[m.Name], cur.Guards[m.Name]
 		add(knew && leads && after.Dead && !before.Dead, events.AuthorityDead, "%s is declared dead: it was unreachable for so long that it has lost power or self-fenced", m.Name)
 		add(knew && leads && before.Dead && !after.Dead, events.AuthorityBack, "%s is reachable again after a reset", m.Name)

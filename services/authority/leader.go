@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -23,8 +22,9 @@ type leadership struct {
 	raftNode *consensus.Node
 	term     uint64
 	since    time.Time
-	timing   timing.Timing
-	now      func() time.Time
+	// timing is the node's own table, without a profile.
+	timing timing.Timing
+	now    func() time.Time
 	// event requests a new decision.
 	event chan struct{}
 
@@ -34,13 +34,11 @@ type leadership struct {
 	seen  firstSeen
 	// reason is the wait reason of the last decision.
 	reason string
-}
-
-// firstSeen has the times at which the leader first saw changes of the state, and of its last leadership transfer.
-type firstSeen struct {
-	state                             fsm.State
-	epoch, released, target, transfer time.Time
-	failed                            map[string]time.Time
+	// decidedAt is the time of the last decision. graceUntil delays the next grant after a stall of this node.
+	decidedAt, graceUntil time.Time
+	// transfers counts the attempts to transfer the leadership in this epoch, the last of which was at lastTransfer.
+	transfers    int
+	lastTransfer time.Time
 }
 
 // watchLeadership follows leadership changes until ctx is done, and runs each term that this node wins.
@@ -171,77 +169,6 @@ func (l *leadership) run(ctx context.Context, a *Authority) {
 	}
 }
 
-// decide returns the next action, and the time until the next decision. For a grant, it closes the current epoch
-// before it releases the lock, so no renewal is answered after the decision.
-func (l *leadership) decide(c Config) (lease.Action, time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	now := l.now()
-	state, _ := l.raftNode.FSM.Read()
-	l.trackChanges(now, state)
-
-	s := lease.Input{
-		Now: now, Self: c.Self, Timing: l.timing, Members: l.members(c.Members), AwaitRestore: c.AwaitRestore,
-		State: state, Nodes: maps.Clone(l.nodes),
-		GrantAt: l.lease.GrantAt(state), LeaderSince: l.since, LastTransfer: l.seen.transfer,
-		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSince: l.seen.target, FailedAt: maps.Clone(l.seen.failed),
-	}
-	action := lease.Decide(s)
-	l.reason = action.Reason
-
-	switch action.Kind {
-	case lease.ActGrant:
-		l.lease.Close(state.Epoch)
-	case lease.ActTransfer:
-		l.seen.transfer = now
-	}
-
-	next := l.timing.RenewInterval
-	if wait := s.GrantAt.Sub(now); wait > 0 {
-		next = min(next, wait)
-	}
-
-	return action, next
-}
-
-// members returns the configured members. A member counts as a voter only if Raft's configuration agrees.
-func (l *leadership) members(configured []Member) []lease.Member {
-	members := make([]lease.Member, 0, len(configured))
-	for _, m := range configured {
-		members = append(members, lease.Member{Name: m.Name, Voter: m.Voter && l.isVoter(m.Name), Replica: m.Replica})
-	}
-
-	return members
-}
-
-// trackChanges records when changes of the state were first seen.
-func (l *leadership) trackChanges(now time.Time, state fsm.State) {
-	prev := l.seen.state
-	l.seen.state = state
-	l.lease.Begin(now, state.Epoch)
-
-	if state.Epoch != prev.Epoch {
-		l.seen.epoch = now
-	}
-
-	if state.Holder == "" && prev.Holder != "" {
-		l.seen.released = now
-	}
-
-	if state.Target != prev.Target {
-		l.seen.target = now
-	}
-
-	for n, g := range state.GiveUps {
-		if prev.GiveUps[n] != g && g.Failed {
-			l.seen.failed[n] = now
-		} else if _, ok := l.seen.failed[n]; !ok {
-			l.seen.failed[n] = l.since
-		}
-	}
-}
-
 // act carries out a decision.
 func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action) error {
 	state, _ := l.raftNode.FSM.Read()
@@ -250,7 +177,9 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 	case lease.ActConsent:
 		a.config.Logger.Info("recording consent to form the cluster", zap.Strings("replicas", action.Replicas))
 
-		return l.apply(ctx, fsm.Command{Kind: fsm.KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas}).Err
+		return l.apply(ctx, fsm.Command{
+			Kind: fsm.KindConsent, ConsentID: rand.Text(), ClusterID: a.config.ClusterID, Replicas: action.Replicas, Profile: l.timing.InitialProfile(),
+		}).Err
 	case lease.ActGrant:
 		a.config.Logger.Info("granting epoch", zap.Uint64("epoch", state.Epoch+1), zap.String("node", action.Node), zap.String("last holder", state.LastHolder))
 
@@ -267,6 +196,12 @@ func (l *leadership) act(ctx context.Context, a *Authority, action lease.Action)
 		a.config.Logger.Info("recording that a node is dead", zap.String("node", action.Node))
 
 		return l.apply(ctx, fsm.Command{Kind: fsm.KindDead, Node: action.Node, Boot: action.Guard.Boot, TTLMS: action.Guard.TTLMS}).Err
+	case lease.ActSettleProfile:
+		return l.apply(ctx, fsm.Command{Kind: fsm.KindSettleProfile, Change: action.Change}).Err
+	case lease.ActClearProfile:
+		a.config.Logger.Warn("removing the timing profile, because a voter does not support it", zap.String("node", action.Node), zap.String("profile", state.Profile))
+
+		return l.apply(ctx, clearProfile(a.config.Self, action.Node, state.Profile, l.now())).Err
 	case lease.ActTransfer:
 		a.config.Logger.Info("transferring Raft leadership to the preferred node", zap.String("to", action.Node))
 

@@ -45,7 +45,7 @@ func TestStuckStateMachineDoesNotBlockLeader(t *testing.T) {
 // answered.
 func TestRejectedForceGrantReopensEpochAfterCancel(t *testing.T) {
 	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: []string{"n1", "n2"}, Epoch: 1, Holder: "n1"})
-	l := &leadership{raftNode: &consensus.Node{Raft: soleLeader(t, r), FSM: r}, timing: timing.Default(), now: time.Now}
+	l := &leadership{raftNode: &consensus.Node{Raft: soleLeader(t, r), FSM: r}, timing: timing.Default(), now: time.Now, nodes: map[string]lease.NodeView{}}
 	l.term = l.raftNode.Raft.CurrentTerm()
 	l.lease = lease.NewLeaderLease(l.timing, time.Now().Add(-time.Hour), 1)
 
@@ -55,9 +55,35 @@ func TestRejectedForceGrantReopensEpochAfterCancel(t *testing.T) {
 	unsigned, err := fsm.Command{Kind: fsm.KindForceGrant, Epoch: 2, Node: "n2"}.Encode()
 	require.NoError(t, err)
 
-	out := l.submit(ctx, "n1", unsigned)
+	out := l.submit(ctx, Config{}, "n1", unsigned)
 	require.ErrorIs(t, out.Err, fsm.ErrUnsigned)
-	require.True(t, l.renew("n1", 1, 1), "the epoch is open again")
+
+	renewed, _ := l.renew(Config{}, "n1", &antlerv1.RenewRequest{Epoch: 1, Run: 1}, resources.Report{})
+	require.True(t, renewed, "the epoch is open again")
+}
+
+// The host has stalled for longer than the grant wait, and the standby's report is processed before the holder's
+// renewal.
+func TestStalledLeaderWaitsForRenewal(t *testing.T) {
+	now, table := time.Unix(1000, 0), timing.Default()
+	both := []string{"n1", "n2"}
+	r := stateMachineAt(t, fsm.State{Phase: fsm.PhaseFormed, Replicas: both, UpToDate: both, Epoch: 1, Holder: "n1"})
+	l := &leadership{
+		raftNode: &consensus.Node{Raft: soleLeader(t, r), FSM: r}, timing: table, now: func() time.Time { return now },
+		lease: lease.NewLeaderLease(table, now, 1), nodes: map[string]lease.NodeView{},
+	}
+
+	decideAfter := func(d time.Duration) lease.ActionKind {
+		now = now.Add(d)
+		l.renew(Config{}, "n2", &antlerv1.RenewRequest{}, resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "UpToDate"}})
+		action, _ := l.decide(Config{Self: "n3"})
+
+		return action.Kind
+	}
+
+	require.Equal(t, lease.ActWait, decideAfter(0))
+	require.Equal(t, lease.ActWait, decideAfter(2*table.GrantWait))
+	require.Equal(t, lease.ActGrant, decideAfter(table.RenewTimeout))
 }
 
 // A node sends a renewal as soon as it learns of an election, and its lease may not last until a retry.

@@ -67,6 +67,7 @@ func (p *PeerServer) Hello(ctx context.Context, _ *antlerv1.HelloRequest) (*antl
 		KnownAs:     a.identity.Roster[from],
 		Voters:      namesOf(a.voters()),
 		GivenUp:     errors.Is(a.voteError, errStoreRetired),
+		Standby:     a.standbyLocked(),
 	}, nil
 }
 

@@ -2,11 +2,13 @@ package authority
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/services/authority/consensus"
 	"antler/services/authority/fsm"
+	"antler/services/authority/lease"
 )
 
 // servePropose submits a command to the quorum, if this node is the leader and the caller may propose the command.
@@ -16,7 +18,7 @@ func (a *Authority) servePropose(ctx context.Context, from string, r *antlerv1.P
 		return &antlerv1.ProposeResponse{NotLeader: true, Leader: leader}, nil
 	}
 
-	out := l.submit(ctx, from, r.GetCommand())
+	out := l.submit(ctx, a.config, from, r.GetCommand())
 	answer := &antlerv1.ProposeResponse{Index: out.Index, Record: recordToWire(out.State)}
 
 	if rejection := (*fsm.Rejection)(nil); errors.As(out.Err, &rejection) {
@@ -33,10 +35,10 @@ func (a *Authority) servePropose(ctx context.Context, from string, r *antlerv1.P
 }
 
 // submit applies a command after the checks that only the leader can make: the proposer and the lease.
-func (l *leadership) submit(ctx context.Context, from string, raw []byte) consensus.Result {
+func (l *leadership) submit(ctx context.Context, config Config, from string, raw []byte) consensus.Result {
 	c, err := fsm.DecodeCommand(raw)
 	if err == nil {
-		err = l.admit(from, c)
+		err = l.admit(config, from, c)
 	}
 
 	if err != nil {
@@ -51,35 +53,51 @@ func (l *leadership) submit(ctx context.Context, from string, raw []byte) consen
 		return l.forceGrant(ctx, c)
 	}
 
+	if c.Kind == fsm.KindSetProfile {
+		c.Change = rand.Text() // a retry gets a new ID, so that no two changes have the same
+
+		return l.apply(ctx, c)
+	}
+
 	return l.applyRaw(ctx, raw)
 }
 
-// admit enforces three rules. A node proposes the holder's commands only for itself. Only the leader's own loop
-// proposes a consent or a grant. No grant is forced while a lease may be valid.
-func (l *leadership) admit(from string, c fsm.Command) error {
+// errOutdateDeferred is not a Rejection, so the holder retries with its I/O frozen.
+var errOutdateDeferred = errors.New("the holder has lost contact with the quorum, and its peer may take over instead")
+
+// admit enforces these rules. A node proposes the holder's commands only for itself. Only the leader's own loop
+// proposes a consent or a grant. No grant is forced while a lease may be valid. Every voter supports a new timing
+// profile. A holder that was itself cut off does not outdate its peer.
+func (l *leadership) admit(config Config, from string, c fsm.Command) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	state, _ := l.raftNode.FSM.Read()
 
 	switch c.Kind {
-	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore, fsm.KindSetReplicas:
+	case fsm.KindConsent, fsm.KindGrant, fsm.KindClearTarget, fsm.KindReplaceStore, fsm.KindSetReplicas, fsm.KindSettleProfile:
 		return fsm.Reject(fsm.ErrNotHolder, "%s is decided by the Raft leader and cannot be proposed by %s", c.Kind, from)
 	case fsm.KindForceGrant, fsm.KindRestore:
 		if !l.lease.MayGrant(l.now(), state) {
-			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still be serving: stop it first, or retry in %s", c.Kind, c.Epoch, c.Node, state.Holder, l.timing.GrantWait)
+			return fsm.Reject(fsm.ErrLeaseRunning, "%s epoch %d on %s: %s may still be serving: stop it first, or retry in %s", c.Kind, c.Epoch, c.Node, state.Holder, lease.GrantWait(l.timing, state))
 		}
 
 		// If the command names the wrong epoch, the state machine rejects it.
 		l.lease.Close(c.Epoch - 1)
 
 		return nil
+	case fsm.KindSetProfile:
+		return admitProfile(l.inputLocked(config, l.now(), state), c.Profile)
 	case fsm.KindSetTarget, fsm.KindAcceptVersion, fsm.KindDiscard, fsm.KindMoveReplica:
 		return nil
 	}
 
 	if c.Node != from {
 		return fsm.Reject(fsm.ErrNotHolder, "%s for %s cannot be proposed by %s", c.Kind, c.Node, from)
+	}
+
+	if c.Kind == fsm.KindOutdate && c.Epoch == state.Epoch && l.inputLocked(config, l.now(), state).DefersOutdate() {
+		return errOutdateDeferred
 	}
 
 	if c.Kind == fsm.KindRelease && !l.lease.Release(c.Epoch, c.Run) {

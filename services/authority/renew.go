@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/services/authority/lease"
+	"antler/services/timing"
 )
 
 // renewLoop sends lease renewals to the leader until ctx is done. Every node sends them, because they carry its
@@ -43,10 +45,10 @@ func (a *Authority) renewInterval() time.Duration {
 	defer a.mu.Unlock()
 
 	if a.holdsLocked() || a.leader == "" {
-		return a.config.Timing.RenewInterval
+		return a.timesLocked().RenewInterval
 	}
 
-	return a.config.Timing.ReportInterval
+	return a.timesLocked().ReportInterval
 }
 
 // renew sends one renewal and processes the answer. If no leader is known, it asks the members in turn, selected by
@@ -101,12 +103,17 @@ func (a *Authority) newRenewRequest(to string) *antlerv1.RenewRequest {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
+	t, now := a.timesLocked(), a.config.Now()
+
 	report := a.report
 	report.Guard, report.Unheard = a.offeredGuardLocked(), a.deposedLeader
 
 	report.ClockAhead = a.clockAhead
+	report.NotVoting, report.Unstable, report.Profiles = a.whyNotVotingLocked(), a.stability.Unstable(t, now), timing.ProfileNames()
 
-	request := &antlerv1.RenewRequest{Run: a.identity.Run, Report: reportToWire(report), Time: timestamppb.New(a.config.WallClock())}
+	request := &antlerv1.RenewRequest{
+		Run: a.identity.Run, Report: reportToWire(report), Time: timestamppb.New(a.config.WallClock()), AfterOutage: a.stability.InOutage(t, now),
+	}
 	if a.holdsLocked() {
 		request.Epoch = a.state.Epoch
 	}
@@ -116,6 +123,18 @@ func (a *Authority) newRenewRequest(to string) *antlerv1.RenewRequest {
 	}
 
 	return request
+}
+
+// whyNotVotingLocked returns why this node is a configured voter but does not vote, or "". The caller holds a.mu.
+func (a *Authority) whyNotVotingLocked() string {
+	switch {
+	case a.voteError != nil:
+		return a.voteError.Error()
+	case a.self.Voter && a.raftNode == nil:
+		return "it has not joined the quorum yet"
+	default:
+		return ""
+	}
 }
 
 // holdsLocked reports whether this node holds the current epoch and has not released it. The caller holds a.mu.
@@ -165,11 +184,13 @@ func (a *Authority) handleRenewResponse(from string, epoch uint64, sent time.Tim
 	mayServe := func() bool { return a.holdsLocked() && a.lease.Valid(now, a.state.Epoch) }
 	// Most answers only extend the lease and the contact with the quorum. That needs no notification, because Status
 	// returns the time of their expiry.
-	served, changed := mayServe(), a.leader != from || a.reason != answer.GetReason() || !now.Before(a.lastContact.Add(a.config.Timing.LeaseTTL))
+	served, changed := mayServe(), a.leader != from || a.reason != answer.GetReason() || !now.Before(a.quorumUntilLocked())
 
 	if answer.GetRenewed() {
-		a.lease.Extend(a.config.Timing, epoch, sent)
+		a.lease.Extend(cmp.Or(answer.GetLeaseTtl().AsDuration(), a.config.Timing.LeaseTTL), epoch, sent)
 	}
+
+	a.stability.Answered(a.timesLocked(), now)
 
 	a.leader, a.reason, a.lastContact = from, answer.GetReason(), sent
 

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/resources"
 	"antler/services/authority/lease"
+	"antler/services/timing"
 )
 
 // serveRenew answers a lease renewal if this node is the leader, and otherwise redirects to the leader.
@@ -27,16 +29,12 @@ func (a *Authority) serveRenew(ctx context.Context, from string, request *antler
 		}
 	}
 
-	renewed := false
-	if request.GetEpoch() != 0 {
-		renewed = l.renew(from, request.GetEpoch(), request.GetRun())
-	}
+	renewed, ttl := l.renew(a.config, from, request, report)
 
-	l.recordReport(from, report, wallFromWire(request.GetTime()))
 	l.raftNode.Transport.AckHeartbeat(raft.ServerID(from), request.GetTerm())
 
 	answer := l.view(a.config)
-	answer.Leader, answer.Renewed = a.config.Self, renewed
+	answer.Leader, answer.Renewed, answer.LeaseTtl = a.config.Self, renewed, ttl
 
 	if l.raftNode.IsLeaderInTerm(l.term) {
 		answer.Term = l.term
@@ -68,27 +66,48 @@ func (a *Authority) awaitLeadership(ctx context.Context) (*leadership, string) {
 	}
 }
 
-// renew extends the lease if the node holds the epoch according to the state. The caller must have confirmed the
-// leadership with a quorum since the renewal was sent.
-func (l *leadership) renew(node string, epoch, run uint64) bool {
+// renew stores the node's report, and extends its lease if it holds the epoch according to the state. ttl is the length
+// of the lease, or nil if the node's own table applies. The caller must have confirmed the leadership with a quorum
+// since the renewal was sent.
+func (l *leadership) renew(c Config, node string, request *antlerv1.RenewRequest, report resources.Report) (renewed bool, ttl *durationpb.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	now := l.now()
 	state, _ := l.raftNode.FSM.Read()
+	times := l.timing.WithProfile(state.Profile)
 
-	return state.Epoch == epoch && state.Holder == node && l.lease.Renew(l.now(), epoch, run)
+	l.recordLocked(times, now, node, lease.Heard{
+		Report: report, Clock: wallFromWire(request.GetTime()), Follows: request.GetTerm() == l.term, AfterOutage: request.GetAfterOutage(),
+	})
+
+	if epoch := request.GetEpoch(); epoch == 0 || state.Epoch != epoch || state.Holder != node {
+		return false, nil
+	}
+
+	s := l.inputLocked(c, now, state)
+	if s.Evicts() || !l.lease.Renew(now, state.Epoch, request.GetRun()) {
+		return false, nil
+	}
+
+	if !s.Renewed {
+		l.wake() // the leadership may follow the holder
+	}
+
+	if state.Profile == "" {
+		return true, nil
+	}
+
+	return true, durationpb.New(times.LeaseTTL)
 }
 
-// recordReport stores a node's report, and requests a new decision if the report can affect it.
-func (l *leadership) recordReport(node string, r resources.Report, clock time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// recordLocked stores what a node has reported, and requests a new decision if that can affect it. The caller holds
+// l.mu.
+func (l *leadership) recordLocked(times timing.Timing, now time.Time, node string, heard lease.Heard) {
+	before, r := l.nodes[node], heard.Report
+	l.nodes[node] = before.Updated(times, now, heard)
 
-	before := l.nodes[node]
-	now := l.now()
-	l.nodes[node] = lease.NodeView{LastSeen: now, Report: r, Clock: clock}
-
-	if !before.Alive(now, l.timing) || before.Report.Replica != r.Replica || before.Report.Leaving != r.Leaving || before.Report.Guard != r.Guard {
+	if !before.Alive(now, times) || before.Report.Replica != r.Replica || before.Report.Leaving != r.Leaving || before.Report.Guard != r.Guard {
 		l.wake()
 	}
 }
@@ -100,15 +119,15 @@ func (l *leadership) view(c Config) *antlerv1.RenewResponse {
 
 	state, index := l.raftNode.FSM.Read()
 	answer := &antlerv1.RenewResponse{Index: index, Record: recordToWire(state), Reason: l.reason}
-	now := l.now()
+	now, times := l.now(), l.timing.WithProfile(state.Profile)
 
-	if holder := l.nodes[state.Holder]; holder.Alive(now, l.timing) && !holder.Clock.IsZero() {
+	if holder := l.nodes[state.Holder]; holder.Alive(now, times) && !holder.Clock.IsZero() {
 		answer.Time = timestamppb.New(holder.Clock.Add(now.Sub(holder.LastSeen)))
 	}
 
 	for _, m := range c.Members {
 		n := l.nodes[m.Name]
-		answer.Members = append(answer.Members, viewToWire(m.Name, n, now, n.Alive(now, l.timing)))
+		answer.Members = append(answer.Members, viewToWire(m.Name, n, now, n.Alive(now, times)))
 	}
 
 	return answer

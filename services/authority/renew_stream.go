@@ -24,7 +24,7 @@ type renewalStream struct {
 
 // send sends a renewal to the node and returns the answer. The request may be delivered twice.
 func (r *renewalStream) send(ctx context.Context, to string, request *antlerv1.RenewRequest) (*antlerv1.RenewResponse, error) {
-	ctx, cancel := r.authority.peers.leaderContext(ctx, to, r.authority.config.Timing.RenewTimeout)
+	ctx, cancel := r.authority.peers.leaderContext(ctx, to, r.authority.times().RenewTimeout)
 	defer cancel()
 
 	if to == r.authority.config.Self {

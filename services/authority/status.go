@@ -16,7 +16,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 	defer a.mu.Unlock()
 
 	now := a.config.Now()
-	t := a.config.Timing
+	t := a.timesLocked()
 	r := a.state.Clone()
 	s = resources.AuthorityStatusSpec{
 		Phase: resources.AuthorityPhase(r.Phase), ConsentID: r.ConsentID, ClusterID: r.ClusterID,
@@ -26,6 +26,8 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		GiveUps: convertMap(r.GiveUps, func(g fsm.GiveUp) resources.GiveUp { return resources.GiveUp(g) }),
 		Guards:  convertMap(r.Guards, func(g fsm.Guard) resources.Guard { return resources.Guard(g) }),
 
+		TimingProfile: r.Profile, LeaseTTL: t.LeaseTTL, GrantWait: lease.GrantWait(a.config.Timing, r),
+
 		Self:       a.config.Self,
 		IsHolder:   a.holdsLocked(),
 		LeaseValid: a.holdsLocked() && a.lease.Valid(now, r.Epoch),
@@ -34,7 +36,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		Starting:   a.mayInheritLocked() && now.Before(a.inheritedUntil),
 
 		Leader:     a.leader,
-		HaveQuorum: !a.lastContact.IsZero() && now.Before(a.lastContact.Add(t.LeaseTTL)),
+		HaveQuorum: !a.lastContact.IsZero() && now.Before(a.quorumUntilLocked()),
 		Voting:     a.raftNode != nil,
 		Reason:     a.reason,
 	}
@@ -45,7 +47,7 @@ func (a *Authority) Status() (s resources.AuthorityStatusSpec, until time.Time) 
 		s.Away = r.ConsentID != "" && s.OwnConsent == ""
 	}
 
-	expiries := []time.Time{a.lastContact.Add(t.LeaseTTL), a.inheritedUntil}
+	expiries := []time.Time{a.quorumUntilLocked(), a.inheritedUntil}
 
 	if s.IsHolder {
 		// Strip the monotonic reading: the value is for display and for YAML.
@@ -95,10 +97,11 @@ func (a *Authority) explainLocked(s *resources.AuthorityStatusSpec) {
 
 // memberStatusLocked returns the leader's last view of a node. The caller holds a.mu.
 func (a *Authority) memberStatusLocked(m Member, haveQuorum bool) resources.MemberStatus {
-	alive := haveQuorum && a.alive[m.Name]
+	alive, report := haveQuorum && a.alive[m.Name], a.nodes[m.Name].Report
 
 	return resources.MemberStatus{
 		Name: m.Name, Address: m.Address, Voter: m.Voter, Roles: m.Roles, LastSeen: lastSeen(a.nodes[m.Name], alive), Alive: alive,
+		Voting: m.Voter && alive && report.NotVoting == "", Unstable: report.Unstable,
 	}
 }
 
@@ -117,7 +120,7 @@ func (a *Authority) Reports() map[string]resources.NodeReportSpec {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	haveQuorum := a.config.Now().Before(a.lastContact.Add(a.config.Timing.LeaseTTL))
+	haveQuorum := a.config.Now().Before(a.quorumUntilLocked())
 	out := map[string]resources.NodeReportSpec{}
 
 	for name, n := range a.nodes {

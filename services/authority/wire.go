@@ -21,7 +21,7 @@ func recordToWire(s fsm.State) *antlerv1.Record {
 		Hold: durationpb.New(s.HoldFor()), HoldSeq: s.HoldSeq,
 		UpToDate: s.UpToDate, Observed: s.Observed, MetaVersion: s.MetaVersion, MetadataId: s.MetadataID,
 		GiveUps: map[string]*antlerv1.GiveUp{}, Guards: map[string]*antlerv1.Guard{}, Discard: s.Discard,
-		Consents: s.Consents, Moves: uint32(s.Moves),
+		Consents: s.Consents, Moves: uint32(s.Moves), Profile: s.Profile, ProfileChange: s.ProfileChange,
 	}
 
 	for n, g := range s.Guards {
@@ -46,6 +46,7 @@ func recordFromWire(r *antlerv1.Record) fsm.State {
 		HoldMS: r.GetHold().AsDuration().Milliseconds(), HoldSeq: r.GetHoldSeq(),
 		UpToDate: r.GetUpToDate(), Observed: r.GetObserved(), MetaVersion: r.GetMetaVersion(), MetadataID: r.GetMetadataId(),
 		Discard: r.GetDiscard(), Consents: r.GetConsents(), Moves: int(r.GetMoves()),
+		Profile: r.GetProfile(), ProfileChange: r.GetProfileChange(),
 		GiveUps: convertMap(r.GetGiveUps(), giveUpFromWire), Guards: convertMap(r.GetGuards(), guardFromWire),
 	}
 
@@ -75,6 +76,7 @@ func reportToWire(r resources.Report) *antlerv1.NodeReport {
 		Leaving:   r.Leaving,
 		Addresses: r.Addresses, AddressError: r.AddressError, StateError: r.StateError, ClusterDigest: r.ClusterDigest,
 		Guard: guardToWire(fsm.Guard(r.Guard)), Unheard: r.Unheard, ClockAhead: durationpb.New(r.ClockAhead),
+		NotVoting: r.NotVoting, Unstable: r.Unstable, Profiles: r.Profiles,
 		Replica: &antlerv1.ReplicaReport{
 			Phase: r.Replica.Phase, Role: r.Replica.Role, Disk: r.Replica.Disk, Connection: r.Replica.Connection,
 			PeerDisk: r.Replica.PeerDisk, Suspended: r.Replica.Suspended, SyncPercent: r.Replica.SyncPercent, Error: r.Replica.Error,
@@ -101,6 +103,7 @@ func reportFromWire(r *antlerv1.NodeReport) resources.Report {
 		Leaving:   r.GetLeaving(),
 		Addresses: r.GetAddresses(), AddressError: r.GetAddressError(), StateError: r.GetStateError(), ClusterDigest: r.GetClusterDigest(),
 		Guard: resources.Guard(guardFromWire(r.GetGuard())), Unheard: r.GetUnheard(), ClockAhead: r.GetClockAhead().AsDuration(),
+		NotVoting: r.GetNotVoting(), Unstable: r.GetUnstable(), Profiles: r.GetProfiles(),
 		Replica: resources.ReplicaReport{
 			Phase: replica.GetPhase(), Role: replica.GetRole(), Disk: replica.GetDisk(), Connection: replica.GetConnection(),
 			PeerDisk: replica.GetPeerDisk(), Suspended: replica.GetSuspended(), SyncPercent: replica.GetSyncPercent(), Error: replica.GetError(),

@@ -159,7 +159,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 }
 
 func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, error) {
-	times, err := timingFor(procfs.ProcCmdline())
+	times, err := timingFor(procfs.ProcCmdline(), cfg.Cluster.Replication())
 	if err != nil {
 		return nil, err
 	}

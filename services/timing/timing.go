@@ -2,16 +2,14 @@
 package timing
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"antler/api/config"
-	"antler/api/constants"
 )
 
 // Timing is the table of all failure detection, lease and failover times. Validate checks the inequalities that make
-// them safe and useful.
+// them safe and useful. Each node has its own table, whose lease times a profile replaces (profile.go).
 //
 // The defaults are for small ARM nodes, and also work under emulation on a noisy host. When the active node loses
 // power, a client waits for
@@ -35,8 +33,10 @@ type Timing struct {
 
 	// LeaseTTL is how long the holder may serve, counted from when it sent the last renewal that was answered.
 	LeaseTTL time.Duration
-	// FenceDeadline is the time in which a node removes the floating address after its lease has expired, and in which
-	// mfsmaster exits after the pause that follows (MaxPause). If mfsmaster needs longer, the node self-fences (resets).
+	// AddressDeadline is the time in which a node removes the floating address after its lease has expired.
+	AddressDeadline time.Duration
+	// FenceDeadline is the time in which mfsmaster exits after the pause that follows the lease (MaxPause), or after
+	// another node was granted an epoch. If mfsmaster needs longer, the node self-fences (resets).
 	FenceDeadline time.Duration
 	// ClockMargin allows for clock drift and late timers. A drift of 100 ppm over LeaseTTL is under 0.3 ms, so nearly
 	// all of it is for late timers.
@@ -47,6 +47,10 @@ type Timing struct {
 	// RestartHold is added to GrantWait during a planned restart of antlerd on the holder, so that mfsmaster keeps
 	// serving.
 	RestartHold time.Duration
+
+	// OutageMin is the time without contact between a node and the leader that counts as an outage. A node with two
+	// outages less than StableAfter apart is unstable, until it has had none for StableAfter.
+	OutageMin, StableAfter time.Duration
 
 	// WatchdogTimeout is the time after which the watchdog resets a node whose antlerd has exited or hangs. It is the
 	// maximum of a Raspberry Pi's watchdog.
@@ -89,6 +93,7 @@ type Timing struct {
 
 	// TransferDelay is the delay before the leadership is transferred to a better placed node, counted from the
 	// election, the start of the epoch or the last attempt. It keeps the transfer from competing with a failover.
+	// It doubles with each failed attempt.
 	TransferDelay time.Duration
 	// SwitchoverDeadline is the time in which the old holder must save its metadata, stop cleanly and release the
 	// epoch. After it, the switchover is canceled.
@@ -133,6 +138,8 @@ type Timing struct {
 	// VersionInterval is the interval at which the holder records the metadata version that it serves. Metadata older
 	// than the recorded version is never started, so this bounds how stale it can be.
 	VersionInterval time.Duration
+	// SharedLog is true if the changelog is replicated through the Raft log. See ForSharedLog.
+	SharedLog bool
 }
 
 // Default returns the production values.
@@ -145,11 +152,15 @@ func Default() Timing {
 		RenewTimeout:   1200 * ms,
 		AliveWithin:    2000 * ms,
 
-		LeaseTTL:      2800 * ms,
-		FenceDeadline: 900 * ms,
-		ClockMargin:   200 * ms,
-		GrantWait:     3900 * ms,
-		RestartHold:   15 * time.Second,
+		LeaseTTL:        2800 * ms,
+		AddressDeadline: 900 * ms,
+		FenceDeadline:   900 * ms,
+		ClockMargin:     200 * ms,
+		GrantWait:       3900 * ms,
+		RestartHold:     15 * time.Second,
+
+		OutageMin:   1500 * ms,
+		StableAfter: 30 * time.Second,
 
 		WatchdogTimeout: 15 * time.Second,
 		DeadWait:        config.DeadWait,
@@ -207,14 +218,21 @@ const MaxMultiplier = 4
 
 // Scaled returns the table with all failure detection times, and therefore the failover time, multiplied by n (the
 // kernel parameter antler.patience). It is for healthy nodes that stall for longer than a lease, such as three
-// emulated nodes on two shared CPUs. All nodes must use the same multiplier, because the leader computes the lease
-// expiry from its own table.
+// emulated nodes on two shared CPUs. Unless a profile is recorded, all nodes must use the same multiplier, because the
+// leader computes the lease expiry from its own table.
 func (t Timing) Scaled(n int) (Timing, error) {
 	if n < 1 || n > MaxMultiplier {
 		return t, fmt.Errorf("timeout multiplier %d is out of range: use 1 to %d", n, MaxMultiplier)
 	}
 
+	t = t.multiplied(n)
+
+	return t, t.Validate()
+}
+
+func (t Timing) multiplied(n int) Timing {
 	for _, d := range []*time.Duration{
+		&t.AddressDeadline, &t.OutageMin,
 		&t.RenewInterval, &t.ReportInterval, &t.RenewTimeout, &t.AliveWithin, &t.LeaseTTL, &t.FenceDeadline, &t.ClockMargin, &t.GrantWait,
 		&t.RaftHeartbeat, &t.RaftElection, &t.LeaderSilence, &t.HeartbeatInterval, &t.RaftLeaderLease, &t.RaftTakeover, &t.RaftIO,
 		&t.ApplyTimeout, &t.ConnectTimeout, &t.HandshakeTimeout,
@@ -226,152 +244,38 @@ func (t Timing) Scaled(n int) (Timing, error) {
 	t.Multiplier = n
 	t.RestartHold = min(t.RestartHold, t.GuardMin-t.GrantWait)
 
-	return t, t.Validate()
+	return t
 }
 
-// rule is an inequality between the times. violation describes the consequence if it does not hold.
-type rule struct {
-	holds     bool
-	violation string
+// ForSharedLog returns the table of a node whose changelog is replicated through the Raft log.
+//
+// A switchover waits less, because the next master has the metadata in memory. Self-fencing waits longer: with a short
+// lease, a node that was merely slow can find that it has been replaced, and its mfsmaster has paused by itself.
+func (t Timing) ForSharedLog() Timing {
+	n := time.Duration(t.Multiplier)
+
+	t.SharedLog = true
+	t.SettleTime, t.DrainTime = n*200*time.Millisecond, n*20*time.Millisecond
+	t.FenceDeadline = max(t.FenceDeadline, 3*time.Second)
+
+	return t
 }
 
-// Validate checks the inequalities between the times, and returns all violations in one error.
-func (t Timing) Validate() error {
-	var errs []error
-
-	for _, r := range append(t.safetyRules(), t.livenessRules()...) {
-		if !r.holds {
-			errs = append(errs, errors.New(r.violation))
-		}
-	}
-
-	if len(errs) > 0 {
-		return fmt.Errorf("validate timings: %w", errors.Join(errs...))
-	}
-
-	return nil
-}
-
-// safetyRules returns the inequalities that prevent two masters from serving at once.
-func (t Timing) safetyRules() []rule {
-	return []rule{
-		{t.positive(), "every value must be positive"},
-		// The holder's lease expires LeaseTTL after it sent a renewal, which is before the leader answered it.
-		// mfsmaster pauses then, and the floating address is gone FenceDeadline later. The leader counts from its
-		// answer, so only clock drift and late timers remain.
-		{
-			t.GrantWait >= t.LeaseTTL+t.FenceDeadline+t.ClockMargin,
-			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin: the next holder could start while the previous one has the floating address",
-		},
-		// The hold is part of the replicated state, so it has the same length for every leader.
-		{
-			t.RestartHold <= constants.MaxHold,
-			"RestartHold > MaxHold: the quorum would reject every planned restart",
-		},
-		// In the worst case antlerd feeds the watchdog, and then hangs just when it should reset the node. The reset
-		// is allowed as much time as a master has to exit.
-		{
-			t.DeadWait >= t.WatchdogTimeout+t.FenceDeadline+t.ClockMargin,
-			"DeadWait < WatchdogTimeout + FenceDeadline + ClockMargin: a volume could be attached to another node while pods on the previous node still write",
-		},
-		{
-			t.RaftLeaderLease <= t.RaftHeartbeat,
-			"RaftLeaderLease > RaftHeartbeat: two leaders would overlap for longer than necessary",
-		},
-	}
-}
-
-// livenessRules returns the inequalities that keep a healthy holder serving, and let another node take over from a
-// failed one.
-func (t Timing) livenessRules() []rule {
-	probes := time.Duration(t.ProbesFailed) * (t.ProbeInterval + t.ProbeTimeout)
-
-	return []rule{
-		// When the leader fails, the last renewal is up to one interval old. The holder campaigns after LeaderSilence,
-		// and is ready to lead RaftTakeover later. If its log is shorter than another voter's, or the other voters
-		// answer too late, another voter is elected once all have detected the failure. That usually takes two
-		// heartbeat timeouts.
-		{
-			t.LeaseTTL >= 2*t.RaftHeartbeat+t.RaftTakeover+t.RenewInterval,
-			"LeaseTTL < 2 RaftHeartbeat + RaftTakeover + RenewInterval: a failure of the Raft leader would stop the master",
-		},
-		{
-			t.HeartbeatInterval < t.PreVoteDelay() && t.LeaderSilence < t.RaftHeartbeat,
-			"3/4 LeaderSilence <= HeartbeatInterval, or LeaderSilence >= RaftHeartbeat: the holder would depose healthy leaders, or campaign too late",
-		},
-		{
-			t.HeartbeatInterval > t.RenewInterval && 2*t.HeartbeatInterval < t.RaftLeaderLease,
-			"HeartbeatInterval outside RenewInterval .. RaftLeaderLease/2: heartbeats would not be coalesced, or one lost heartbeat would end the leader's term",
-		},
-		{
-			t.RenewTimeout+2*t.RenewInterval <= t.LeaseTTL,
-			"RenewTimeout + 2 RenewInterval > LeaseTTL: one lost renewal would stop the master",
-		},
-		{
-			t.AliveWithin >= 3*max(t.RenewInterval, t.ReportInterval) && t.AliveWithin < t.GrantWait,
-			"AliveWithin outside 3 RenewInterval, 3 ReportInterval .. GrantWait: dead nodes would be granted epochs, or live ones none",
-		},
-		{
-			t.GuardMin >= t.GrantWait+t.RestartHold,
-			"GuardMin < GrantWait + RestartHold: a failover or a restart of antlerd could reset nodes",
-		},
-		// DRBD refuses to promote a replica while it considers the peer connected and primary.
-		{
-			t.ReplicaPingInterval+t.ReplicaPingTimeout < t.GrantWait,
-			"ReplicaPingInterval + ReplicaPingTimeout >= GrantWait: the next holder would be granted before DRBD detects the loss of its peer, and could not promote",
-		},
-		{
-			probes <= time.Duration(t.Multiplier)*3*time.Second,
-			"ProbesFailed * (ProbeInterval + ProbeTimeout) > 3 s: a master that hangs would be detected too late for the failover target",
-		},
-		{
-			2*t.StopDeadline+t.SettleTime+t.DrainTime < t.SwitchoverDeadline,
-			"2 StopDeadline + SettleTime + DrainTime >= SwitchoverDeadline: a switchover would be canceled while the master is still saving or stopping",
-		},
-		{
-			t.StartDeadline < t.ContainerDeadline && t.ContainerDeadline < t.LoadDeadline,
-			"not StartDeadline < ContainerDeadline < LoadDeadline: a start that makes progress would be aborted",
-		},
-		{
-			t.ConnectTimeout < t.HandshakeTimeout && t.RenewTimeout < t.HandshakeTimeout,
-			"HandshakeTimeout <= ConnectTimeout or RenewTimeout: busy nodes would restart handshakes without ever completing one",
-		},
-		{
-			t.FailureBackoff <= t.FailureBackoffMax,
-			"FailureBackoff > FailureBackoffMax",
-		},
-		{
-			t.ApplyTimeout > t.RaftHeartbeat,
-			"ApplyTimeout <= RaftHeartbeat: commands would time out in every election",
-		},
-	}
-}
+// sharedLogPause is MaxPause with a shared log. It outlasts an election on slow disks.
+const sharedLogPause = 10 * time.Second
 
 // MaxPause returns how long after the expiry of its lease the holder keeps mfsmaster paused and stays primary. After
-// that, another node may have been granted an epoch, and a connected primary would block its promotion.
-func (t Timing) MaxPause() time.Duration { return t.GrantWait - t.LeaseTTL }
+// that, another node may have been granted an epoch, and a connected primary would block its promotion. With a
+// shared log a paused master blocks nothing.
+func (t Timing) MaxPause() time.Duration {
+	if t.SharedLog {
+		return sharedLogPause
+	}
+
+	return t.GrantWait - t.LeaseTTL
+}
 
 // PreVoteDelay returns the time without leader contact after which the holder checks whether it could reach a quorum
 // without the leader. It is later than the next heartbeat is due, and early enough for the answers to arrive within
 // LeaderSilence.
 func (t Timing) PreVoteDelay() time.Duration { return t.LeaderSilence * 3 / 4 }
-
-// positive reports whether every value is set.
-func (t Timing) positive() bool {
-	for _, d := range []time.Duration{
-		t.RenewInterval, t.ReportInterval, t.RenewTimeout, t.AliveWithin, t.LeaseTTL, t.FenceDeadline, t.ClockMargin,
-		t.GrantWait, t.RestartHold, t.WatchdogTimeout, t.DeadWait, t.GuardMin, t.RaftHeartbeat, t.RaftElection, t.LeaderSilence, t.DeposedLeaderBackoff, t.HeartbeatInterval, t.RaftLeaderLease,
-		t.RaftCommit, t.RaftTakeover, t.RaftIO, t.ConnectTimeout, t.HandshakeTimeout, t.ApplyTimeout, t.TransferDelay, t.SwitchoverDeadline,
-		t.FailureBackoff, t.FailureBackoffMax, t.ReplicaPingInterval, t.ReplicaPingTimeout, t.ReplicaTimeout,
-		t.VerifyDelay, t.VerifyInterval,
-		t.ProbeInterval, t.ProbeTimeout, t.PromoteDeadline, t.FsckDeadline, t.MountDeadline,
-		t.StartDeadline, t.ContainerDeadline, t.LoadDeadline, t.StopDeadline, t.SettleTime,
-		t.DrainTime, t.ChunkserverWait, t.VersionInterval,
-	} {
-		if d <= 0 {
-			return false
-		}
-	}
-
-	return t.ProbesFailed > 0 && t.Multiplier > 0
-}

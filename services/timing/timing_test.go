@@ -42,14 +42,14 @@ func TestValidateReportsViolation(t *testing.T) {
 	}{
 		"grant too early": {
 			func(tm *timing.Timing) { tm.GrantWait -= time.Millisecond },
-			"GrantWait < LeaseTTL + FenceDeadline + ClockMargin",
+			"GrantWait < LeaseTTL + AddressDeadline + ClockMargin",
 		},
 		"lease longer than the wait": {
 			func(tm *timing.Timing) { tm.LeaseTTL += time.Millisecond },
 			"the next holder could start",
 		},
-		"fence slower than the wait": {
-			func(tm *timing.Timing) { tm.FenceDeadline *= 2 },
+		"address removal slower than the wait": {
+			func(tm *timing.Timing) { tm.AddressDeadline *= 2 },
 			"the next holder could start",
 		},
 		"election outlives the lease": {

@@ -82,6 +82,10 @@ func (s *State) apply(c Command) error {
 		return s.guard(c)
 	case KindDead:
 		return s.dead(c)
+	case KindSetProfile:
+		return s.setProfile(c)
+	case KindSettleProfile:
+		return s.settleProfile(c)
 	case KindReplaceStore:
 		// Only the audit trail changes. The voters are in Raft's configuration.
 		return s.audit(c)
@@ -103,6 +107,7 @@ func (s *State) consent(c Command) error {
 
 	s.Phase, s.ConsentID, s.ClusterID = PhaseForming, c.ConsentID, c.ClusterID
 	s.Replicas, s.UpToDate = replicas, slices.Clone(replicas)
+	s.Profile = c.Profile
 
 	return nil
 }

@@ -19,9 +19,9 @@ type Kind string
 
 // Command kinds, by the party that proposes them:
 //
-//   - The leader: Consent, Grant, ClearTarget, Guard, Dead, SetReplicas.
+//   - The leader: Consent, Grant, ClearTarget, Guard, Dead, SetReplicas, SettleProfile.
 //   - The holder, about itself and its peer: Formatted, Release, Hold, Outdate, MarkUpToDate, RecordVersion.
-//   - The operator: SetTarget, ForceGrant, AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica.
+//   - The operator: SetTarget, ForceGrant, AcceptVersion, Restore, ReplaceStore, Discard, MoveReplica, SetProfile.
 const (
 	KindConsent       Kind = "consent"
 	KindFormatted     Kind = "formatted"
@@ -42,9 +42,11 @@ const (
 	KindGuard         Kind = "guard"
 	KindDead          Kind = "dead"
 	KindSetReplicas   Kind = "set-replicas"
+	KindSetProfile    Kind = "set-profile"
+	KindSettleProfile Kind = "settle-profile"
 )
 
-// Command is an entry of the Raft log. apply.go and guard.go show which fields each kind uses.
+// Command is an entry of the Raft log. apply.go, guard.go and profile.go show which fields each kind uses.
 type Command struct {
 	Version int    `json:"v"`
 	Kind    Kind   `json:"kind"`
@@ -71,6 +73,10 @@ type Command struct {
 	// Boot is the boot ID of Node that a guard applies to. TTLMS is the guard's TTL in milliseconds.
 	Boot  string `json:"boot,omitempty"`
 	TTLMS int64  `json:"ttlMS,omitempty"`
+
+	// Profile is the name of a timing profile. Change is the random ID that the leader gives to a change of profile.
+	Profile string `json:"profile,omitempty"`
+	Change  string `json:"change,omitempty"`
 
 	MetaVersion uint64 `json:"metaVersion,omitempty"`
 	MetadataID  uint64 `json:"metadataID,omitempty"`

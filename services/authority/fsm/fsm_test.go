@@ -77,6 +77,7 @@ func checkStep(t *rapid.T, s step) {
 	require.True(t, restored || s.before.Phase != fsm.PhaseFormed || s.after.Phase == fsm.PhaseFormed, "formed twice")
 	require.True(t, s.before.ConsentID == "" || s.after.ConsentID == s.before.ConsentID, "second consent")
 	require.True(t, s.after.LastHolder == "" || s.after.IsUpToDate(s.after.LastHolder), "the holder itself was outdated")
+	require.True(t, s.after.Profile == s.before.Profile || s.after.ProfileChange != "" || s.before.Phase == fsm.PhaseNone, "changed the profile in one step")
 	require.True(t, slices.IsSorted(s.after.UpToDate))
 	require.Subset(t, s.after.Replicas, s.after.UpToDate)
 	for n, g := range s.after.Guards {
@@ -178,6 +179,8 @@ func drawCommand(t *rapid.T, s fsm.State) fsm.Command {
 		MetadataID:  rapid.SampledFrom([]uint64{7, 7, 7, 8}).Draw(t, "id"),
 		Who:         rapid.SampledFrom([]string{"", "ann", "ann"}).Draw(t, "who"),
 		Why:         "test",
+		Profile:     rapid.SampledFrom([]string{"", "fast", "slow"}).Draw(t, "profile"),
+		Change:      rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "change"),
 	}
 	c.Seq = near(s.Observed[c.Peer])
 
@@ -193,7 +196,8 @@ func drawKind(t *rapid.T) fsm.Kind {
 		fsm.KindConsent, fsm.KindFormatted, fsm.KindGrant, fsm.KindGrant, fsm.KindRelease,
 		fsm.KindHold, fsm.KindOutdate, fsm.KindOutdate, fsm.KindMarkUpToDate,
 		fsm.KindMarkUpToDate, fsm.KindSetTarget, fsm.KindClearTarget, fsm.KindRecordVersion,
-		fsm.KindAcceptVersion, fsm.KindForceGrant, fsm.KindRestore, fsm.KindReplaceStore, fsm.KindDiscard, fsm.KindMoveReplica, fsm.KindGuard, fsm.KindDead, "", "make-coffee",
+		fsm.KindAcceptVersion, fsm.KindForceGrant, fsm.KindRestore, fsm.KindReplaceStore, fsm.KindDiscard, fsm.KindMoveReplica, fsm.KindGuard, fsm.KindDead,
+		fsm.KindSetProfile, fsm.KindSettleProfile, "", "make-coffee",
 	}).Draw(t, "kind")
 }
 

@@ -55,6 +55,8 @@ const (
 	ErrCannotReplace Code = "cannot-replace"
 	// ErrCannotChangeVoters means that the configured voters cannot be applied, or not yet.
 	ErrCannotChangeVoters Code = "cannot-change-voters"
+	// ErrCannotSetProfile means that the timing profile is unknown, or that the cluster cannot use it.
+	ErrCannotSetProfile Code = "cannot-set-profile"
 	// ErrNoLeader means that the quorum has no leader to carry out an operator's request.
 	ErrNoLeader Code = "no-leader"
 )

@@ -71,6 +71,11 @@ type State struct {
 	GiveUps map[string]GiveUp `json:"giveUps,omitempty"`
 	// Guards has the nodes that self-fence when they lose contact with the quorum. See guard.go.
 	Guards map[string]Guard `json:"guards,omitempty"`
+	// Profile is the name of the timing profile, or empty if none is recorded. ProfileChange is the ID of its last
+	// change, for as long as a lease from before the change may be valid. See profile.go.
+	Profile       string `json:"profile,omitempty"`
+	ProfileChange string `json:"profileChange,omitempty"`
+
 	// Audit has the most recent operator commands, oldest first.
 	Audit []Audit `json:"audit,omitempty"`
 }

@@ -13,8 +13,9 @@ import (
 
 // Input is everything that the leader's decision depends on.
 type Input struct {
-	Now     time.Time
-	Self    string
+	Now  time.Time
+	Self string
+	// Timing has the times of the recorded profile.
 	Timing  timing.Timing
 	Members []Member
 	// AwaitRestore is the configuration key metadata.awaitRestore.
@@ -25,8 +26,12 @@ type Input struct {
 	Nodes map[string]NodeView
 	// GrantAt is the earliest time at which the next epoch may be granted. See LeaderLease.GrantAt.
 	GrantAt time.Time
+	// Renewed and MaySettle are the results of LeaderLease's methods.
+	Renewed, MaySettle bool
 	// LeaderSince is when this leader's term began, and LastTransfer is when it last tried to transfer the leadership.
 	LeaderSince, LastTransfer time.Time
+	// Transfers counts the attempts in this term and epoch. All have failed, because a transfer ends the term.
+	Transfers int
 	// EpochSince, ReleasedSince and TargetSince are when the leader first saw the current epoch, its release and the
 	// switchover target.
 	EpochSince, ReleasedSince, TargetSince time.Time
@@ -47,6 +52,10 @@ type NodeView struct {
 	Report   resources.Report
 	// Clock is the node's wall clock at the time of the report.
 	Clock time.Time
+	// FollowsSince is since when the node's Raft has followed this leader without an outage, or zero if it does not.
+	FollowsSince time.Time
+	// ReturnedAt is when the node last returned from an outage, or zero.
+	ReturnedAt time.Time
 }
 
 // ActionKind is the type of an Action.
@@ -54,24 +63,29 @@ type ActionKind string
 
 // Action kinds.
 const (
-	ActWait        ActionKind = "wait"
-	ActConsent     ActionKind = "consent"
-	ActGrant       ActionKind = "grant"
-	ActTransfer    ActionKind = "transfer"
-	ActClearTarget ActionKind = "clear-target"
-	ActGuard       ActionKind = "guard"
-	ActDead        ActionKind = "dead"
+	ActWait          ActionKind = "wait"
+	ActConsent       ActionKind = "consent"
+	ActGrant         ActionKind = "grant"
+	ActTransfer      ActionKind = "transfer"
+	ActClearTarget   ActionKind = "clear-target"
+	ActGuard         ActionKind = "guard"
+	ActDead          ActionKind = "dead"
+	ActSettleProfile ActionKind = "settle-profile"
+	ActClearProfile  ActionKind = "clear-profile"
 )
 
 // Action is the leader's decision.
 type Action struct {
 	Kind ActionKind
-	// Node is the node that receives the grant or the leadership, or whose guard or death is recorded.
+	// Node is the node that receives the grant or the leadership, whose guard or death is recorded, or that does
+	// not support the timing profile.
 	Node string
 	// Replicas are the replicas of a consent.
 	Replicas []string
 	// Guard is the guard for ActGuard and ActDead.
 	Guard fsm.Guard
+	// Change is the change of the timing profile that ActSettleProfile completes.
+	Change string
 	// Reason explains why the cluster has no active node, and what the operator can do.
 	Reason string
 }
@@ -84,10 +98,12 @@ func Decide(s Input) Action {
 		return action
 	}
 
-	if guard, due := s.decideGuards(); due {
-		guard.Reason = action.Reason
+	for _, decide := range []func() (Action, bool){s.decideProfile, s.decideGuards} {
+		if other, due := decide(); due {
+			other.Reason = action.Reason
 
-		return guard
+			return other
+		}
 	}
 
 	return action
@@ -150,53 +166,11 @@ func (s Input) decideWhileLeased() Action {
 		return Action{Kind: ActClearTarget}
 	}
 
-	settled := latest(s.LeaderSince, s.EpochSince, s.LastTransfer).Add(s.Timing.TransferDelay)
-	if s.Now.Before(settled) || s.hasOutdatedReplica() {
-		return Action{Kind: ActWait}
-	}
-
-	if to := s.preferredLeader(); to != "" {
+	if to := s.nextLeader(); to != "" {
 		return Action{Kind: ActTransfer, Node: to}
 	}
 
 	return Action{Kind: ActWait}
-}
-
-// hasOutdatedReplica reports whether a replica lacks acknowledged writes. No failover is possible then, so a better
-// placed leader gains nothing. A leadership transfer between nodes that are busy with a resync could also cost the
-// holder its lease.
-func (s Input) hasOutdatedReplica() bool { return len(s.State.UpToDate) < len(s.State.Replicas) }
-
-// preferredLeader returns the node to transfer the leadership to, or "" if the leader should stay.
-//
-// A witness is preferred, because the holder must reach the leader while its link to the other replica is cut. The
-// holder is avoided, so that its power failure does not also cause an election. A node that the holder cannot reach is
-// skipped, because the holder would depose it (campaign.go in package authority).
-func (s Input) preferredLeader() string {
-	var witness, other string
-
-	unreachable := s.Nodes[s.State.Holder].Report.Unheard
-
-	for _, m := range s.Members {
-		switch {
-		case !m.Voter || m.Name != s.Self && (!s.alive(m.Name) || m.Name == unreachable):
-		case !s.State.IsReplica(m.Name) && (witness == "" || m.Name == s.Self):
-			witness = m.Name
-		case s.State.IsReplica(m.Name) && m.Name != s.Self && other == "":
-			other = m.Name
-		}
-	}
-
-	switch {
-	case witness == s.Self:
-		return ""
-	case witness != "":
-		return witness
-	case s.State.Holder == s.Self:
-		return other
-	}
-
-	return ""
 }
 
 // decideGrant selects the next holder, once every lease has expired.
@@ -263,25 +237,37 @@ func (s Input) firstGrantBlocker() string {
 	return ""
 }
 
-// candidates returns the up-to-date replicas in order of preference: the switchover target, the last holder, the
-// others by name, and finally a node that released the last epoch. A holder whose lease has expired is excluded: if it
-// returns, it keeps its epoch by renewing the lease.
+// candidates returns the up-to-date replicas in order of preference. A holder whose lease has expired is excluded: if
+// it returns, it keeps its epoch by renewing the lease.
 func (s Input) candidates() []string {
-	rank := func(n string) int {
-		switch {
-		case n == s.State.Target:
-			return 0
-		case s.releasedLastEpoch(n):
-			return 3
-		case n == s.State.LastHolder:
-			return 1
-		default:
-			return 2
-		}
-	}
-
 	nodes := slices.DeleteFunc(slices.Clone(s.State.UpToDate), func(n string) bool { return n == s.State.Holder })
-	slices.SortStableFunc(nodes, func(a, b string) int { return rank(a) - rank(b) })
+
+	return SortByPreference(nodes,
+		func(n string) bool { return n == s.State.Target },
+		func(n string) bool { return !s.Nodes[n].Report.Unstable },
+		func(n string) bool { return !s.releasedLastEpoch(n) },
+		func(n string) bool { return s.Nodes[n].Report.Follower.Phase == resources.FollowerPhaseReady },
+		// With a shared log, any other holder needs a leadership transfer.
+		func(n string) bool { return s.Timing.SharedLog && n == s.Self },
+	)
+}
+
+// SortByPreference sorts the nodes in place and returns them. The first criterion that only one of two nodes meets puts
+// that node first. Otherwise they keep their order.
+func SortByPreference(nodes []string, criteria ...func(node string) bool) []string {
+	slices.SortStableFunc(nodes, func(a, b string) int {
+		for _, meets := range criteria {
+			switch {
+			case meets(a) == meets(b):
+			case meets(a):
+				return -1
+			default:
+				return 1
+			}
+		}
+
+		return 0
+	})
 
 	return nodes
 }

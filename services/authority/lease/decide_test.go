@@ -17,8 +17,10 @@ var now = time.Unix(5000, 0)
 
 // newInput returns three live nodes, with n3 as the leader.
 func newInput(state fsm.State) lease.Input {
-	seen := func(r resources.Report) lease.NodeView { return lease.NodeView{LastSeen: now, Report: r} }
 	long := now.Add(-time.Hour)
+	seen := func(r resources.Report) lease.NodeView {
+		return lease.NodeView{LastSeen: now, Report: r, FollowsSince: long}
+	}
 
 	return lease.Input{
 		Now: now, Self: "n3", Timing: timing.Default(), State: state,
@@ -50,7 +52,9 @@ func TestDecide(t *testing.T) {
 		}
 	}
 	reports := func(n string, r resources.Report) func(*lease.Input) {
-		return func(s *lease.Input) { s.Nodes[n] = lease.NodeView{LastSeen: now, Report: r} }
+		return func(s *lease.Input) {
+			s.Nodes[n] = lease.NodeView{LastSeen: now, Report: r, FollowsSince: s.LeaderSince}
+		}
 	}
 	leased := func(s *lease.Input) { s.GrantAt = now.Add(time.Second) }
 	consent := fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2"}}

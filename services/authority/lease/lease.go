@@ -23,7 +23,7 @@ import (
 // lease after the grant was decided. There are three cases:
 //
 //   - g is the same term. The leader decided at least GrantWait after a, and answers no renewal of the old epoch after
-//     the decision (Close). The old lease expired at least FenceDeadline before the decision.
+//     the decision (Close). The old lease expired at least AddressDeadline before the decision.
 //   - g is a later term. Each node of the quorum that confirmed the old leader did so after s; the holder did so
 //     through the term in its renewal. One of them is also in the quorum that elected the new leader, and voted later.
 //     So the new leader was elected after s, and it waits GrantWait from its election. This is why a new leader waits
@@ -31,6 +31,12 @@ import (
 //   - g is an earlier term. A leader answers renewals only after it has applied every entry from before its term (Raft
 //     barrier). By then, either the grant is in its state and it would not have answered, or the grant will never be
 //     committed.
+//
+// LeaseTTL and GrantWait depend on the timing profile. The leader takes LeaseTTL from the state that it checks for the
+// renewal, and sends it with the answer. A leader that grants later has applied at least that state, so it has either
+// the same profile, or a change of profile. While a change is pending, it waits as long as any profile requires. A
+// leader completes the change only after it has seen it pending for that long (MaySettle). Every lease under an earlier
+// profile was requested before that leader saw the change, or before it was elected, and has therefore expired.
 //
 // A release is faster. The holder first invalidates its lease permanently (Abandon) and then proposes the release, so
 // the leader need not wait. The leader skips the wait only if the release comes from the run of antlerd that renewed
@@ -40,7 +46,11 @@ import (
 // LeaderLease is one Raft term's view of the holder's lease. The leader creates a new one at each election. It is not
 // safe for concurrent use.
 type LeaderLease struct {
+	// timing is the node's own table, without a profile.
 	timing timing.Timing
+	// change is the pending change of the timing profile, and changeSeen is when this leader first saw it.
+	change     string
+	changeSeen time.Time
 	// lastRenewal is when the last renewal of epoch was answered. Before the first, it is the time of the election or
 	// of the grant.
 	lastRenewal time.Time
@@ -77,7 +87,7 @@ func (l *LeaderLease) Renew(now time.Time, epoch, run uint64) bool {
 // Begin starts tracking epoch if it is new. The holder has as long for its first renewal as for any other.
 func (l *LeaderLease) Begin(now time.Time, epoch uint64) {
 	if epoch > l.epoch {
-		*l = LeaderLease{timing: l.timing, lastRenewal: now, epoch: epoch}
+		*l = LeaderLease{timing: l.timing, change: l.change, changeSeen: l.changeSeen, lastRenewal: now, epoch: epoch}
 	}
 }
 
@@ -108,8 +118,30 @@ func (l *LeaderLease) GrantAt(s fsm.State) time.Time {
 		return time.Time{}
 	}
 
-	return l.lastRenewal.Add(l.timing.GrantWait + s.HoldFor())
+	return l.lastRenewal.Add(GrantWait(l.timing, s) + s.HoldFor())
 }
+
+// GrantWait returns the time that outlasts every lease that may be valid in the state. own is the node's own table.
+func GrantWait(own timing.Timing, s fsm.State) time.Duration {
+	if s.ProfileChange != "" {
+		return own.LongestGrantWait()
+	}
+
+	return own.WithProfile(s.Profile).GrantWait
+}
+
+// MaySettle reports whether a change of the timing profile is pending, and every lease from before it has expired. s
+// is the last applied state. The time counts from the first call that sees the change.
+func (l *LeaderLease) MaySettle(now time.Time, s fsm.State) bool {
+	if s.ProfileChange != l.change {
+		l.change, l.changeSeen = s.ProfileChange, now
+	}
+
+	return l.change != "" && now.Sub(l.changeSeen) >= GrantWait(l.timing, s)+s.HoldFor()
+}
+
+// Renewed reports whether this leader has answered a renewal of the current epoch.
+func (l *LeaderLease) Renewed() bool { return l.run != 0 }
 
 // Close blocks renewals of the epoch, because a grant of the next one is about to be proposed. Call Reopen only if
 // that proposal definitely failed: the epoch must stay closed while the outcome is unknown.
@@ -156,12 +188,12 @@ type HolderLease struct {
 
 // Extend extends the lease after the leader has answered the renewal of epoch that was sent at sentAt. Answers may be
 // late, duplicated or reordered.
-func (h *HolderLease) Extend(timing timing.Timing, epoch uint64, sentAt time.Time) {
+func (h *HolderLease) Extend(ttl time.Duration, epoch uint64, sentAt time.Time) {
 	if epoch < h.epoch || epoch <= h.abandoned {
 		return
 	}
 
-	if until := sentAt.Add(timing.LeaseTTL); epoch > h.epoch || until.After(h.until) {
+	if until := sentAt.Add(ttl); epoch > h.epoch || until.After(h.until) {
 		h.epoch, h.until = epoch, until
 	}
 }

@@ -85,8 +85,8 @@ func TestHolderLeaseCountsFromSendTime(t *testing.T) {
 	require.False(t, l.Valid(start, 0))
 	require.False(t, l.Valid(start, 1))
 
-	l.Extend(timing, 1, start)
-	l.Extend(timing, 1, start.Add(-time.Second)) // a late answer to an earlier renewal
+	l.Extend(timing.LeaseTTL, 1, start)
+	l.Extend(timing.LeaseTTL, 1, start.Add(-time.Second)) // a late answer to an earlier renewal
 
 	require.True(t, l.Valid(start.Add(timing.LeaseTTL-1), 1))
 	require.False(t, l.Valid(start.Add(timing.LeaseTTL), 1))
@@ -101,12 +101,12 @@ func TestAbandonedEpochCannotBeExtended(t *testing.T) {
 
 	var l lease.HolderLease
 
-	l.Extend(timing, 1, start)
+	l.Extend(timing.LeaseTTL, 1, start)
 	l.Abandon(1)
-	l.Extend(timing, 1, start)
+	l.Extend(timing.LeaseTTL, 1, start)
 	require.False(t, l.Valid(start, 1))
 
-	l.Extend(timing, 2, start)
+	l.Extend(timing.LeaseTTL, 2, start)
 	require.True(t, l.Valid(start, 2))
 }
 
@@ -118,7 +118,7 @@ func TestPauseEndsWhenAnotherGrantIsPossible(t *testing.T) {
 
 	require.False(t, h.Paused(table, sent, 1), "there was no lease")
 
-	h.Extend(table, 1, sent)
+	h.Extend(table.LeaseTTL, 1, sent)
 	require.False(t, h.Paused(table, expiry.Add(-1), 1))
 	require.True(t, h.Paused(table, expiry, 1))
 	require.True(t, h.Paused(table, grant.Add(-1), 1))
@@ -126,7 +126,7 @@ func TestPauseEndsWhenAnotherGrantIsPossible(t *testing.T) {
 	require.False(t, h.Paused(table, expiry, 2))
 
 	renewed, superseded, abandoned := h, h, h
-	renewed.Extend(table, 1, expiry)
+	renewed.Extend(table.LeaseTTL, 1, expiry)
 	superseded.ObserveEpoch(2)
 	abandoned.Abandon(1)
 
@@ -135,4 +135,27 @@ func TestPauseEndsWhenAnotherGrantIsPossible(t *testing.T) {
 	for _, other := range []lease.HolderLease{renewed, superseded, abandoned} {
 		require.False(t, other.Paused(table, expiry, 1))
 	}
+}
+
+func TestGrantWaitCoversEarlierProfile(t *testing.T) {
+	table := timing.Default().ForSharedLog()
+	slow, fast := table.WithProfile(timing.ProfileSlow), table.WithProfile(timing.ProfileFast)
+	changed := formed(t, setProfile(timing.ProfileSlow, "a"), setProfile(timing.ProfileFast, "b"))
+
+	l := lease.NewLeaderLease(table, start, 1)
+	require.Equal(t, start.Add(slow.GrantWait), l.GrantAt(changed))
+	require.False(t, l.MaySettle(start, changed))
+	require.False(t, l.MaySettle(start.Add(slow.GrantWait-1), changed))
+	require.True(t, l.MaySettle(start.Add(slow.GrantWait), changed))
+
+	again := apply(t, changed, setProfile(timing.ProfileStandard, "c"))
+	require.False(t, l.MaySettle(start.Add(slow.GrantWait), again), "another change starts the wait again")
+
+	settled := apply(t, changed, fsm.Command{Kind: fsm.KindSettleProfile, Change: "b"})
+	require.Equal(t, start.Add(fast.GrantWait), l.GrantAt(settled))
+	require.False(t, l.MaySettle(start.Add(time.Hour), settled))
+}
+
+func setProfile(name, change string) fsm.Command {
+	return fsm.Command{Kind: fsm.KindSetProfile, Profile: name, Change: change, Who: "ann", Why: "test"}
 }

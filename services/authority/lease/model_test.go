@@ -16,7 +16,8 @@ import (
 
 // world models the environment of the leases: three nodes whose clocks disagree; messages that are delayed, lost or
 // reordered; leaders that are deposed and runs of antlerd that exit at any time; and a log that commits a deposed
-// leader's proposal either before its successor's term begins, or never.
+// leader's proposal either before its successor's term begins, or never. The timing profile changes at
+// any time.
 type world struct {
 	t      *rapid.T
 	timing timing.Timing
@@ -24,6 +25,8 @@ type world struct {
 	nodes  []*modelNode
 	terms  []*modelLeader
 	state  fsm.State
+	// changes counts the proposed changes of the timing profile.
+	changes int
 
 	renewals  []renewal
 	releases  []renewal
@@ -37,7 +40,7 @@ type modelNode struct {
 	run   uint64
 	seq   *lease.Sequence
 	lease lease.HolderLease
-	// servesUntil is the latest time at which the node can be serving: the lease expiry plus the fence deadline, or
+	// servesUntil is the latest time at which the node can be serving: the lease expiry plus the address deadline, or
 	// the end of a restart's hold.
 	servesUntil time.Time
 }
@@ -57,6 +60,8 @@ type renewal struct {
 	run, epoch uint64
 	seq        uint64
 	sentAt     time.Time // sender's clock
+	// profile is the timing profile under which the leader answered.
+	profile string
 }
 
 type answer renewal
@@ -77,6 +82,7 @@ func TestLeasesOfTwoHoldersNeverOverlap(t *testing.T) {
 			w.advance, w.advance, w.renewRoundTrip, w.renewRoundTrip, w.renewRoundTrip,
 			w.renew, w.renewalArrives, w.renewalArrives, w.answerArrives, w.lose, w.elect,
 			w.grant, w.grant, w.release, w.releaseArrives, w.hold, w.commit, w.commit, w.commit, w.restart,
+			w.setProfile, w.settleProfile, w.settleProfile,
 		}
 
 		for range 150 {
@@ -94,22 +100,23 @@ func (w *world) renewRoundTrip(t *rapid.T) {
 	}
 
 	r := renewal{term: len(w.terms) - 1, terms: len(w.terms), node: i, run: n.run, epoch: w.state.Epoch, sentAt: w.local(n.clock)}
-	if w.answerTo(r) {
+	if w.answerTo(&r) {
 		w.accept(answer(r))
 	}
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{t: t, timing: timing.Default(), now: time.Unix(1000, 0)}
+	table, err := timing.Default().Scaled(rapid.IntRange(1, timing.MaxMultiplier).Draw(t, "multiplier"))
+	require.NoError(t, err)
+
+	w := &world{t: t, timing: table, now: time.Unix(1000, 0)}
 
 	for i := range 3 {
 		offset := time.Duration(rapid.IntRange(0, 1_000_000).Draw(t, "clock")) * time.Millisecond
 		w.nodes = append(w.nodes, &modelNode{name: fmt.Sprintf("n%d", i+1), clock: offset, run: 1, seq: lease.NewSequence(1)})
 	}
 
-	var err error
-
-	w.state, err = w.state.Apply(fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2", "n3"}})
+	w.state, err = w.state.Apply(fsm.Command{Kind: fsm.KindConsent, ConsentID: "c", Replicas: []string{"n1", "n2", "n3"}, Profile: drawProfile(t)})
 	require.NoError(t, err)
 	w.elect(t)
 
@@ -135,7 +142,9 @@ func (w *world) holder() (int, *modelNode) {
 }
 
 func (w *world) advance(t *rapid.T) {
-	w.now = w.now.Add(time.Duration(rapid.IntRange(1, 3000).Draw(t, "ms")) * time.Millisecond)
+	// Up to a little more than a lease of any one profile.
+	longest := w.timing.WithProfile(drawProfile(t)).LeaseTTL
+	w.now = w.now.Add(longest * time.Duration(rapid.IntRange(1, 110).Draw(t, "percent")) / 100)
 }
 
 // renew sends a renewal from the holder to the leader of a recent term.
@@ -150,7 +159,7 @@ func (w *world) renew(t *rapid.T) {
 }
 
 func (w *world) renewalArrives(t *rapid.T) {
-	if r, ok := take(t, &w.renewals); ok && w.answerTo(r) {
+	if r, ok := take(t, &w.renewals); ok && w.answerTo(&r) {
 		w.answers = append(w.answers, answer(r))
 	}
 }
@@ -158,7 +167,7 @@ func (w *world) renewalArrives(t *rapid.T) {
 // answerTo models the leader. A quorum is in the leader's term at some time after the renewal was sent, so no later
 // leader was elected before that. One may have been elected since; this leader then knows neither of the election nor
 // of later changes to the state.
-func (w *world) answerTo(r renewal) bool {
+func (w *world) answerTo(r *renewal) bool {
 	leader := w.terms[r.term]
 	confirmed := r.term == r.terms-1
 
@@ -167,6 +176,7 @@ func (w *world) answerTo(r renewal) bool {
 		state = leader.last
 	}
 
+	r.profile = state.Profile
 	holds := state.Epoch == r.epoch && state.Holder == w.nodes[r.node].name
 
 	return confirmed && holds && leader.lease.Renew(w.local(leader.clock), r.epoch, r.run)
@@ -185,10 +195,11 @@ func (w *world) accept(a answer) {
 		return
 	}
 
-	n.lease.Extend(w.timing, a.epoch, a.sentAt)
+	times, before := w.timing.WithProfile(a.profile), n.lease.Until()
+	n.lease.Extend(times.LeaseTTL, a.epoch, a.sentAt)
 
-	if n.lease.Valid(w.local(n.clock), a.epoch) {
-		n.servesUntil = n.lease.Until().Add(w.timing.FenceDeadline - n.clock)
+	if n.lease.Valid(w.local(n.clock), a.epoch) && !n.lease.Until().Equal(before) {
+		n.servesUntil = n.lease.Until().Add(times.AddressDeadline - n.clock)
 	}
 }
 
@@ -269,6 +280,21 @@ func (w *world) hold(t *rapid.T) {
 
 	ms := rapid.SampledFrom([]int64{0, 15_000}).Draw(t, "hold")
 	w.propose(fsm.Command{Kind: fsm.KindHold, Epoch: w.state.Epoch, Node: n.name, HoldMS: ms, Seq: n.seq.Next()}, i)
+}
+
+func drawProfile(t *rapid.T) string {
+	return rapid.SampledFrom(append(timing.ProfileNames(), "")).Draw(t, "profile")
+}
+
+func (w *world) setProfile(t *rapid.T) {
+	w.changes++
+	w.propose(setProfile(drawProfile(t), fmt.Sprint(w.changes)), 0)
+}
+
+func (w *world) settleProfile(*rapid.T) {
+	if l := w.leader(); l.lease.MaySettle(w.local(l.clock), w.state) {
+		w.propose(fsm.Command{Kind: fsm.KindSettleProfile, Change: w.state.ProfileChange}, 0)
+	}
 }
 
 func (w *world) commit(t *rapid.T) {
