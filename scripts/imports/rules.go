@@ -28,6 +28,8 @@ var rules = []rule{
 	{"services/server", withLibraries("services/operations", "services/health", "services/authority",
 		"services/platform/appliance/upgrade", "image/slots")},
 	{"services/operations", withLibraries("services/health", "services/authority")},
+	// The raft engine stores the authority's log, and proposes entries to it.
+	{"services/raftengine", withLibraries("services/authority/fsm", "services/authority/consensus")},
 	// The appliance reads and writes the on-card format, and a trial boot applies the health rules.
 	{"services/platform/appliance", withLibraries("services/health", "image/layout", "image/slots", "image/verity")},
 	// The extension service runs antlerd as a containerd task.

@@ -84,9 +84,8 @@ type Authority struct {
 	startedAt, inheritedUntil time.Time
 	// renewNow requests an immediate renewal. stopping is closed when the context of Run is done.
 	renewNow, stopping chan struct{}
-	// restartRequests and resetRequests are served by voterLoop.
-	restartRequests chan struct{}
-	resetRequests   chan chan error
+	// resetRequests is served by voterLoop.
+	resetRequests chan chan error
 
 	// identityMu is held while the identity file is replaced.
 	identityMu sync.Mutex
@@ -184,8 +183,8 @@ func New(c Config) (*Authority, error) {
 	a := &Authority{
 		config: c, self: c.Members[i], startedAt: c.Now(),
 		renewNow: make(chan struct{}, 1), stopping: make(chan struct{}), changed: make(chan struct{}),
-		restartRequests: make(chan struct{}, 1), resetRequests: make(chan chan error),
-		nodes: map[string]lease.NodeView{}, alive: map[string]bool{},
+		resetRequests: make(chan chan error),
+		nodes:         map[string]lease.NodeView{}, alive: map[string]bool{},
 	}
 	a.inheritedUntil = a.loadInheritedLease()
 

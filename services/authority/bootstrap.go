@@ -207,7 +207,7 @@ func (a *Authority) saveRoster(roster map[string]string) error {
 	defer a.identityMu.Unlock()
 
 	id := a.identity
-	id.Roster = roster
+	id.Roster, id.SharedLog = roster, a.config.Engine != nil
 
 	if err := id.save(a.config.Dir); err != nil {
 		return fmt.Errorf("join the quorum: %w", err)

@@ -26,6 +26,8 @@ type identity struct {
 	// Run is the number of the current run of antlerd. It increases with each run. It is normally the Unix time of the
 	// start, so that it still increases after the store is lost.
 	Run uint64 `json:"run"`
+	// SharedLog is true if the store is that of the raft engine. It is set together with Roster.
+	SharedLog bool `json:"sharedLog,omitempty"`
 	// Roster has the incarnations of all voters, by name. It is nil until this node first joins Raft.
 	Roster map[string]string `json:"roster,omitempty"`
 }

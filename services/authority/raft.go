@@ -77,9 +77,12 @@ func (a *Authority) openStore(ctx context.Context, id identity) (s consensus.Sto
 	// cut interrupted.
 	fresh := id.Roster == nil
 
-	if a.config.Engine != nil {
+	switch {
+	case !fresh && id.SharedLog != (a.config.Engine != nil):
+		err = errors.New("open the Raft store: it belongs to the other replication engine: restore metadata.replication in this node's configuration")
+	case a.config.Engine != nil:
 		s, err = a.config.Engine.OpenStore(ctx, id.Incarnation, fresh)
-	} else {
+	default:
 		s, err = a.openOwnStore(fresh)
 	}
 
@@ -109,8 +112,7 @@ func (a *Authority) openOwnStore(fresh bool) (consensus.Store, error) {
 	return consensus.OpenStore(a.config.Dir, consensus.NewLogger(a.config.Logger))
 }
 
-// runVoter joins the quorum and runs Raft. It returns why it has stopped: ctx is done, a restart was requested, or the
-// store is unusable.
+// runVoter joins the quorum and runs Raft. It returns why it has stopped: ctx is done, or the store is unusable.
 func (a *Authority) runVoter(ctx context.Context, id identity, listener *consensus.SharedListener) error {
 	s, err := a.openStore(ctx, id)
 	if err != nil {
@@ -144,8 +146,6 @@ func (a *Authority) runVoter(ctx context.Context, id identity, listener *consens
 	wg.Go(func() {
 		select {
 		case <-ctx.Done():
-		case <-a.restartRequests:
-			stop(errRestart)
 		case err := <-s.Failed:
 			// Report it now: with a hung disk, the shutdown does not finish.
 			a.disableVoting(err)

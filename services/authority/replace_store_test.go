@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"antler/api/resources"
@@ -102,4 +103,55 @@ func TestReplaceNeedsEveryOtherVoter(t *testing.T) {
 	_, err := c.nodes["n1"].Replacement(c.ctx(), "n3")
 	require.ErrorIs(t, err, fsm.ErrCannotReplace)
 	require.ErrorContains(t, err, "n5 is required but unavailable")
+}
+
+func TestReplaceDamagedStore(t *testing.T) {
+	t.Parallel()
+
+	c := newCluster(t)
+	c.formed()
+	c.await("n3", "is formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
+	c.nodes["n3"].stop()
+
+	dir := c.nodes["n3"].config.Dir
+	require.NoError(t, os.WriteFile(dir+"/raft.db", []byte("no log at all"), 0o600))
+	c.start(up, "n3")
+	c.await("n3", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+
+	var found authority.Replacement
+
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		var err error
+
+		found, err = c.nodes["n2"].Replacement(c.ctx(), "n3")
+		require.NoError(t, err)
+	}, 10*time.Second, 10*time.Millisecond)
+	require.Empty(t, found.New)
+	require.NoDirExists(t, dir+".replaced", "the plan changes nothing")
+
+	require.NoError(t, c.nodes["n2"].ReplaceStore(c.ctx(), "n3", found.Old, "ann", "damaged card"))
+	c.await("n3", "votes", votes)
+	require.FileExists(t, dir+".replaced/raft.db")
+
+	// Its vote counts: n1 and n3 form a quorum.
+	c.nodes["n2"].stop()
+	require.NoError(t, c.nodes["n1"].Outdate(c.ctx(), "n2"))
+}
+
+func TestVoterResumesWhenItsStoreIsBack(t *testing.T) {
+	t.Parallel()
+
+	c := newCluster(t)
+	c.formed()
+	c.await("n3", "is formed", func(s resources.AuthorityStatusSpec) bool { return s.Formatted })
+	c.nodes["n3"].stop()
+
+	dir := c.nodes["n3"].config.Dir
+	require.NoError(t, os.Rename(dir+"/raft.db", dir+"/good"))
+	require.NoError(t, os.WriteFile(dir+"/raft.db", []byte("no log at all"), 0o600))
+	c.start(up, "n3")
+	c.await("n3", "reports that it does not vote", func(s resources.AuthorityStatusSpec) bool { return s.Error != "" })
+
+	require.NoError(t, os.Rename(dir+"/good", dir+"/raft.db"))
+	c.await("n3", "votes", func(s resources.AuthorityStatusSpec) bool { return votes(s) && s.Error == "" })
 }

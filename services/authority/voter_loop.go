@@ -23,9 +23,6 @@ const (
 	maxStoreRetry = 15 * time.Second
 )
 
-// errRestart ends a run of the voter that restartVoter has interrupted.
-var errRestart = errors.New("restart of Raft requested")
-
 // voterLoop runs the voter until ctx is done. id and err are the results of startRun.
 func (a *Authority) voterLoop(ctx context.Context, id identity, err error) error {
 	listener := consensus.ShareListener(a.config.Listener)
@@ -40,12 +37,6 @@ func (a *Authority) voterLoop(ctx context.Context, id identity, err error) error
 
 		if ctx.Err() != nil {
 			return nil
-		}
-
-		if errors.Is(err, errRestart) {
-			err = nil
-
-			continue
 		}
 
 		if time.Since(began) > maxStoreRetry {
@@ -67,14 +58,6 @@ func (a *Authority) voterLoop(ctx context.Context, id identity, err error) error
 				id, err = a.startRun()
 			}
 		}
-	}
-}
-
-// restartVoter restarts this node's Raft from its store, with the current timings. It does not wait.
-func (a *Authority) restartVoter() {
-	select {
-	case a.restartRequests <- struct{}{}:
-	default:
 	}
 }
 

@@ -27,7 +27,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 
 	options := server.Options{
 		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
-		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.exporter, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
+		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.engine.saveAside, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
 		Volumes: d.volumeStore(), EndSessions: d.endSessions,
 		Disks: blockdev.Disks{
 			Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Runner: command.Exec{},
@@ -97,13 +97,13 @@ func (d *antlerd) serveMetrics(ctx context.Context, at netip.Addr) error {
 type hostMetadata struct {
 	files.Paths
 
-	exporter *metadata.ReplicaExporter
+	saveAside func(context.Context) (files.Source, error)
 	*metadata.Rebuilder
 }
 
 // SaveAside implements server.Metadata.
 func (m hostMetadata) SaveAside(ctx context.Context) (files.Source, error) {
-	return m.exporter.Save(ctx)
+	return m.saveAside(ctx)
 }
 
 // Save implements server.Metadata.

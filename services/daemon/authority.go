@@ -25,11 +25,12 @@ import (
 	"antler/services/authority"
 	"antler/services/eventlog"
 	"antler/services/node/clock"
+	"antler/services/raftengine"
 	"antler/services/server"
 	"antler/services/timing"
 )
 
-func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, wall *clock.Clock, addressLifetime *address.LifetimeRefresher, logger *zap.Logger) (*authority.Authority, error) {
+func newAuthority(ctx context.Context, cfg *config.Config, raft *raftengine.Engine, times timing.Timing, wall *clock.Clock, addressLifetime *address.LifetimeRefresher, logger *zap.Logger) (*authority.Authority, error) {
 	serverTLS, clientTLS, err := peerTLS(cfg.PKI)
 	if err != nil {
 		return nil, err
@@ -47,6 +48,10 @@ func newAuthority(ctx context.Context, cfg *config.Config, times timing.Timing, 
 		OnActiveClock: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, OnRenewal: wall.UndoBackwardStep,
 		LeaseStore: leaseStore{constants.LeasePath, addressLifetime},
 		Boot:       bootID(logger), GuardStore: authority.GuardFile{LeaseFile: authority.LeaseFile(filepath.Join(constants.RunDir, "guard"))},
+	}
+
+	if raft != nil {
+		parts.Engine = raft
 	}
 
 	if cfg.Self().Voter() {

@@ -19,15 +19,11 @@ import (
 	"antler/services/containers"
 	"antler/services/host/blockdev"
 	"antler/services/host/command"
-	"antler/services/host/ext4"
 	"antler/services/host/process"
 	"antler/services/metadata"
 	"antler/services/mfs/files"
-	"antler/services/mfs/follower"
 	"antler/services/moosefs"
 	"antler/services/node"
-	"antler/services/replication"
-	"antler/services/replication/drbd"
 	"antler/services/traffic"
 	"antler/services/volume"
 )
@@ -41,7 +37,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 
 	list := append(d.nodeControllers(), d.storageControllers()...)
 	if d.config.Self().Has(config.RoleMetadata) {
-		list = slices.Concat(list, d.metadataControllers(), d.provisionerControllers(), d.releaseControllers())
+		list = slices.Concat(list, d.engine.controllers(), d.metadataControllers(), d.provisionerControllers(), d.releaseControllers())
 
 		if d.config.Cluster.Metadata.Backup.Enabled() {
 			list = append(list, d.backups())
@@ -93,8 +89,6 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 		d.logger.Warn("end a leftover client pause", zap.Error(err))
 	}
 
-	keeper := &follower.Keeper{Dir: constants.StandbyDir, Timing: follower.DefaultTiming()}
-
 	err = metadata.MakeStandbyDir()
 	if err != nil {
 		d.logger.Warn("this node cannot keep a follower; a takeover will be slower", zap.Error(err))
@@ -102,31 +96,22 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 
 	return []controller.Controller{
 		&authority.HolderController{
-			Authority: d.authority, PeerUpToDate: d.replica().PeerUpToDate, Timing: d.timing, Now: time.Now,
+			Authority: d.authority, PeerUpToDate: d.engine.peerUpToDate, Timing: d.timing, Now: time.Now,
 			ChangedSince: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
 			Lossy:        d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
 		},
-		&replication.SpecController{},
-		&replication.ReplicaController{
-			Node: d.config.Node.Name, Runner: command.Exec{}, Device: d.blockDevice(),
-			Fencer: d.authority, Saver: d.exporter, Events: d.events, Timing: d.timing,
-			Config: drbd.ConfigPath, Marker: replication.MarkerPath, AbortFlag: replication.AbortFlagPath,
-			DiskLostFlag: replication.DiskLostFlagPath, VerifiedFlag: replication.VerifiedFlagPath,
-			Handler: d.handler, HelperRunning: drbd.HelperThreads{Proc: "/proc"}.Running,
-			Module: d.drbd, SelfFence: func(why string) error { return d.fencer.Fence(why, d.logger) },
-		},
 		&metadata.SpecController{},
 		&metadata.KillController{Killer: d.tasks, Events: d.events},
-		&metadata.FailureController{Killer: d.tasks, Events: d.events, Watch: ext4.Watch},
 		&metadata.MasterController{
-			Disk: metadata.HostDisk{}, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
+			Disk: d.engine.disk, Prober: metadata.NewLocalMaster(), Killer: d.tasks, Events: d.events, Timing: d.timing, Now: time.Now,
 			ChunkserverCountPath: constants.ChunkserverCountPath,
 			Gate:                 gate, Reachable: func() bool { return address.IsLocal(d.config.Cluster.Floating) },
 			Activity: process.ActivityOf, ObserveTime: d.clock.AdvanceTo, SelfFence: d.selfFence,
 			FastShutdown: d.fastShutdown, FastShutdownSaveTimeout: d.platform.timeouts.save,
-			Follower: keeper, Peer: d.authority.PeerReport,
+			Follower: d.engine.follower, Peer: d.authority.PeerReport,
+			Env: d.engine.masterEnv, Committing: d.engine.committing, HandoverTime: d.engine.handoverTime,
 		},
-		&metadata.FollowerStatusController{Status: keeper.Status, Interval: metadata.FollowerStatusInterval},
+		&metadata.FollowerStatusController{Status: d.engine.follower.Status, Interval: metadata.FollowerStatusInterval},
 		&address.SpecController{},
 		&address.Controller{Network: address.Kernel{Nodes: nodeAddresses(d.config.Cluster), Lifetime: d.addressLifetime}, Events: d.events, Timing: address.DefaultTiming()},
 		&moosefs.StatusController{
@@ -204,11 +189,4 @@ func nodeAddresses(cluster config.Cluster) []netip.Addr {
 
 func (d *antlerd) metadataPaths() files.Paths {
 	return metadata.HostPaths(d.config.Node.Name, d.config.Cluster.Metadata.Backup)
-}
-
-// replica returns the DRBD resource that holds the metadata.
-func (d *antlerd) replica() drbd.Driver {
-	return drbd.Driver{
-		Runner: command.Exec{}, Config: drbd.ConfigPath, Node: d.config.Node.Name, Module: d.drbd,
-	}
 }

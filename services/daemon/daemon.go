@@ -28,15 +28,12 @@ import (
 	"antler/services/eventlog"
 	"antler/services/host/shutdown"
 	"antler/services/kubernetes/csidriver"
-	"antler/services/metadata"
 	"antler/services/moosefs"
 	"antler/services/node"
 	"antler/services/node/clock"
 	"antler/services/platform/appliance"
 	"antler/services/platform/appliance/journal"
-	"antler/services/replication"
 	"antler/services/replication/drbd"
-	"antler/services/replication/handler"
 	"antler/services/server"
 	"antler/services/timing"
 	"antler/services/volume"
@@ -54,13 +51,11 @@ type antlerd struct {
 	tasks     *containers.Containerd
 	runtime   *runtime.Runtime
 	server    *server.Server
-	handler   *replication.HandlerServer
+	engine    engine
 	volumes   *volume.Store
 	clock     *clock.Clock
 	// addressLifetime makes the floating address expire with the lease.
 	addressLifetime *address.LifetimeRefresher
-	// exporter saves a replica's metadata before it is discarded.
-	exporter *metadata.ReplicaExporter
 	// drbd is the kernel module.
 	drbd *drbd.Module
 	// orphans and mounts are nil on a node whose pods cannot use volumes.
@@ -119,7 +114,7 @@ func Run(ctx context.Context, cfg *config.Config, on Platform) error {
 	group.Go(func() error { return d.runtime.Run(inner) })
 
 	if d.config.Self().Has(config.RoleMetadata) {
-		group.Go(func() error { return d.handler.Run(inner) })
+		group.Go(func() error { return d.engine.run(inner) })
 	}
 
 	if d.journal != nil {
@@ -168,7 +163,6 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 		platform: on, config: cfg, timing: times, drbd: drbd.NewModule(drbd.ProcPath),
 		fastShutdown: make(chan struct{}), addressLifetime: address.NewLifetimeRefresher(floatingAddresses(cfg.Cluster)),
 	}
-	d.exporter = metadata.HostExporter(cfg.Node.Name, cfg.Node.Replica.Device)
 
 	d.logger, err = NewLogger()
 	if err != nil {
@@ -209,14 +203,15 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 		return nil, err
 	}
 
-	d.authority, err = newAuthority(ctx, cfg, d.timing, d.clock, d.addressLifetime, d.logger)
+	raft := d.newRaftEngine()
+
+	d.authority, err = newAuthority(ctx, cfg, raft, d.timing, d.clock, d.addressLifetime, d.logger)
 	if err != nil {
 		return nil, err
 	}
 
-	d.handler = &replication.HandlerServer{
-		Socket: handler.Socket, Fencer: d.authority, Peer: memberAt(cfg.Cluster), OnlyPeer: d.authority.OtherReplica,
-		DRBD: d.replica(), Logger: d.logger,
+	if d.engine = d.drbdEngine(); raft != nil {
+		d.engine = d.raftEngine(raft)
 	}
 
 	if d.servesKubelet() {

@@ -14,7 +14,6 @@ import (
 	"antler/api/events"
 	"antler/api/resources"
 	"antler/services/host/shutdown"
-	"antler/services/metadata"
 )
 
 // beginShutdown is the first step of a graceful exit. If the host is shutting down, the node hands over the active
@@ -167,7 +166,7 @@ func (d *antlerd) finishShutdown(ctx context.Context) {
 func (d *antlerd) unmountAndDisarm(ctx context.Context) {
 	serves, err := d.isActive(ctx)
 	if err == nil && serves {
-		err = metadata.HostDisk{}.Unmount(ctx)
+		err = d.engine.disk.Unmount(ctx)
 	}
 
 	if err == nil && d.watchdog != nil {

@@ -26,10 +26,6 @@ type Follower interface {
 	Close()
 }
 
-// handoverTime is about how much longer than a restart it takes to release the epoch, and to move the replica and the
-// floating address to the other node. It is scaled by the timeout multiplier, which indicates a slow machine.
-const handoverTime = 2 * time.Second
-
 // standbyEnv makes the spare an mfsmaster that can hold a follower. Without followers, the spare is only a shell.
 func standbyEnv(cluster config.Cluster) []string {
 	if cluster.Metadata.DisableFollowers {
@@ -99,12 +95,16 @@ func (m *master) replace(ctx context.Context, reason string) (time.Duration, err
 		reason, peer.Report.Follower.LoadTime))
 }
 
-// failoverIsFaster reports whether the peer can take over now, and would serve sooner than a restart here.
+// failoverIsFaster reports whether the peer can take over now, and would serve sooner than a restart here. A restart
+// would also have to wait for a spare that is being created.
 func (m *master) failoverIsFaster(peer resources.NodeReportSpec) bool {
-	report := peer.Report
-	available := peer.Alive && !report.Leaving && report.AddressError == "" &&
-		report.Replica.Connection == "Connected" && report.Replica.Disk == "UpToDate"
+	return hasReadyFollower(peer) && (peer.Report.Follower.LoadTime >= m.HandoverTime || m.container.Busy)
+}
 
-	return available && report.Follower.Phase == resources.FollowerPhaseReady &&
-		report.Follower.LoadTime > handoverTime*time.Duration(m.Timing.Multiplier)
+// hasReadyFollower reports whether the peer could take over now, without loading the metadata.
+func hasReadyFollower(peer resources.NodeReportSpec) bool {
+	report := peer.Report
+
+	return peer.Alive && !report.Leaving && report.AddressError == "" && report.Follower.Phase == resources.FollowerPhaseReady &&
+		report.Replica.Connection == resources.ConnectionConnected && report.Replica.Disk == resources.DiskUpToDate
 }

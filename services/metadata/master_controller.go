@@ -114,6 +114,12 @@ type MasterController struct {
 	Follower Follower
 	// Peer returns the last report of the other replica's node, and false if the quorum would not let it take over.
 	Peer func() (resources.NodeReportSpec, bool)
+	// HandoverTime is about how much longer than a restart it takes to move the role to another node.
+	HandoverTime time.Duration
+	// Env is added to mfsmaster's environment. Committing reports whether mfsmaster has waited for the quorum since the
+	// previous call. Both are set only if the replication engine commits for mfsmaster.
+	Env        []string
+	Committing func() bool
 	// Gate blocks client requests to the master.
 	Gate ClientGate
 	// ChunkserverCountPath is constants.ChunkserverCountPath, except in tests.

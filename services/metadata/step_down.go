@@ -9,7 +9,6 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"go.uber.org/zap"
 
-	"antler/api/config"
 	"antler/api/events"
 	"antler/api/resources"
 	"antler/services/host/wait"
@@ -223,7 +222,7 @@ func (m *master) drain(ctx context.Context) {
 // syncsChangelog reports whether every acknowledged change is in the changelog on both replicas. If so, SIGKILL is as
 // safe as a graceful stop, which takes mfsmaster several seconds longer.
 func (m *master) syncsChangelog() bool {
-	return m.config.Cluster.Storage.Durability != config.DurabilityLoseSecondsOnPowerCut
+	return commitsChanges(m.config.Cluster)
 }
 
 // requestStop writes a stopped ContainerSpec with a new generation. The container status reports that generation once
@@ -243,7 +242,7 @@ func (m *master) standBy(ctx context.Context) error {
 // writeSpec writes the desired ContainerSpec.
 func (m *master) writeSpec(ctx context.Context, stopped bool) error {
 	spec := masterSpec(m.config, m.generation)
-	spec.Stopped = stopped
+	spec.Stopped, spec.Env = stopped, append(spec.Env, m.Env...)
 
 	err := safe.WriterModify(ctx, m.runtime, resources.NewContainerSpec(Container), func(res *resources.ContainerSpec) error {
 		*res.TypedSpec() = spec

@@ -20,10 +20,7 @@ func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) 
 	case m.container.Running && current:
 		return m.checkHealth(ctx, spec)
 	case current && m.status.Phase != resources.MasterPhaseRecovering && m.status.Phase != resources.MasterPhaseRestarting:
-		m.emit(events.MetadataMasterStopped, "mfsmaster exited: see `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
-		m.startFailed = m.status.Phase == resources.MasterPhaseStarting
-
-		return m.replace(ctx, "mfsmaster exited")
+		return m.replaceExited(ctx)
 	case current && m.exited():
 		m.startFailed = true
 
@@ -36,6 +33,14 @@ func (m *master) supervise(ctx context.Context, spec *resources.MasterSpecSpec) 
 
 	// A change of the container status triggers the next pass sooner.
 	return time.Second, nil
+}
+
+// replaceExited handles a master that has exited by itself.
+func (m *master) replaceExited(ctx context.Context) (time.Duration, error) {
+	m.emit(events.MetadataMasterStopped, "mfsmaster exited: see `antlerctl logs mfsmaster -n %s`", m.config.Node.Name)
+	m.startFailed = m.status.Phase == resources.MasterPhaseStarting
+
+	return m.replace(ctx, "mfsmaster exited")
 }
 
 // exited reports whether the container has run and exited.
@@ -133,6 +138,17 @@ func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, err
 
 	if m.isStarting() {
 		return m.awaitStartup(ctx)
+	}
+
+	// The container status is late while containerd creates the spare.
+	if alive, aliveErr := m.Killer.Alive(Container); aliveErr == nil && !alive {
+		return m.replaceExited(ctx)
+	}
+
+	if m.Committing != nil && m.Committing() {
+		m.failures = 0
+
+		return fastPoll, nil
 	}
 
 	m.failures++

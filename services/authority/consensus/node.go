@@ -45,7 +45,7 @@ type Config struct {
 // Start starts Raft; from then on this node votes. The caller must have verified that this node has not lost an
 // earlier store (bootstrap.go in package authority).
 func (c Config) Start(s Store) (n *Node, err error) {
-	defer catchFault(&err, "start Raft from the store in "+c.Dir)()
+	defer CatchFault(&err, "start Raft from the store in "+c.Dir)()
 
 	stream := newStream(c)
 	transport := NewCoalescingTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -55,11 +55,11 @@ func (c Config) Start(s Store) (n *Node, err error) {
 		Timeout:               c.Timing.RaftIO,
 		ServerAddressProvider: c,
 	}), c.Timing.HeartbeatInterval, stream.dialing.Done())
-	n = &Node{Self: c.Self, FSM: NewStateMachine(c.OnChange), store: s, stream: stream, Transport: transport}
+	n = &Node{Self: c.Self, FSM: NewStateMachine(c.OnChange).WithChangelog(s.Changelog), store: s, stream: stream, Transport: transport}
 
 	config := c.raftConfig()
 
-	if n.FSM.changelog = s.Changelog; s.Changelog != nil {
+	if s.Changelog != nil {
 		// There may be thousands of entries per second. A snapshot is cheap to take, but expensive to send.
 		config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = 10*time.Second, 4096, 16384
 	}

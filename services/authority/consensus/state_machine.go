@@ -38,6 +38,13 @@ var _ raft.FSM = (*StateMachine)(nil)
 // NewStateMachine returns a state machine with the zero state. It calls onChange after each command and each restore.
 func NewStateMachine(onChange func()) *StateMachine { return &StateMachine{onChange: onChange} }
 
+// WithChangelog makes the state machine accept metadata changes, and keep the changelog in step. It returns r.
+func (r *StateMachine) WithChangelog(changelog Changelog) *StateMachine {
+	r.changelog = changelog
+
+	return r
+}
+
 // Result is the response of a Raft apply future: the state and log index after the command, and the error, if any.
 type Result struct {
 	State fsm.State

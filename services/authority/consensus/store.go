@@ -48,7 +48,7 @@ type Store struct {
 // corrupted commands (by their checksum). It cannot detect a corrupted term or vote, which have no checksum. If the
 // disk fails later, while the log is memory-mapped, antlerd crashes and the next start detects the damage.
 func OpenStore(dir string, logger hclog.Logger) (s Store, err error) {
-	defer catchFault(&err, "read the Raft store in "+dir)()
+	defer CatchFault(&err, "read the Raft store in "+dir)()
 
 	path := filepath.Join(dir, LogFile)
 	if err := checkLog(path); err != nil {
@@ -80,9 +80,9 @@ func (s Store) Close() error {
 	return s.Log.Close()
 }
 
-// catchFault converts a panic in bbolt, or a fault from reading past the end of a mapped file, into an error. Use it
-// as: defer catchFault(&err, operation)().
-func catchFault(err *error, operation string) func() {
+// CatchFault converts a panic in bbolt, or a fault from reading past the end of a mapped file, into an error. Use it
+// as: defer CatchFault(&err, operation)().
+func CatchFault(err *error, operation string) func() {
 	before := debug.SetPanicOnFault(true)
 
 	return func() {
@@ -160,7 +160,7 @@ func checkSize(path string, want int64) error {
 	return nil
 }
 
-// walk reads every page in this goroutine, where catchFault catches a fault. tx.Check reads them in a goroutine of its
+// walk reads every page in this goroutine, where CatchFault catches a fault. tx.Check reads them in a goroutine of its
 // own, where a fault would crash the process.
 func walk(tx *bbolt.Tx) error {
 	return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
@@ -200,7 +200,7 @@ func CheckEntries(log raft.LogStore) error {
 }
 
 func checkEntry(log raft.LogStore, index uint64) (err error) {
-	defer catchFault(&err, "decode the entry")()
+	defer CatchFault(&err, "decode the entry")()
 
 	var entry raft.Log
 	if err := log.GetLog(index, &entry); err != nil {
@@ -212,7 +212,7 @@ func checkEntry(log raft.LogStore, index uint64) (err error) {
 	}
 
 	if entry.Type == raft.LogConfiguration {
-		raft.DecodeConfiguration(entry.Data) // panics on corrupt data; see catchFault
+		raft.DecodeConfiguration(entry.Data) // panics on corrupt data; see CatchFault
 	}
 
 	if entry.Type != raft.LogCommand {

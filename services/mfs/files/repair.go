@@ -44,22 +44,24 @@ func CutTornChange(dir string) (int64, error) {
 // killed, or exited because it could not sync: every change that the next mfsmaster reads and serves must survive a
 // power cut. Dropping the cache matters because the kernel keeps pages whose writeback failed and marks them clean.
 func FlushChangelog(dir string) error {
-	file, err := os.Open(filepath.Join(dir, "changelog.0.mfs"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-
-	if err != nil {
-		return fmt.Errorf("flush the current changelog: %w", err)
-	}
-	defer file.Close()
-
-	err = errors.Join(file.Sync(), dropCache(file))
-	if err != nil {
+	err := Flush(filepath.Join(dir, "changelog.0.mfs"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("flush the current changelog: %w", err)
 	}
 
 	return nil
+}
+
+// Flush syncs a file and drops it from the page cache, so that the next read shows what is on the disk.
+func Flush(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+
+	defer file.Close()
+
+	return errors.Join(file.Sync(), dropCache(file))
 }
 
 func cutTornEnd(path string) (int64, error) {

@@ -219,7 +219,7 @@ func Install(stage, data string, want Stored, epoch uint64) error {
 		return fmt.Errorf("restore metadata: %w", err)
 	}
 
-	err = moveAside(data)
+	err = MoveAside(data)
 	if err != nil {
 		return fmt.Errorf("restore metadata: move the existing directory aside: %w", err)
 	}
@@ -232,8 +232,8 @@ func Install(stage, data string, want Stored, epoch uint64) error {
 	return syncPath(filepath.Dir(data))
 }
 
-// moveAside renames a data directory to the first free saved-N name, so that nothing in it is lost.
-func moveAside(data string) error {
+// MoveAside renames a data directory to the first free saved-N name, so that nothing in it is lost.
+func MoveAside(data string) error {
 	for n := 1; ; n++ {
 		saved := filepath.Join(filepath.Dir(data), fmt.Sprintf("%s%d", savedPrefix, n))
 

@@ -97,11 +97,25 @@ func LastTime(dir string) (time.Time, error) {
 	return at, err
 }
 
+// LastVersion returns the version that the newest changes in dir reach, or 0 if there are none.
+func LastVersion(dir string) (uint64, error) {
+	version, _, err := lastChange(dir, "changelog.0.mfs", "changelog.1.mfs")
+
+	return version, err
+}
+
 // MetaloggerProgress returns the version that the newest changes in a metalogger's directory reach, and the time of
 // the last change. Both are zero if there are no changes.
 func MetaloggerProgress(dir string) (uint64, time.Time, error) {
 	// The changelogs that a metalogger downloads when it starts have their own names.
 	return lastChange(dir, "changelog_ml.0.mfs", "changelog_ml.1.mfs", "changelog_ml_back.0.mfs", "changelog_ml_back.1.mfs")
+}
+
+// ImageVersion returns the version of a metadata file, or 0 if it is torn or is the empty metadata.
+func ImageVersion(path string) (uint64, error) {
+	found, err := readMetadata(path)
+
+	return found.Version, err
 }
 
 // readMetadata reads the header of a metadata file. It returns the zero Stored for a torn file, which mfsmaster would
@@ -113,9 +127,14 @@ func readMetadata(path string) (Stored, error) {
 	}
 	defer file.Close()
 
+	return ReadImage(file)
+}
+
+// ReadImage is readMetadata for an open file. It does not change the file's position.
+func ReadImage(file *os.File) (Stored, error) {
 	header := make([]byte, 24)
 
-	n, err := io.ReadFull(file, header)
+	n, err := io.ReadFull(io.NewSectionReader(file, 0, int64(len(header))), header)
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 		return Stored{New: string(header[:n]) == Empty}, nil
 	}

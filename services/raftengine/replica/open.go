@@ -1,0 +1,206 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+
+	"antler/services/authority/consensus"
+	"antler/services/mfs/files"
+)
+
+const (
+	// DataDir is the name of the MooseFS data directory.
+	DataDir = "mfs"
+
+	storePrefix = "raft-"
+	// walSegmentSize is small, because the log is compacted in whole segments and each is preallocated.
+	walSegmentSize = 8 << 20
+	// minFree is the free space without which the log could not be extended.
+	minFree = 2 * walSegmentSize
+)
+
+// Options select a store.
+type Options struct {
+	// Dir holds the store and the data directory.
+	Dir         string
+	Incarnation string
+	// Fresh discards the store's content.
+	Fresh bool
+	// Owner is the user and group ID of mfsmaster.
+	Owner  int
+	Logger hclog.Logger
+}
+
+// unusable returns the error that the operator sees for a failed store.
+func unusable(dir string, err error) error {
+	return fmt.Errorf("use the metadata replica in %s: %w: this node does not vote, and retries; if the disk is sound and has space, "+
+		`rebuild the replica from the other nodes with "antlerctl node replace"`, dir, err)
+}
+
+// Open checks and opens a store. Closing the result's log closes the replica too.
+func Open(o Options) (*Replica, consensus.Store, error) {
+	dir := filepath.Join(o.Dir, storePrefix+o.Incarnation)
+	r := &Replica{
+		incarnation: o.Incarnation, filesDir: filepath.Join(dir, "files"), dataDir: filepath.Join(o.Dir, DataDir), owner: o.Owner,
+		failed: make(chan error, 1), done: make(chan struct{}), dirty: make(chan struct{}, 1),
+	}
+
+	log, err := r.openLog(dir, o)
+	if err != nil {
+		return nil, consensus.Store{}, unusable(dir, err)
+	}
+
+	r.writer.Go(r.writeBehind)
+
+	return r, consensus.Store{Log: guardedLog{log, r}, Snapshots: snapshotStore{r}, Changelog: r, Failed: r.failed}, nil
+}
+
+func (r *Replica) openLog(dir string, o Options) (log *wal.WAL, err error) {
+	// raft-wal maps a small database, and panics on some kinds of damage.
+	defer consensus.CatchFault(&err, "read the Raft log")()
+
+	if err := r.prepareDirs(dir, o); err != nil {
+		return nil, err
+	}
+
+	if r.snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, 1, o.Logger); err != nil {
+		return nil, err
+	}
+
+	if log, err = wal.Open(filepath.Join(dir, "wal"), wal.WithSegmentSize(walSegmentSize), wal.WithLogger(o.Logger)); err != nil {
+		return nil, fmt.Errorf("open the Raft log: %w", err)
+	}
+
+	if err := r.check(log); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+
+	return log, nil
+}
+
+func (r *Replica) prepareDirs(dir string, o Options) (err error) {
+	if o.Fresh {
+		err = os.RemoveAll(dir)
+	}
+
+	if err = errors.Join(err, os.MkdirAll(r.filesDir, 0o700), os.MkdirAll(filepath.Join(dir, "wal"), 0o700)); err != nil {
+		return err
+	}
+
+	temps, _ := filepath.Glob(r.path(tempPrefix + "*"))
+	for _, temp := range temps {
+		err = errors.Join(err, os.Remove(temp))
+	}
+
+	// Entries whose flush was interrupted or has failed must not pass for durable ones.
+	segments, _ := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
+	for _, segment := range segments {
+		err = errors.Join(err, files.Flush(segment))
+	}
+
+	free, freeErr := files.FreeSpace(dir)
+	if freeErr == nil && free < minFree {
+		freeErr = fmt.Errorf("only %d MiB are free", free>>20)
+	}
+
+	return errors.Join(err, freeErr, syncPath(dir), syncPath(o.Dir))
+}
+
+// check verifies the snapshot's files and every entry of the log.
+func (r *Replica) check(log *wal.WAL) error {
+	index, m, err := r.lastSnapshot()
+	if err == nil {
+		err = r.verify(m.contents)
+	}
+
+	if err != nil {
+		return err
+	}
+
+	first, firstErr := log.FirstIndex()
+	last, lastErr := log.LastIndex()
+
+	switch {
+	case firstErr != nil || lastErr != nil:
+		return errors.Join(firstErr, lastErr)
+	case first > index+1:
+		return fmt.Errorf("the Raft log begins at entry %d, but the snapshot ends at entry %d", first, index)
+	case last > 0 && last < index:
+		// A crash has interrupted the installation of the snapshot. The log allows no gap.
+		return log.DeleteRange(first, last)
+	}
+
+	if err := consensus.CheckEntries(log); err != nil {
+		return fmt.Errorf("check the Raft log: %w", err)
+	}
+
+	return r.checkLogEnd(log, m, index+1, last)
+}
+
+// checkLogEnd detects a log that has lost committed entries. raft-wal takes damage near the end for a torn write, and
+// silently truncates the log there. But the data directory has only committed changes, so it cannot be ahead of the log.
+func (r *Replica) checkLogEnd(log raft.LogStore, snapshot manifest, first, last uint64) error {
+	end, err := consensus.Replay(snapshot.State, log, first, last)
+	if err != nil {
+		return err
+	}
+
+	lineage, err := r.origin()
+	if err != nil || lineage == 0 || lineage < end.Lineage {
+		return err
+	}
+
+	if written, _ := files.LastVersion(r.dataDir); lineage > end.Lineage || written > end.Next {
+		return fmt.Errorf("the Raft log ends at metadata version %d, but version %d was committed", end.Next, written)
+	}
+
+	return nil
+}
+
+// RemoveOldStores removes the stores of earlier incarnations, with which this node can never vote again. Their data
+// directory is kept.
+func (r *Replica) RemoveOldStores() error {
+	own := filepath.Dir(r.filesDir)
+
+	stores, err := filepath.Glob(filepath.Join(filepath.Dir(own), storePrefix+"*"))
+	for _, store := range stores {
+		if store != own {
+			err = errors.Join(err, os.RemoveAll(store))
+		}
+	}
+
+	return err
+}
+
+// guardedLog makes the replica fail if a write to the log fails or hangs.
+type guardedLog struct {
+	*wal.WAL
+
+	replica *Replica
+}
+
+// StoreLog implements raft.LogStore.
+func (g guardedLog) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore. After a failure it writes nothing: a later flush would not report the lost data.
+func (g guardedLog) StoreLogs(entries []*raft.Log) error {
+	if err := g.replica.Err(); err != nil {
+		return err
+	}
+
+	return g.replica.guard(func() error { return g.WAL.StoreLogs(entries) })
+}
+
+// DeleteRange implements raft.LogStore.
+func (g guardedLog) DeleteRange(first, last uint64) error {
+	return g.replica.guard(func() error { return g.WAL.DeleteRange(first, last) })
+}
+
+// Close implements io.Closer.
+func (g guardedLog) Close() error { return errors.Join(g.replica.close(), g.WAL.Close()) }
