@@ -16,6 +16,14 @@ K3S_FLAGS   := $(if $(K3S)$(K3S_VERSION)$(K3S_SHA256)$(K3S_CA),-k3s '$(K3S)' -k3
 # The image that the suites boot. BOARD=pi5 selects the Raspberry Pi 5 image, which has a newer kernel.
 export IMAGE := image$(if $(BOARD),-$(BOARD))
 
+# LAB=qemu|native selects the lab, and ENGINE=drbd|raft the replication engine. The native lab has only raft.
+export LAB ENGINE
+$(if $(filter-out qemu native,$(LAB)),$(error LAB=$(LAB): use LAB=qemu or LAB=native))
+$(if $(filter-out drbd raft,$(ENGINE)),$(error ENGINE=$(ENGINE): use ENGINE=drbd or ENGINE=raft))
+$(if $(filter nativedrbd,$(LAB)$(ENGINE)),$(error the native lab cannot load the DRBD module: use ENGINE=raft or LAB=qemu))
+NATIVE      := $(filter native,$(LAB))
+LAB_IMAGE   := $(or $(NATIVE),build $(IMAGE))
+
 # $(call REPORTED,NAME) goes before a `go test -v` command that writes no report itself.
 REPORTED     = $(abspath $(BUILD))/bin/report $(abspath $(BUILD))/reports/$(1).json
 
@@ -29,7 +37,7 @@ GOLANGCI    := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.6.0
 ##@ Start here
 
 .PHONY: demo
-demo: packages build image ## Boot three nodes in QEMU, cut the active node's power, verify the data
+demo: packages $(LAB_IMAGE) ## Boot three nodes, cut the active node's power, verify the data (LAB=, ENGINE=)
 	$(BUILD)/bin/demo up
 
 .PHONY: demo-stop
@@ -37,7 +45,9 @@ demo-stop: ## Stop the demo cluster
 	@if [ -x $(BUILD)/bin/demo ]; then $(BUILD)/bin/demo down; else echo "no demo was built, so none runs"; fi
 
 .PHONY: test
-test: packages check unit test-moosefs test-smoke ## Run the linters, unit tests, MooseFS tests and VM failover tests
+test: packages check unit test-moosefs ## Run the linters, unit and MooseFS tests, native failovers, and one power cut in VMs
+	$(MAKE) test-lab test-failover LAB=native ENGINE=raft
+	$(MAKE) test-powercut LAB=qemu ENGINE=drbd
 
 .PHONY: help
 help: ## List the targets
@@ -65,6 +75,12 @@ build: antlerctl ## Build the node binaries (arm64), antlerctl and the lab
 .PHONY: image
 image: build ## Build the arm64 disk image
 	$(GO) run ./image -o $(BUILD)/image -bin $(BUILD)/bin/arm64 -cache $(BUILD)/cache -version $(VERSION) $(K3S_FLAGS)
+
+.PHONY: native
+native: packages antlerctl ## Build the root directory of the native lab's nodes (needs root)
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/native/bin/ ./cmd/antlerd ./cmd/antlerctl ./qemu-tests/lab/agent ./qemu-tests/lab/native/node
+	$(GO) run -trimpath ./qemu-tests/lab/native/mkroot -o $(BUILD)/native -bin $(BUILD)/native/bin -cache $(BUILD)/cache
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/ ./qemu-tests/demo
 
 .PHONY: image-pi5
 image-pi5: build ## Build the disk image for the Raspberry Pi 5
@@ -123,7 +139,7 @@ csi-sanity:
 
 .PHONY: clean
 clean: ## Remove build output, but keep the caches
-	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/moosefs $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
+	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/native $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/moosefs $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
 
 ##@ Install and release
 
@@ -241,25 +257,30 @@ test-provisioner: ## Claims and snapshots against a Kubernetes control plane
 	plane=$$(scripts/build-controlplane) && crds=$$(scripts/build-controlplane crds) && \
 		ANTLER_CONTROLPLANE=$$plane ANTLER_CRDS=$$crds $(GO) test -tags controlplane -count=1 -v -timeout 20m ./qemu-tests/kubernetes/provisioner/...
 
-##@ Tests in VMs
+##@ Tests in the labs
 
 .PHONY: test-powercut
-test-powercut: build image ## First boot and one power cut
+test-powercut: $(LAB_IMAGE) ## First boot and one power cut
 	REPORT=powercut $(GO) test -tags vm -count=1 -v -timeout 30m -run 'TestPowerCutOfTheServingNode' ./qemu-tests/failover/...
 
 .PHONY: test-smoke
-test-smoke: build $(IMAGE) ## The part of test-failover that make test runs
+test-smoke: $(LAB_IMAGE) ## First boot and five failovers
 	REPORT=smoke $(GO) test -tags vm -count=1 -v -timeout 40m \
 		-run '^Test(ChunkserverMemory|PowerCutOf|MasterKilled|AntlerdKilled|ActiveNodeIsolated|ReplicationLinkCut)' ./qemu-tests/failover/...
 
 .PHONY: test-failover
-test-failover: build $(IMAGE) ## First boot and the common failovers
-	REPORT=promises $(GO) test -tags vm -count=1 -v -timeout 55m -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
+test-failover: $(LAB_IMAGE) ## First boot and the common failovers; with LAB=native also rebuilds, growth and restore
+	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
+		-run '$(ONLY)' -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
+
+.PHONY: test-lab
+test-lab: native ## The native lab itself: isolation from the host, faults and cleanup
+	$(GO) test -tags vm -count=1 -v -timeout 10m ./qemu-tests/lab/selftest
 
 .PHONY: test-planned
-test-planned: build $(IMAGE) ## Restarts, cold starts, lost disks and antlerctl commands
+test-planned: $(LAB_IMAGE) ## Restarts, cold starts, lost disks and antlerctl commands
 	ONLY='$(ONLY)' REPORT=planned $(GO) test -tags vm -count=1 -v -timeout 80m -run '^TestPlanned.*($(ONLY))' ./qemu-tests/failover/...
-ifeq ($(ONLY),)
+ifeq ($(ONLY)$(NATIVE),)
 	CACHES=1 REPORT=slow-flushes $(GO) test -tags vm -count=1 -v -timeout 20m -run '^TestSlowFlushes' ./qemu-tests/failover/...
 endif
 
@@ -314,11 +335,11 @@ test-all: test test-failover test-moosefs-build test-install test-interrupted te
 
 ##@ Benchmarks
 
-# Takes hours under emulation, and fails if a target is missed. Every run uses VMs sized for the largest file count.
+# Takes hours under emulation and minutes with LAB=native, and fails if a target is missed. Every run uses VMs sized for the largest file count.
 # With ONLY, the report keeps its earlier results for the other events.
 .PHONY: bench-failover
-bench-failover: build image ## Duration of each failover step
-	ONLY='$(ONLY)' ROUNDS="$(ROUNDS)" FILES="$(or $(FILES),0 100000 1000000)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./qemu-tests/failover/...
+bench-failover: $(LAB_IMAGE) ## Duration of each failover step
+	ONLY='$(ONLY)' REPORT=failover$(if $(NATIVE),-native) ROUNDS="$(ROUNDS)" FILES="$(or $(FILES),0 100000 1000000)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench 'Takeover/($(ONLY))' -benchtime 1x ./qemu-tests/failover/...
 
 # Takes about ten minutes. ROUNDS=3 TAKEOVERS=50 is quicker, and ONLY=Gap, Errors or Identity selects one part.
 .PHONY: bench-takeover

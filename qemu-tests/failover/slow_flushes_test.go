@@ -30,9 +30,9 @@ func TestSlowFlushes(t *testing.T) {
 
 		from := s.active.Console().Len()
 		cut := s.cut(s.active, peer)
-		s.active.SlowFlushes(delay)
+		s.must(s.active.SlowFlushes(delay))
 		s.must(lab.AwaitEvent(s.ctx, s.active, from, "replication.resumed"))
-		s.active.SlowFlushes(0)
+		s.must(s.active.SlowFlushes(0))
 		s.awaitService(cut, gapPowerCut)
 		s.expectActive(s.active)
 

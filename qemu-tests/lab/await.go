@@ -58,16 +58,22 @@ func (c *Cluster) AwaitAlive(ctx context.Context, name string) error {
 	})
 }
 
-// AwaitHealthy waits until the status has no problem: both replicas are up to date, every node is alive, and every
+// AwaitHealthy waits until the status has no problem: the replicas are up to date, every node is alive, and every
 // chunkserver is connected.
 func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	return c.await(ctx, "a healthy cluster", func(status *antlerv1.ClusterStatus) string {
-		if status.GetHealth() == antlerv1.Health_HEALTH_OK {
+		problems := status.GetProblems()
+		if status.GetHealth() == antlerv1.Health_HEALTH_OK || len(problems) > 0 && !slices.ContainsFunc(problems, c.unexpected) && status.GetServing().GetNode() != "" {
 			return ""
 		}
 
 		return describeProblems(status)
 	})
+}
+
+// unexpected reports whether the problem is more than the warning that a single metadata node always has.
+func (c *Cluster) unexpected(p *antlerv1.Problem) bool {
+	return p.GetReason() != "ONE_REPLICA" || len(c.MetadataNodes()) > 1
 }
 
 // Reasons of two problems that MooseFS resolves by itself. A chunk that was allocated to a client and never created counts
@@ -106,7 +112,7 @@ func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 func (c *Cluster) awaitHealthyExcept(ctx context.Context, what string, ignored ...string) error {
 	return c.await(ctx, what, func(status *antlerv1.ClusterStatus) string {
 		for _, p := range status.GetProblems() {
-			if !slices.Contains(ignored, p.GetReason()) {
+			if c.unexpected(p) && !slices.Contains(ignored, p.GetReason()) {
 				return describeProblems(status)
 			}
 		}
@@ -128,8 +134,14 @@ func describeProblems(status *antlerv1.ClusterStatus) string {
 	return text
 }
 
-// pollInterval is long because each status call takes processor time from the emulated node that is being waited for.
-const pollInterval = time.Second
+// pollInterval returns the time between two status calls. Each takes much processor time from an emulated node.
+func (c *Cluster) pollInterval() time.Duration {
+	if c.Image.Native() {
+		return 100 * time.Millisecond
+	}
+
+	return time.Second
+}
 
 // GapTooLong reports whether a gap in client service exceeds the promised time by more than a slow host explains.
 func GapTooLong(gap, promised time.Duration) bool { return gap > max(4*promised, time.Minute) }
@@ -139,7 +151,7 @@ const logInterval = 20 * time.Second
 
 // await polls the status until unmet returns "".
 func (c *Cluster) await(ctx context.Context, what string, unmet func(*antlerv1.ClusterStatus) string) error {
-	ticker := time.NewTicker(pollInterval)
+	ticker := time.NewTicker(c.pollInterval())
 	defer ticker.Stop()
 
 	last, logged := "no node responded", time.Now()

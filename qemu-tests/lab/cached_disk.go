@@ -13,55 +13,45 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"antler/qemu-tests/lab/writecache"
 )
 
-// cachedDisk is a disk with a volatile write cache, like a real one: a power cut may lose any write that was not
-// flushed. The loss is random for each block of 4 KiB. QEMU's own disks keep every write, flushed or not.
+// cachedDisk is a disk with a volatile write cache. QEMU's own disks keep every write, flushed or not.
 //
 // QEMU connects to it as a network block device (NBD,
 // https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), with the simpler oldstyle negotiation.
 type cachedDisk struct {
-	file     *os.File
-	size     int64
 	listener net.Listener
 	random   *rand.Rand
 	// flushTime is the duration of a flush, in nanoseconds.
 	flushTime *atomic.Int64
 
-	mu sync.Mutex
-	// cache holds the unflushed blocks, by block number.
-	cache map[int64][]byte
+	mu    sync.Mutex
+	cache *writecache.Disk
 }
 
-// cacheBlock is the size in bytes of the disk's atomic writes.
-const cacheBlock = 4096
-
-// SlowFlushes sets the duration of each flush and each write-through request on the machine's cached disks, to emulate
-// a slow SD card. Later requests queue behind them.
-func (m *Machine) SlowFlushes(each time.Duration) { m.flushTime.Store(int64(each)) }
+// slowFlushes has nothing to do, because the cached disks read Machine.flushTime.
+func (*emulated) slowFlushes(time.Duration) error { return nil }
 
 // openCached serves the disk image at path on a Unix socket.
 func openCached(path, socket string, random *rand.Rand, flushTime *atomic.Int64) (*cachedDisk, error) {
-	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	cache, err := writecache.Open(path)
 	if err != nil {
 		return nil, err
 	}
 
-	info, err := file.Stat()
-	if err == nil {
-		_ = os.Remove(socket)
+	_ = os.Remove(socket)
 
-		d := &cachedDisk{file: file, size: info.Size(), random: random, flushTime: flushTime, cache: map[int64][]byte{}}
-
-		d.listener, err = net.Listen("unix", socket)
-		if err == nil {
-			go d.accept()
-
-			return d, nil
-		}
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("serve the disk %s: %w", path, err), cache.Close())
 	}
 
-	return nil, errors.Join(fmt.Errorf("serve the disk %s: %w", path, err), file.Close())
+	d := &cachedDisk{listener: listener, random: random, flushTime: flushTime, cache: cache}
+	go d.accept()
+
+	return d, nil
 }
 
 // accept serves every connection, because QEMU connects a second time for a snapshot.
@@ -85,15 +75,7 @@ func (d *cachedDisk) powerCut() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	err := d.listener.Close()
-
-	for number := range d.cache {
-		if d.random.IntN(2) == 0 {
-			delete(d.cache, number)
-		}
-	}
-
-	return errors.Join(err, d.flush(), d.file.Close())
+	return errors.Join(d.listener.Close(), d.cache.PowerCut(d.random), d.cache.Close())
 }
 
 // The greeting consists of NBDMAGIC, the oldstyle magic, the size, the flags and reserved bytes.
@@ -130,7 +112,7 @@ type nbdRequest struct {
 
 func (d *cachedDisk) serve(conn net.Conn) error {
 	greeting := append([]byte(nbdGreeting), make([]byte, 8+4+nbdReserved)...)
-	binary.BigEndian.PutUint64(greeting[16:], uint64(d.size))
+	binary.BigEndian.PutUint64(greeting[16:], uint64(d.cache.Size()))
 	binary.BigEndian.PutUint32(greeting[24:], nbdFlags)
 
 	_, err := conn.Write(greeting)
@@ -187,104 +169,19 @@ func (d *cachedDisk) handle(request nbdRequest, data []byte) error {
 
 	switch request.Type {
 	case nbdRead:
-		return d.read(data, request.At)
+		return d.cache.Read(data, request.At)
 	case nbdWrite:
-		err := d.write(data, request.At)
+		err := d.cache.Write(data, request.At)
 		if err != nil || request.Flags&nbdFUA == 0 {
 			return err
 		}
 
-		return d.flushRange(request.At, int64(request.Length))
+		return d.cache.FlushRange(request.At, int64(request.Length))
 	case nbdFlush:
-		return d.flush()
+		return d.cache.Flush()
 	case nbdTrim, nbdZeros:
-		return d.zero(request.At, int64(request.Length))
+		return d.cache.Zero(request.At, int64(request.Length))
 	}
 
 	return errors.ErrUnsupported
-}
-
-func (d *cachedDisk) read(data []byte, at int64) error {
-	_, err := d.file.ReadAt(data, at)
-
-	d.forEachBlock(at, int64(len(data)), func(number, in, from, to int64) {
-		if block := d.cache[number]; block != nil {
-			copy(data[from:to], block[in:])
-		}
-	})
-
-	return err
-}
-
-// forEachBlock calls block for every block that the range touches, with the offset in that block and the corresponding
-// part of the range.
-func (*cachedDisk) forEachBlock(at, length int64, block func(number, in, from, to int64)) {
-	for from := int64(0); from < length; {
-		in := (at + from) % cacheBlock
-		to := min(length, from+cacheBlock-in)
-		block((at+from)/cacheBlock, in, from, to)
-		from = to
-	}
-}
-
-func (d *cachedDisk) write(data []byte, at int64) error {
-	var failed error
-
-	d.forEachBlock(at, int64(len(data)), func(number, in, from, to int64) {
-		block := d.cache[number]
-		if block == nil {
-			block = make([]byte, cacheBlock)
-
-			if to-from < cacheBlock {
-				_, err := d.file.ReadAt(block, number*cacheBlock)
-				failed = errors.Join(failed, err)
-			}
-
-			d.cache[number] = block
-		}
-
-		copy(block[in:], data[from:to])
-	})
-
-	return failed
-}
-
-// flushRange writes back the cached blocks of the range.
-func (d *cachedDisk) flushRange(at, length int64) error {
-	var failed error
-
-	d.forEachBlock(at, length, func(number, _, _, _ int64) {
-		if block := d.cache[number]; block != nil {
-			_, err := d.file.WriteAt(block, number*cacheBlock)
-			failed = errors.Join(failed, err)
-
-			delete(d.cache, number)
-		}
-	})
-
-	return failed
-}
-
-// flush writes back all cached blocks.
-func (d *cachedDisk) flush() error {
-	for number, block := range d.cache {
-		_, err := d.file.WriteAt(block, number*cacheBlock)
-		if err != nil {
-			return err
-		}
-
-		delete(d.cache, number)
-	}
-
-	return nil
-}
-
-// zero zeroes the range durably, bypassing the cache.
-func (d *cachedDisk) zero(at, length int64) error {
-	err := d.flushRange(at, length)
-	if err != nil {
-		return err
-	}
-
-	return unix.Fallocate(int(d.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, length)
 }

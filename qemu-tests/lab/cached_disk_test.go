@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"antler/qemu-tests/lab/writecache"
 )
 
 // A power cut keeps all flushed and write-through data. Each other block is either written completely or unchanged.
 func TestCachedDiskLosesOnlyUnflushedWrites(t *testing.T) {
-	const blocks = 64
+	const blocks, cacheBlock = 64, writecache.BlockSize
 
 	path, socket := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "socket")
 	require.NoError(t, os.WriteFile(path, bytes.Repeat([]byte("."), blocks*cacheBlock), 0o600))

@@ -3,6 +3,7 @@ package lab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -16,17 +17,23 @@ import (
 	"antler/api/config"
 	"antler/api/config/gen"
 	"antler/api/constants"
+	"antler/qemu-tests/lab/native"
 )
 
 // Options configure a cluster.
 type Options struct {
 	// Dir holds all files of the cluster. New deletes its previous contents.
 	Dir string
-	// Image is the image to boot. Agent is the path of the guest's client program.
+	// Image is the image to boot, and decides which lab runs it. Agent is the path of the guest's client program; a
+	// native image has its own.
 	Image Image
 	Agent string
-	// Nodes is the number of machines, 1 or 3. The default is 3.
+	// Nodes is the number of machines: 1, 3 or, with the raft engine, 5. The default is 3.
 	Nodes int
+	// Engine is the replication engine. The default is raft for a native image, and otherwise the result of Engine.
+	Engine config.Replication
+	// Edit, if set, changes the cluster file before the configuration is generated from it.
+	Edit func(*gen.ClusterFile)
 	// Antlerctl is the binary that flashes the image to the machines' disks. If it is empty, the image is copied,
 	// which is faster.
 	Antlerctl string
@@ -59,14 +66,19 @@ type Options struct {
 	// Caches gives the replica disks a volatile write cache: see cachedDisk. CACHES=1 in the environment enables it
 	// for every cluster.
 	Caches bool
+	// DiskFaults gives all disks of native machines such a cache, and lets them stall, fail and be slow. It makes them
+	// slower. Caches implies it.
+	DiskFaults bool
+	// ReplicaDisk gives native machines a disk for the metadata alone, which otherwise is on the chunk disk.
+	ReplicaDisk bool
 	// Seed determines the workloads, the switch's packet loss, and which cached blocks survive a power cut.
 	Seed uint64
 	// Progress receives the progress log.
 	Progress io.Writer
 }
 
-// Cluster is three machines: n1 and n2 hold the replicas, and n3 is the witness. All of them store chunks and mount
-// MooseFS. A cluster of one machine is n1 alone.
+// Cluster is the machines n1, n2 and so on, which all store chunks and mount MooseFS. With DRBD, n1 and n2 hold the
+// replicas and n3 is the witness. With the raft engine, all are metadata nodes.
 type Cluster struct {
 	Options
 
@@ -76,6 +88,9 @@ type Cluster struct {
 	Admin *config.Client
 	// file is the cluster file from which the machines' configuration was last generated.
 	file *gen.ClusterFile
+
+	// listeners are the host's ports that are forwarded to native machines.
+	listeners []net.Listener
 
 	start time.Time
 	// reinstalled is when the cluster was last reinstalled, which restarts its epochs: see Reinstall.
@@ -95,15 +110,14 @@ const MountPath = constants.MountPath
 
 // New creates the machines and their disks. It does not start them.
 func New(ctx context.Context, options Options) (*Cluster, error) {
-	c := &Cluster{Options: options, Switch: NewSwitch(options.Seed), start: time.Now(), labEvents: map[string][]Event{}}
-
-	c.Caches = c.Caches || os.Getenv("CACHES") != ""
-
-	if c.Nodes == 0 {
-		c.Nodes = 3
+	err := options.complete()
+	if err != nil {
+		return nil, err
 	}
 
-	err := os.RemoveAll(options.Dir)
+	c := &Cluster{Options: options, Switch: NewSwitch(options.Seed), start: time.Now(), labEvents: map[string][]Event{}}
+
+	err = os.RemoveAll(options.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -119,58 +133,75 @@ func New(ctx context.Context, options Options) (*Cluster, error) {
 		return nil, err
 	}
 
-	tools := filepath.Join(c.Dir, "tools.img")
+	if c.Image.Native() {
+		err = c.Switch.useBridge()
+	} else {
+		err = c.makeToolsDisk(ctx)
+	}
 
-	arguments := append([]string{options.Agent}, options.Programs...)
-	arguments = append(arguments, tools, "-noappend", "-quiet", "-no-progress")
+	for i := 1; err == nil && i <= c.Nodes; i++ {
+		err = c.addMachine(i)
+	}
+
+	if err == nil {
+		err = c.flash(ctx)
+	}
+
+	if err != nil {
+		c.Close()
+
+		return nil, err
+	}
+
+	return c, nil
+}
+
+// complete fills in the defaults, and rejects what the image's lab cannot do.
+func (o *Options) complete() error {
+	o.Nodes, o.Caches = cmp.Or(o.Nodes, 3), o.Caches || os.Getenv("CACHES") != ""
+	o.Engine, o.ReplicaDisk = cmp.Or(o.Engine, defaultEngine(o.Image.Native())), o.ReplicaDisk && o.Image.Native()
+
+	switch {
+	case o.Engine != config.ReplicationDRBD && o.Engine != config.ReplicationRaft:
+		return fmt.Errorf("unknown engine %q: use ENGINE=raft or ENGINE=drbd", o.Engine)
+	case !o.Image.Native():
+		return nil
+	case o.Engine == config.ReplicationDRBD:
+		return errors.New("the native lab cannot load the DRBD module: use ENGINE=raft or LAB=qemu")
+	case o.ReachHost || o.OnePort || o.Loader != "":
+		return errors.New("a native machine has no boot loader and no route to the host: use LAB=qemu")
+	}
+
+	return native.CheckHost()
+}
+
+func (c *Cluster) toolsDisk() string { return filepath.Join(c.Dir, "tools.img") }
+
+// makeToolsDisk creates the disk from which emulated machines mount ProgramDir.
+func (c *Cluster) makeToolsDisk(ctx context.Context) error {
+	arguments := append([]string{c.Agent}, c.Programs...)
+	arguments = append(arguments, c.toolsDisk(), "-noappend", "-quiet", "-no-progress")
 
 	output, err := exec.CommandContext(ctx, "mksquashfs", arguments...).CombinedOutput()
 	if err != nil {
-		return nil, fmt.Errorf("create the agent's disk: %w: %s", err, output)
+		return fmt.Errorf("create the agent's disk: %w: %s", err, output)
 	}
 
-	for i := range c.Nodes {
-		err = c.addMachine(i+1, tools)
-		if err != nil {
-			return nil, err
-		}
-	}
-
-	return c, c.flash(ctx)
+	return nil
 }
 
-func (c *Cluster) addMachine(index int, tools string) error {
+func (c *Cluster) addMachine(index int) error {
 	m := &Machine{
-		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsDisk: tools, console: newConsole(),
+		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsDisk: c.toolsDisk(), console: newConsole(),
 		reachHost: c.ReachHost, onePort: c.OnePort, memory: cmp.Or(c.MemoryMiB, c.Image.memory()),
 		replica: cmp.Or(c.ReplicaSize, ReplicaSize), random: rand.New(rand.NewPCG(c.Seed, uint64(index))), caches: c.Caches,
+		patience: patience(c.Engine, c.Image.Native()), Forwarded: map[int]int{},
 	}
 	m.Dir = filepath.Join(c.Dir, m.Name)
 
 	err := os.MkdirAll(m.Dir, 0o755)
 	if err != nil {
 		return err
-	}
-
-	m.APIPort, err = freePort()
-	if err != nil {
-		return err
-	}
-
-	if c.Image.talos {
-		m.TalosPort, err = freePort()
-		if err != nil {
-			return err
-		}
-	}
-
-	m.Forwarded = map[int]int{}
-
-	for _, port := range c.Forwards {
-		m.Forwarded[port], err = freePort()
-		if err != nil {
-			return err
-		}
 	}
 
 	m.records, err = newRecordPort(filepath.Join(m.Dir, "records.jsonl"))
@@ -180,18 +211,11 @@ func (c *Cluster) addMachine(index int, tools string) error {
 
 	c.Machines = append(c.Machines, m)
 
-	return c.Switch.Plug(m.Name, filepath.Join(m.Dir, "network.sock"))
-}
-
-// freePort returns a TCP port on the loopback address that is not in use.
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
+	if c.Image.Native() {
+		return c.equipNative(m)
 	}
-	defer listener.Close()
 
-	return listener.Addr().(*net.TCPAddr).Port, nil
+	return c.equipEmulated(m)
 }
 
 // Logf prints a progress line, prefixed with the time since the cluster was created.
@@ -229,6 +253,10 @@ func (c *Cluster) Close() {
 		m.PowerCut()
 	}
 
+	for _, listener := range c.listeners {
+		listener.Close()
+	}
+
 	c.Switch.Close()
 }
 
@@ -255,25 +283,44 @@ func (c *Cluster) PowerOn(ctx context.Context, machines ...*Machine) error {
 	}
 
 	for _, m := range machines {
-		// The first event shows that antlerd runs, and the console shell starts before it.
-		_, err := m.console.Wait(ctx, marks[m.Name], func(line string) bool { return strings.Contains(line, eventPrefix) })
-		if err != nil {
-			return fmt.Errorf("wait for antlerd on %s: %w\n%s", m.Name, err, tail(m))
-		}
-
-		// Talos has no console shell.
-		if !c.Image.talos {
-			err = m.MountAgent(ctx)
-		}
-
+		err := m.awaitBoot(ctx, marks[m.Name])
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, tail(m))
 		}
 
-		c.Logf("%s: antlerd is running", m.Name)
+		c.Logf("%s: booted", m.Name)
 	}
 
 	return nil
+}
+
+// awaitBoot waits for antlerd and the console shell, if the image has them. from is the console's position at power-on.
+func (m *Machine) awaitBoot(ctx context.Context, from int) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	go func(exited <-chan struct{}) {
+		select {
+		case <-exited:
+			cancel(errors.New("the machine is off"))
+		case <-ctx.Done():
+		}
+	}(m.exited)
+
+	// The first event shows that antlerd runs, and the console shell starts before it.
+	if !m.image.plain {
+		_, err := m.console.Wait(ctx, from, func(line string) bool { return strings.Contains(line, eventPrefix) })
+		if err != nil {
+			return fmt.Errorf("wait for antlerd on %s: %w", m.Name, context.Cause(ctx))
+		}
+	}
+
+	// Talos has no console shell.
+	if m.image.talos {
+		return nil
+	}
+
+	return m.MountAgent(ctx)
 }
 
 // MountAgent mounts the disk with the agent, unless it is already mounted. A reboot unmounts it.

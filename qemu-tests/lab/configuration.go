@@ -12,6 +12,7 @@ import (
 
 	"antler/api/config"
 	"antler/api/config/gen"
+	"antler/qemu-tests/lab/native"
 )
 
 // flash generates the configuration as `antlerctl gen config` does, and creates the disks.
@@ -26,8 +27,8 @@ func (c *Cluster) flash(ctx context.Context) error {
 		suffix = ".talos"
 	}
 
-	for i, m := range c.Machines {
-		err = m.flash(ctx, c.ConfigFile(m.Name+suffix), c.Antlerctl, i < 2)
+	for _, m := range c.Machines {
+		err = m.hardware.flash(ctx, c.ConfigFile(m.Name+suffix), c.Antlerctl, c.hasReplicaDisk(m))
 		if err != nil {
 			return err
 		}
@@ -115,6 +116,23 @@ func (c *Cluster) ConfigFile(name string) string {
 	return filepath.Join(c.Dir, "config", name+".yaml")
 }
 
+// ReplicaMount is where a machine mounts the disk of Options.ReplicaDisk.
+const ReplicaMount = "/var/lib/replica"
+
+// hasReplicaDisk reports whether a new machine has a disk for the metadata alone.
+func (c *Cluster) hasReplicaDisk(m *Machine) bool {
+	return c.ReplicaDisk || c.Engine == config.ReplicationDRBD && m.index <= 2
+}
+
+// MetadataDisk returns the serial of the disk that holds a metadata node's replica.
+func (c *Cluster) MetadataDisk() string {
+	if c.hasReplicaDisk(c.Machines[0]) {
+		return "replica"
+	}
+
+	return "chunks"
+}
+
 // replicaDevice returns the udev path of Machine.replicaDisk.
 func replicaDevice(options Options) string {
 	switch {
@@ -160,11 +178,31 @@ func clusterFile(options Options) *gen.ClusterFile {
 			node.Network.MAC = ""
 		}
 
-		if i == 3 {
+		if options.Image.Native() {
+			node.Chunks[0].Device = native.DevicePath("chunks")
+		}
+
+		switch {
+		case options.Engine == config.ReplicationRaft:
+			node.Roles, node.Replica = []config.Role{config.RoleMetadata, config.RoleChunkserver, config.RoleClient}, config.Replica{}
+		case i == 3:
 			node.Roles[0], node.Replica = config.RoleWitness, config.Replica{}
 		}
 
+		if options.ReplicaDisk {
+			node.Replica.Path = ReplicaMount + "/metadata"
+		}
+
 		file.Nodes = append(file.Nodes, node)
+	}
+
+	// The file of a DRBD cluster names no engine, so that the last release can read it.
+	if options.Engine == config.ReplicationRaft {
+		file.Metadata.Replication = options.Engine
+	}
+
+	if options.Edit != nil {
+		options.Edit(file)
 	}
 
 	return file

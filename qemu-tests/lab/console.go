@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Console is a machine's serial console. It keeps all output across power cuts, and runs commands in the root shell.
+// Console is a machine's console. It keeps all output across power cuts, and runs commands in the root shell.
 type Console struct {
 	mu      sync.Mutex
 	changed chan struct{}
@@ -22,6 +22,8 @@ type Console struct {
 	// read is closed when conn has been read to its end.
 	read   chan struct{}
 	serial int
+	// hostClock is set if the machine reads the host's clock.
+	hostClock bool
 }
 
 // ConsoleLine is a line of output, with the host's time at which it was complete.
@@ -41,6 +43,7 @@ func (c *Console) attach(conn net.Conn) {
 
 	go func() {
 		defer close(read)
+		defer conn.Close()
 
 		buffer := make([]byte, 4096)
 
@@ -165,7 +168,7 @@ func (c *Console) Run(ctx context.Context, command string) (string, error) {
 
 	// The markers are typed in two pieces that the shell joins, so that the terminal's echo does not match them. The
 	// second line is typed only after echo is off, because its echo could appear anywhere in the output.
-	_, err := fmt.Fprintf(conn, "stty -echo; for i in 1 2 3; do echo lab-''begin-%d.; done; %s\n", serial, command)
+	_, err := fmt.Fprintf(conn, "stty -echo 2>/dev/null; for i in 1 2 3; do echo lab-''begin-%d.; done; %s\n", serial, command)
 	if err == nil {
 		_, err = c.Wait(ctx, from, markers.begin.MatchString)
 	}

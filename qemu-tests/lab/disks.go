@@ -46,9 +46,8 @@ const (
 	bootOffset = 1 << 20
 )
 
-// flash creates the machine's disks: the system disk with the image and the configuration, and blank data disks. If
-// antlerctl is set, it writes the image with `antlerctl flash`, as an operator does.
-func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withReplica bool) error {
+// flash writes the image with `antlerctl flash`, as an operator does, if antlerctl is set.
+func (m *emulated) flash(ctx context.Context, configFile, antlerctl string, withReplica bool) error {
 	system := m.system()
 	commands := [][]string{
 		{"cp", "--sparse=always", "--reflink=auto", m.image.Disk, system},
@@ -76,11 +75,16 @@ func (m *Machine) flash(ctx context.Context, configFile, antlerctl string, withR
 		}
 	}
 
+	return m.addDataDisks(withReplica)
+}
+
+// addDataDisks sets the machine's disks, and makes all but the system disk blank.
+func (m *Machine) addDataDisks(withReplica bool) error {
 	// With cache=unsafe, QEMU does not pass flushes on to the host's disk. A power cut in the lab loses the guest's
 	// memory and keeps every write that reached the virtual disk, flushed or not, so a flush would prove nothing and
 	// only cost time. See Options.Caches.
 	m.disks = []disk{
-		{file: system, serial: "system", cache: "unsafe"},
+		{file: m.system(), serial: "system", cache: "unsafe"},
 		{file: filepath.Join(m.Dir, "chunks.img"), serial: "chunks", cache: "unsafe"},
 	}
 	sizes := map[string]int64{"chunks.img": chunkDiskSize}

@@ -42,16 +42,21 @@ func ParseEvent(line string) (Event, bool) {
 }
 
 // Events returns the events on the console from line number from on. Each carries the host's time of its line, because
-// the guests' clocks differ.
+// the clocks of emulated machines differ. That of a native machine carries its own time.
 func (c *Console) Events(from int) []Event {
 	var events []Event
 
 	for _, line := range c.Lines(from) {
 		event, ok := ParseEvent(line.Text)
-		if ok {
-			event.Time, event.lag = line.At, line.At.Sub(event.Time)
-			events = append(events, event)
+		if !ok {
+			continue
 		}
+
+		if !c.hostClock {
+			event.Time, event.lag = line.At, line.At.Sub(event.Time)
+		}
+
+		events = append(events, event)
 	}
 
 	return events

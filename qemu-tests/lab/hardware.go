@@ -17,10 +17,9 @@ import (
 // ReplaceMachine replaces a powered-off machine with a new one. It has the same name and configuration, a freshly
 // flashed system disk and blank data disks.
 func (c *Cluster) ReplaceMachine(ctx context.Context, m *Machine) error {
-	i := slices.Index(c.Machines, m)
 	c.Logf("%s: replaced by a new machine with blank disks", m.Name)
 
-	return m.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, i < 2)
+	return m.hardware.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, c.hasReplicaDisk(m))
 }
 
 // ReplaceDisk replaces the disk with the serial in a powered-off machine with a blank one.
@@ -90,12 +89,12 @@ func (c *Cluster) Reinstall(ctx context.Context) error {
 		return err
 	}
 
-	for i, m := range c.Machines {
+	for _, m := range c.Machines {
 		disk, kept := filepath.Join(m.Dir, "chunks.img"), filepath.Join(m.Dir, "chunks.kept")
 
 		err = os.Rename(disk, kept)
 		if err == nil {
-			err = m.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, i < 2)
+			err = m.hardware.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, c.hasReplicaDisk(m))
 		}
 
 		if err == nil {

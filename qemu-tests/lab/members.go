@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"slices"
 
 	"antler/api/config"
@@ -23,7 +22,7 @@ func (c *Cluster) AddWitnesses(ctx context.Context, names ...string) error {
 		node.Roles, node.Replica, node.Chunks = []config.Role{config.RoleWitness}, config.Replica{}, nil
 		c.file.Nodes = append(c.file.Nodes, node)
 
-		err := c.addMachine(c.Nodes+i+1, filepath.Join(c.Dir, "tools.img"))
+		err := c.addMachine(c.Nodes + i + 1)
 		if err != nil {
 			return err
 		}
@@ -35,13 +34,53 @@ func (c *Cluster) AddWitnesses(ctx context.Context, names ...string) error {
 	}
 
 	for _, name := range names {
-		err = c.Machine(name).flash(ctx, c.ConfigFile(name), "", false)
+		err = c.Machine(name).hardware.flash(ctx, c.ConfigFile(name), "", false)
 		if err != nil {
 			return err
 		}
 	}
 
 	return nil
+}
+
+// AddNodes creates that many machines like the first, powered off, and returns them.
+func (c *Cluster) AddNodes(ctx context.Context, count int) ([]*Machine, error) {
+	options, have := c.Options, len(c.Machines)
+	options.Nodes = have + count
+	c.file.Nodes = append(c.file.Nodes, clusterFile(options).Nodes[have:]...)
+
+	for i := range count {
+		if err := c.addMachine(have + i + 1); err != nil {
+			return nil, err
+		}
+	}
+
+	if err := c.reconfigure(c.file); err != nil {
+		return nil, err
+	}
+
+	for _, m := range c.Machines[have:] {
+		if err := m.hardware.flash(ctx, c.ConfigFile(m.Name), c.Antlerctl, c.hasReplicaDisk(m)); err != nil {
+			return nil, err
+		}
+	}
+
+	return c.Machines[have:], nil
+}
+
+// RemoveMetadataRole makes the machines nodes that neither hold metadata nor vote.
+func (c *Cluster) RemoveMetadataRole(machines ...*Machine) error {
+	for _, m := range machines {
+		node := c.node(m)
+		node.Roles, node.Replica = slices.DeleteFunc(node.Roles, func(r config.Role) bool { return r == config.RoleMetadata }), config.Replica{}
+	}
+
+	return c.reconfigure(c.file)
+}
+
+// MetadataNodes returns the machines to which the cluster file gives the metadata role.
+func (c *Cluster) MetadataNodes() []*Machine {
+	return slices.DeleteFunc(slices.Clone(c.Machines), func(m *Machine) bool { return !slices.Contains(c.node(m).Roles, config.RoleMetadata) })
 }
 
 // RemoveVotes turns witnesses into non-voting members.

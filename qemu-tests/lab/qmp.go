@@ -13,7 +13,7 @@ import (
 )
 
 // qmp sends one command to QEMU's monitor; arguments may be nil.
-func (m *Machine) qmp(command string, arguments map[string]any) error {
+func (m *emulated) qmp(command string, arguments map[string]any) error {
 	conn, err := net.Dial("unix", filepath.Join(m.Dir, "qmp.sock"))
 	if err != nil {
 		return fmt.Errorf("monitor of %s: %w", m.Name, err)
@@ -48,9 +48,8 @@ type request struct {
 	Arguments map[string]any `json:"arguments,omitempty"`
 }
 
-// StallDisk stalls or unstalls all I/O of the disk with the serial. The stall is a limit of one byte per second, so
-// one more request completes, and its size delays the next.
-func (m *Machine) StallDisk(serial string, stall bool) error {
+// stallDisk sets a limit of one byte per second, so one more request completes, and its size delays the next.
+func (m *emulated) stallDisk(serial string, stall bool) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
 		return fmt.Errorf("stall a disk of %s: no disk has the serial %s", m.Name, serial)
@@ -67,9 +66,7 @@ func (m *Machine) StallDisk(serial string, stall bool) error {
 	})
 }
 
-// BreakDisk makes the disk with the serial fail all "read" or all "write" requests with an I/O error, until the
-// machine's next power-on.
-func (m *Machine) BreakDisk(serial, requests string) error {
+func (m *emulated) breakDisk(serial, requests string) error {
 	i := slices.IndexFunc(m.disks, func(d disk) bool { return d.serial == serial })
 	if i < 0 {
 		return fmt.Errorf("break a disk of %s: no disk has the serial %s", m.Name, serial)
@@ -90,9 +87,8 @@ func (m *Machine) BreakDisk(serial, requests string) error {
 	}}})
 }
 
-// LieAboutFlushes makes the disk with the serial lose all writes from now on at the next power cut, flushed or not.
-// They go to an overlay file that the next boot does not use.
-func (m *Machine) LieAboutFlushes(serial string) error {
+// lieAboutFlushes sends all writes to an overlay file that the next boot does not use.
+func (m *emulated) lieAboutFlushes(serial string) error {
 	lost := filepath.Join(m.Dir, serial+".lost")
 
 	err := os.RemoveAll(lost)
@@ -105,9 +101,9 @@ func (m *Machine) LieAboutFlushes(serial string) error {
 	})
 }
 
-// DumpBlockedTasks makes the kernel print the stacks of all uninterruptible tasks on the console. It needs no shell,
+// dumpBlockedTasks makes the kernel print the stacks of all uninterruptible tasks on the console. It needs no shell,
 // because it sends SysRq keys after a serial break: 8 raises the log level, and w dumps the tasks.
-func (m *Machine) DumpBlockedTasks() error {
+func (m *emulated) dumpBlockedTasks() error {
 	for _, key := range "8w" {
 		err := m.qmp("chardev-send-break", map[string]any{"id": "console"})
 		if err != nil {

@@ -5,18 +5,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
+	"io"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"antler/qemu-tests/lab/history"
 )
 
-// recordPort is the virtio-serial port over which a guest's agent reports its operations and their results. It keeps
+// recordPort is the virtio-serial port or the pipe over which a guest's agent reports its operations and their results. It keeps
 // all messages in memory and in a file.
 type recordPort struct {
 	file *os.File
+	// hostClock is set if the machine reads the host's clock, so that the agent's own times are exact.
+	hostClock bool
 
 	mu       sync.Mutex
 	changed  chan struct{}
@@ -34,8 +37,10 @@ func newRecordPort(path string) (*recordPort, error) {
 	return &recordPort{file: file, changed: make(chan struct{}), begun: map[int]int64{}}, nil
 }
 
-func (p *recordPort) attach(conn net.Conn) {
+func (p *recordPort) attach(conn io.ReadCloser) {
 	go func() {
+		defer conn.Close()
+
 		lines := bufio.NewScanner(conn)
 		lines.Buffer(nil, 1<<20)
 
@@ -56,7 +61,7 @@ func (p *recordPort) add(message history.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if message.Op != nil {
+	if message.Op != nil && !p.hostClock {
 		p.stamp(message.Op, time.Now())
 	}
 
@@ -82,7 +87,7 @@ func (p *recordPort) from(n int) ([]history.Message, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	return append([]history.Message(nil), p.messages[min(n, len(p.messages)):]...), p.changed
+	return slices.Clip(p.messages[min(n, len(p.messages)):]), p.changed
 }
 
 func (p *recordPort) count() int {
@@ -94,12 +99,12 @@ func (p *recordPort) count() int {
 
 // wait returns the messages from n on, up to the first for which done is true.
 func (p *recordPort) wait(ctx context.Context, n int, done func(history.Message) bool) ([]history.Message, error) {
-	for {
+	for seen := 0; ; {
 		messages, changed := p.from(n)
 
-		for i, message := range messages {
-			if done(message) {
-				return messages[:i+1], nil
+		for ; seen < len(messages); seen++ {
+			if done(messages[seen]) {
+				return messages[:seen+1], nil
 			}
 		}
 

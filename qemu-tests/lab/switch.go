@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -10,6 +11,9 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"antler/qemu-tests/lab/native"
+	"antler/services/host/wait"
 )
 
 // maxFrame is the longest Ethernet frame QEMU sends: 64 KiB with offloads.
@@ -32,13 +36,18 @@ type Rule struct {
 
 // Switch is the network between the machines: an Ethernet switch that applies a Rule to each direction. It learns MAC
 // addresses, because otherwise every frame between the replicas would wake every emulator. Each machine's QEMU
-// connects to its own Unix socket with `-netdev stream`, and reconnects after each power cut.
+// connects to its own Unix socket with `-netdev stream`, and reconnects after each power cut. Native machines are on
+// a bridge instead: see switch_bridge.go.
 type Switch struct {
 	mu      sync.Mutex
 	ports   map[string]*port
 	rules   map[Link]Rule
 	learned map[macAddress]*port
 	random  *rand.Rand
+
+	// bridge is nil for emulated machines. tap is nil unless a rule needs it.
+	bridge *native.Network
+	tap    *native.Tap
 }
 
 // macAddress is an Ethernet address. A frame starts with the destination address, followed by the source address.
@@ -49,8 +58,10 @@ type macAddress [6]byte
 const queueLength = 1024
 
 type port struct {
-	name     string
+	name string
+	// listener is nil for a native machine, which is on the bridge's port with that number.
 	listener net.Listener
+	number   int
 
 	mu      sync.Mutex
 	current *connection
@@ -100,9 +111,13 @@ func (s *Switch) Close() {
 	defer s.mu.Unlock()
 
 	for _, p := range s.ports {
-		p.listener.Close()
-		p.attach(nil)
+		if p.listener != nil {
+			p.listener.Close()
+			p.attach(nil)
+		}
 	}
+
+	s.closeBridge()
 }
 
 // Set applies a rule to one direction. The zero Rule heals it.
@@ -111,6 +126,7 @@ func (s *Switch) Set(link Link, rule Rule) {
 	defer s.mu.Unlock()
 
 	s.rules[link] = rule
+	s.program()
 }
 
 // Cut cuts both directions between a and each of others.
@@ -125,13 +141,30 @@ func (s *Switch) HealAll() {
 	defer s.mu.Unlock()
 
 	clear(s.rules)
+	s.program()
+}
+
+// Flap cuts the links between a and each of others for down, heals them for up, and repeats that until ctx is done. It
+// leaves them healed.
+func (s *Switch) Flap(ctx context.Context, down, up time.Duration, a string, others ...string) {
+	for ctx.Err() == nil {
+		s.Cut(a, others...)
+		_ = wait.Sleep(ctx, down)
+
+		s.Heal(a, others...)
+		_ = wait.Sleep(ctx, up)
+	}
 }
 
 func (s *Switch) both(rule Rule, a string, others []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	for _, b := range others {
-		s.Set(Link{a, b}, rule)
-		s.Set(Link{b, a}, rule)
+		s.rules[Link{a, b}], s.rules[Link{b, a}] = rule, rule
 	}
+
+	s.program()
 }
 
 func (s *Switch) serve(p *port) {
@@ -184,17 +217,20 @@ func (s *Switch) forward(from *port, frame []byte) {
 			continue
 		}
 
-		rule := s.rules[Link{from.name, name}]
+		s.pass(s.rules[Link{from.name, name}], func() { to.send(frame) })
+	}
+}
 
-		if rule.Cut || rule.Drop > 0 && s.random.Float64() < rule.Drop {
-			continue
-		}
+// pass calls send as often and as late as the rule says for one frame. The caller holds the lock.
+func (s *Switch) pass(rule Rule, send func()) {
+	if rule.Cut || rule.Drop > 0 && s.random.Float64() < rule.Drop {
+		return
+	}
 
-		s.deliver(frame, to, rule)
+	s.deliver(rule, send)
 
-		if rule.Duplicate > 0 && s.random.Float64() < rule.Duplicate {
-			s.deliver(frame, to, rule)
-		}
+	if rule.Duplicate > 0 && s.random.Float64() < rule.Duplicate {
+		s.deliver(rule, send)
 	}
 }
 
@@ -212,20 +248,20 @@ func (s *Switch) learn(from *port, frame []byte) *port {
 	return s.learned[macAddress(frame)]
 }
 
-// deliver sends the frame after the rule's delay. The caller holds the lock.
-func (s *Switch) deliver(frame []byte, to *port, rule Rule) {
+// deliver calls send after the rule's delay. The caller holds the lock.
+func (s *Switch) deliver(rule Rule, send func()) {
 	delay := rule.Delay
 	if rule.Jitter > 0 {
 		delay += time.Duration(s.random.Int64N(int64(rule.Jitter)))
 	}
 
 	if delay == 0 {
-		to.send(frame)
+		send()
 
 		return
 	}
 
-	time.AfterFunc(delay, func() { to.send(frame) })
+	time.AfterFunc(delay, send)
 }
 
 func (p *port) send(frame []byte) {

@@ -10,6 +10,7 @@ import (
 
 	"antler/api/constants"
 	"antler/qemu-tests/lab/history"
+	"antler/qemu-tests/lab/native"
 )
 
 // Workload is a group of workers that run on one machine, in their own directory.
@@ -22,7 +23,7 @@ type Workload struct {
 }
 
 // ProgramDir is the directory in a guest with the agent and Options.Programs.
-const ProgramDir = "/run/lab"
+const ProgramDir = native.ProgramDir
 
 // Agent is the path of the lab's client program in a guest.
 const Agent = ProgramDir + "/agent"
@@ -42,8 +43,9 @@ type Load struct {
 	Mixed bool
 }
 
-// LightLoad returns a load under which the workers pause for up to half of the time.
-func LightLoad() Load { return Load{Workers: 2, Think: time.Second} }
+// LightLoad returns a load under which the workers pause for up to half of the time, and run at most 100 operations
+// a second each.
+func LightLoad() Load { return Load{Workers: 2, Think: time.Second, MinThink: 10 * time.Millisecond} }
 
 // StartWorkload starts workers in dir on the machine.
 func (m *Machine) StartWorkload(ctx context.Context, dir string, seed uint64, load Load) (*Workload, error) {
@@ -109,18 +111,17 @@ func (w *Workload) Ops() []history.Op {
 // AwaitAcknowledged waits until n operations that began after since were
 // acknowledged.
 func (w *Workload) AwaitAcknowledged(ctx context.Context, since time.Time, n int) error {
-	// A set, because wait passes the same messages again whenever new ones arrive.
-	acknowledged := map[int]bool{}
+	acknowledged := 0
 
 	_, err := w.machine.records.wait(ctx, w.first, func(m history.Message) bool {
 		if m.Op != nil && m.Op.Acknowledged() && m.Op.Start > since.UnixNano() {
-			acknowledged[m.Op.ID] = true
+			acknowledged++
 		}
 
-		return len(acknowledged) >= n
+		return acknowledged >= n
 	})
 	if err != nil {
-		return fmt.Errorf("wait for %d acknowledged operations on %s, %d so far: %w", n, w.machine.Name, len(acknowledged), err)
+		return fmt.Errorf("wait for %d acknowledged operations on %s, %d so far: %w", n, w.machine.Name, acknowledged, err)
 	}
 
 	return nil

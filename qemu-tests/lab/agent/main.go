@@ -1,5 +1,5 @@
 // Command agent is the lab's client inside a guest. It works on a MooseFS mount and reports each call and each result to
-// the host over a virtio-serial port as they happen, so that the record survives a power cut of the guest.
+// the host over a virtio-serial port or a pipe as they happen, so that the record survives a power cut of the guest.
 //
 //	agent work DIR SEED N [MIN:]MAX [MASTER]  run N workers until SIGTERM, with a pause of MIN to MAX after each
 //	                                          operation; the master's address enables the mixed workload
@@ -85,8 +85,13 @@ type host struct {
 	port *os.File
 }
 
-// openHost finds the port by its name in sysfs, because udev may not have created a link to it.
+// openHost opens the pipe of a native machine, or else the port. It finds the port by its name in sysfs, because udev
+// may not have created a link to it.
 func openHost() (*host, error) {
+	if pipe, err := os.OpenFile(history.PipePath, os.O_WRONLY, 0); err == nil {
+		return &host{port: pipe}, nil
+	}
+
 	ports, err := filepath.Glob(portDir + "/*/name")
 	if err != nil {
 		return nil, err

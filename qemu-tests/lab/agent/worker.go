@@ -130,12 +130,12 @@ func (w *worker) mixedStep() {
 
 // call reports the operation to the host, performs it, and reports the result. It returns whether it succeeded.
 func (w *worker) call(op *history.Op, do func() error) bool {
-	op.ID, op.Worker = w.ids.next(), w.number
+	op.ID, op.Worker, op.Start = w.ids.next(), w.number, time.Now().UnixNano()
 	_ = w.host.send(history.Message{Op: op})
 
 	err := do()
 
-	op.Done = true
+	op.Done, op.End = true, time.Now().UnixNano()
 	if err != nil {
 		op.Err = err.Error()
 	}

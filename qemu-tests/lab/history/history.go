@@ -62,8 +62,8 @@ type Op struct {
 	Version uint64 `json:"version,omitempty"`
 	// Client identifies the worker within the cluster. The host sets it.
 	Client string `json:"client,omitempty"`
-	// Start and End are when the host received the call and its result, in nanoseconds of its wall clock. The host
-	// sets them.
+	// Start and End are the times of the call and its result, in nanoseconds of the host's wall clock. For an
+	// emulated machine, the host replaces them with the times at which it received the messages.
 	Start int64 `json:"start,omitempty"`
 	End   int64 `json:"end,omitempty"`
 	// Done is set once the call has returned. Err is its error, if any.
@@ -122,6 +122,9 @@ type Entry struct {
 
 // XattrName is the extended attribute that an Xattr sets.
 const XattrName = "user.antler"
+
+// PipePath is where the agent in a native machine writes its messages.
+const PipePath = "/dev/lab-records"
 
 // Message is one line from the guest: exactly one field is set.
 type Message struct {
