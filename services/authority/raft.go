@@ -143,15 +143,7 @@ func (a *Authority) runVoter(ctx context.Context, id identity, listener *consens
 
 	wg.Go(func() { a.campaignLoop(ctx, raftNode) })
 	wg.Go(func() { a.alignReplicasLoop(ctx) })
-	wg.Go(func() {
-		select {
-		case <-ctx.Done():
-		case err := <-s.Failed:
-			// Report it now: with a hung disk, the shutdown does not finish.
-			a.disableVoting(err)
-			stop(err)
-		}
-	})
+	wg.Go(func() { stop(a.watchStore(ctx, raftNode, s)) })
 
 	a.watchLeadership(ctx, raftNode)
 	raftNode.StopDialing() // a campaign could otherwise block on a connection
@@ -164,6 +156,24 @@ func (a *Authority) runVoter(ctx context.Context, id identity, listener *consens
 	}
 
 	return context.Cause(ctx)
+}
+
+// watchStore serves the store's requests until it fails or ctx is done.
+func (a *Authority) watchStore(ctx context.Context, raftNode *consensus.Node, s consensus.Store) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.SnapshotWanted:
+			// Raft logs a failure. The call blocks while another snapshot is being taken, until Raft stops.
+			go raftNode.Raft.Snapshot()
+		case err := <-s.Failed:
+			// Report it now: with a hung disk, the shutdown does not finish.
+			a.disableVoting(err)
+
+			return err
+		}
+	}
 }
 
 func (a *Authority) raftConfig() consensus.Config {

@@ -33,7 +33,6 @@ func (e *Engine) WriteImage(w io.Writer, lineage, version uint64) error {
 func (e *Engine) updateImages(ctx context.Context) error {
 	var (
 		fetched time.Time
-		cleaned *replica.Replica
 		logged  string
 	)
 
@@ -46,8 +45,6 @@ func (e *Engine) updateImages(ctx context.Context) error {
 		switch state, _ := r.State(); {
 		case !state.Formatted() || state.Holder == "":
 			continue
-		case r != cleaned:
-			cleaned, err = r, r.RemoveOldStores()
 		case state.Holder == e.Self && state.Log.Run != 0:
 			err = r.AdoptSavedImage()
 		case state.Holder != e.Self && time.Since(fetched) >= fetchInterval:

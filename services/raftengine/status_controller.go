@@ -14,7 +14,6 @@ import (
 	"antler/api/events"
 	"antler/api/resources"
 	"antler/services/authority/fsm"
-	"antler/services/mfs/files"
 	"antler/services/raftengine/replica"
 )
 
@@ -87,8 +86,7 @@ func (c *StatusController) publish(ctx context.Context, r controller.Runtime, in
 	}
 
 	if in.authority = *authority; in.err == nil && authority.ConsentID == "" {
-		stored, _ := files.ReadStored(c.Engine.DataDir(), false)
-		in.leftVersion = stored.Version
+		in.leftover = replica.HasMetadata(c.Engine.Dir)
 	}
 
 	var before resources.ReplicaStatusSpec
@@ -123,8 +121,8 @@ type observation struct {
 	// err is why the replica cannot be used. Otherwise applied is its state.
 	err     error
 	applied fsm.State
-	// leftVersion is the version in the data directory of a cluster that is not formed yet.
-	leftVersion  uint64
+	// leftover is true if the directory has metadata although the cluster is not formed yet.
+	leftover     bool
 	awaitRestore bool
 }
 
@@ -173,9 +171,9 @@ func (in observation) phase() (resources.ReplicaPhase, string) {
 		return resources.ReplicaPhaseUnknown, ""
 	case a.ConsentID != "":
 		return resources.ReplicaPhaseUp, ""
-	case in.leftVersion > 0 && !in.awaitRestore:
-		return resources.ReplicaPhaseRefused, fmt.Sprintf("the directory holds metadata version %d of an earlier quorum: "+
-			"set metadata.awaitRestore on all nodes, then see \"antlerctl metadata sources\" and docs/runbooks/restore.md", in.leftVersion)
+	case in.leftover && !in.awaitRestore:
+		return resources.ReplicaPhaseRefused, "the directory holds the metadata of an earlier quorum: " +
+			"set metadata.awaitRestore on all nodes, then see \"antlerctl metadata sources\" and docs/runbooks/restore.md"
 	}
 
 	return resources.ReplicaPhaseBlank, ""

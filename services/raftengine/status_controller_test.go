@@ -42,10 +42,10 @@ func TestStatus(t *testing.T) {
 		"no disk": {func(in *observation) { in.err = fmt.Errorf("%w: unplugged", ErrNoDisk) }, summary{phase: resources.ReplicaPhaseMissing}},
 		"new":     {unformed, summary{phase: resources.ReplicaPhaseBlank}},
 		"metadata of an earlier quorum": {
-			func(in *observation) { unformed(in); in.leftVersion = 7 }, summary{phase: resources.ReplicaPhaseRefused},
+			func(in *observation) { unformed(in); in.leftover = true }, summary{phase: resources.ReplicaPhaseRefused},
 		},
 		"awaiting its restore": {
-			func(in *observation) { unformed(in); in.leftVersion, in.awaitRestore = 7, true }, summary{phase: resources.ReplicaPhaseBlank},
+			func(in *observation) { unformed(in); in.leftover, in.awaitRestore = true, true }, summary{phase: resources.ReplicaPhaseBlank},
 		},
 	} {
 		in := observation{

@@ -40,6 +40,8 @@ type Store struct {
 	Changelog Changelog
 	// Failed receives an error once the store can no longer be used. It may be nil.
 	Failed <-chan error
+	// SnapshotWanted requests a snapshot before Raft would take one. It may be nil.
+	SnapshotWanted <-chan struct{}
 }
 
 // OpenStore checks the entire log in dir, and opens the store.

@@ -93,6 +93,11 @@ func (r *Replica) replaceImage(temp string, lineage uint64, image file) error {
 
 		r.current = next
 
+		select {
+		case r.obsolete <- struct{}{}:
+		default:
+		}
+
 		return r.publish(false)
 	})
 }

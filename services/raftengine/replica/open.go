@@ -19,8 +19,6 @@ const (
 	DataDir = "mfs"
 
 	storePrefix = "raft-"
-	// walSegmentSize is small, because the log is compacted in whole segments and each is preallocated.
-	walSegmentSize = 8 << 20
 	// minFree is the free space without which the log could not be extended.
 	minFree = 2 * walSegmentSize
 )
@@ -48,7 +46,7 @@ func Open(o Options) (*Replica, consensus.Store, error) {
 	dir := filepath.Join(o.Dir, storePrefix+o.Incarnation)
 	r := &Replica{
 		incarnation: o.Incarnation, filesDir: filepath.Join(dir, "files"), dataDir: filepath.Join(o.Dir, DataDir), owner: o.Owner,
-		failed: make(chan error, 1), done: make(chan struct{}), dirty: make(chan struct{}, 1),
+		failed: make(chan error, 1), done: make(chan struct{}), dirty: make(chan struct{}, 1), obsolete: make(chan struct{}, 1),
 	}
 
 	log, err := r.openLog(dir, o)
@@ -58,13 +56,10 @@ func Open(o Options) (*Replica, consensus.Store, error) {
 
 	r.writer.Go(r.writeBehind)
 
-	return r, consensus.Store{Log: guardedLog{log, r}, Snapshots: snapshotStore{r}, Changelog: r, Failed: r.failed}, nil
+	return r, consensus.Store{Log: guardedLog{log, r}, Snapshots: snapshotStore{r}, Changelog: r, Failed: r.failed, SnapshotWanted: r.obsolete}, nil
 }
 
 func (r *Replica) openLog(dir string, o Options) (log *wal.WAL, err error) {
-	// raft-wal maps a small database, and panics on some kinds of damage.
-	defer consensus.CatchFault(&err, "read the Raft log")()
-
 	if err := r.prepareDirs(dir, o); err != nil {
 		return nil, err
 	}
@@ -73,7 +68,7 @@ func (r *Replica) openLog(dir string, o Options) (log *wal.WAL, err error) {
 		return nil, err
 	}
 
-	if log, err = wal.Open(filepath.Join(dir, "wal"), wal.WithSegmentSize(walSegmentSize), wal.WithLogger(o.Logger)); err != nil {
+	if log, err = openWAL(filepath.Join(dir, "wal"), o.Logger); err != nil {
 		return nil, fmt.Errorf("open the Raft log: %w", err)
 	}
 
@@ -96,12 +91,6 @@ func (r *Replica) prepareDirs(dir string, o Options) (err error) {
 	temps, _ := filepath.Glob(r.path(tempPrefix + "*"))
 	for _, temp := range temps {
 		err = errors.Join(err, os.Remove(temp))
-	}
-
-	// Entries whose flush was interrupted or has failed must not pass for durable ones.
-	segments, _ := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
-	for _, segment := range segments {
-		err = errors.Join(err, files.Flush(segment))
 	}
 
 	free, freeErr := files.FreeSpace(dir)
@@ -163,44 +152,10 @@ func (r *Replica) checkLogEnd(log raft.LogStore, snapshot manifest, first, last 
 	return nil
 }
 
-// RemoveOldStores removes the stores of earlier incarnations, with which this node can never vote again. Their data
-// directory is kept.
-func (r *Replica) RemoveOldStores() error {
-	own := filepath.Dir(r.filesDir)
+// HasMetadata reports whether dir holds metadata of any store, or may do so.
+func HasMetadata(dir string) bool {
+	stored, err := files.ReadStored(filepath.Join(dir, DataDir), false)
+	images, _ := filepath.Glob(filepath.Join(dir, storePrefix+"*", "files", "image-*"))
 
-	stores, err := filepath.Glob(filepath.Join(filepath.Dir(own), storePrefix+"*"))
-	for _, store := range stores {
-		if store != own {
-			err = errors.Join(err, os.RemoveAll(store))
-		}
-	}
-
-	return err
+	return err != nil || stored.Version > 0 || len(images) > 0
 }
-
-// guardedLog makes the replica fail if a write to the log fails or hangs.
-type guardedLog struct {
-	*wal.WAL
-
-	replica *Replica
-}
-
-// StoreLog implements raft.LogStore.
-func (g guardedLog) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
-
-// StoreLogs implements raft.LogStore. After a failure it writes nothing: a later flush would not report the lost data.
-func (g guardedLog) StoreLogs(entries []*raft.Log) error {
-	if err := g.replica.Err(); err != nil {
-		return err
-	}
-
-	return g.replica.guard(func() error { return g.WAL.StoreLogs(entries) })
-}
-
-// DeleteRange implements raft.LogStore.
-func (g guardedLog) DeleteRange(first, last uint64) error {
-	return g.replica.guard(func() error { return g.WAL.DeleteRange(first, last) })
-}
-
-// Close implements io.Closer.
-func (g guardedLog) Close() error { return errors.Join(g.replica.close(), g.WAL.Close()) }

@@ -34,8 +34,10 @@ type Replica struct {
 	failed chan error
 	done   chan struct{}
 	// dirty wakes the writer.
-	dirty  chan struct{}
-	writer sync.WaitGroup
+	dirty chan struct{}
+	// obsolete requests a snapshot, which removes the files that a new image has made obsolete.
+	obsolete chan struct{}
+	writer   sync.WaitGroup
 
 	// snapshotMu is held while the snapshot is replaced or opened. The locks are taken in the order of their fields.
 	snapshotMu sync.Mutex

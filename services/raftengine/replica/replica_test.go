@@ -51,6 +51,7 @@ func withHistory(t *testing.T) *node {
 	n.appendUpTo(35)
 	n.save(25)
 	require.NoError(t, n.AdoptSavedImage())
+	require.Len(t, n.store.SnapshotWanted, 1)
 	require.NoError(t, n.raft.Snapshot().Error())
 	n.appendUpTo(40)
 
