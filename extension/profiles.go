@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // The imager's profiles. The images that they name depend on the Talos version, so they are variables for envsubst.
@@ -18,8 +19,10 @@ var (
 	piCardProfile []byte
 )
 
+var withoutDRBD = strings.NewReplacer("  - imageRef: ${DRBD}\n", "", " and DRBD 9", "")
+
 // writeProfiles writes the imager's profiles to out/profiles: an installer for each architecture, and for arm64 an
-// installer and a card image for each Raspberry Pi overlay.
+// installer and a card image for each Raspberry Pi overlay. Each has a variant NAME-raft without Talos's drbd extension.
 func writeProfiles(out string, archs []string) error {
 	profiles := map[string][]byte{}
 	for _, arch := range archs {
@@ -37,8 +40,10 @@ func writeProfiles(out string, archs []string) error {
 		return err
 	}
 	for name, content := range profiles {
-		if err := os.WriteFile(filepath.Join(dir, name+".yaml"), content, 0o644); err != nil {
-			return err
+		for file, text := range map[string]string{name + ".yaml": string(content), name + "-raft.yaml": withoutDRBD.Replace(string(content))} {
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -21,15 +21,18 @@ func TestProfilesNeedOnlyDocumentedVariables(t *testing.T) {
 
 		var names []string
 		for _, path := range paths {
-			names = append(names, strings.TrimSuffix(filepath.Base(path), ".yaml"))
 			content, err := os.ReadFile(path)
 			require.NoError(t, err)
+			name, raft := strings.CutSuffix(strings.TrimSuffix(filepath.Base(path), ".yaml"), "-raft")
+			names = append(names, name)
+			require.Equal(t, !raft, strings.Contains(string(content), "DRBD"), path)
+			require.Contains(t, string(content), "  - ociPath: /extension/oci\n")
 			require.Contains(t, string(content), "\narch: "+arch+"\n")
 			os.Expand(string(content), func(variable string) string {
 				require.Contains(t, []string{"DRBD", "OVERLAY"}, variable, path)
 				return ""
 			})
 		}
-		require.Equal(t, want, names)
+		require.ElementsMatch(t, append(want, want...), names)
 	}
 }

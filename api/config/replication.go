@@ -27,6 +27,10 @@ func (Replication) Values() []string {
 // Replication returns the cluster's replication engine, or its default.
 func (c Cluster) Replication() Replication { return cmp.Or(c.Metadata.Replication, ReplicationDRBD) }
 
+// VotersAreReplicas reports whether the metadata is replicated by the Raft log itself. Each voter is then a replica, and
+// a node gains or loses both with `antlerctl voters`.
+func (c Cluster) VotersAreReplicas() bool { return c.Replication() == ReplicationRaft }
+
 // ReplicaLocation is where a metadata node of the raft engine keeps its replica. At most one field is set.
 type ReplicaLocation struct {
 	// Path is the replica's directory.

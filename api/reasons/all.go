@@ -4,11 +4,13 @@ package reasons
 func All() []Info {
 	return []Info{
 		{AuthorityFailed, InStatus, "the node cannot vote in Raft, for example because its Raft store is damaged or lost"},
+		{NotVoting, InStatus, "a voter is reachable but does not take part in Raft"},
 		{NoQuorum, InStatus, "the node cannot reach a Raft leader"},
 		{NotServing, InStatus, "there is no active master"},
 		{Switchover, InStatus, "a switchover is in progress"},
 
 		{NodeDown, InStatus | InAPIError, "a node is unreachable"},
+		{NodeUnstable, InStatus, "a node has lost contact repeatedly, and is passed over in a failover"},
 		{NodeReleased, InStatus, "an unreachable node is known to be off or reset, so other nodes may use its volumes"},
 		{NodeUnguarded, InStatus, "a node has not guaranteed to self-fence, so its volumes stay attached if it fails"},
 		{WatchdogMissing, InStatus, "the node has no usable watchdog"},
@@ -85,11 +87,12 @@ func All() []Info {
 		{NotServed, InAPIError, "the replica to keep is not on the active node"},
 		{NotSaved, InAPIError, "the replica to discard could not be backed up"},
 
-		{ConfigRefused, InAPIError, "the configuration is invalid, or belongs to another node, cluster or CA"},
+		{ConfigRefused, InAPIError, "the configuration is invalid, or has another node, cluster, CA or replication engine"},
 		{NotConfiguredHere, InAPIError, "the host system manages the node's configuration"},
 		{FloatingAddressChanges, InAPIError, "the floating address cannot be changed one node at a time"},
-		{ReplicaThere, InAPIError, "the configuration removes a replica that has not been moved"},
+		{ReplicaThere, InAPIError, "the configuration removes or relocates a replica that the cluster relies on"},
 		{Votes, InAPIError, "the configuration removes the vote of a node that is still a Raft voter"},
+		{NotApplicable, InAPIError, "the operation does not apply to the cluster's replication engine"},
 		{CannotMoveReplica, InAPIError, "the preconditions for moving a replica are not met"},
 		{NotHealthy, InAPIError, "the cluster is not healthy enough for the node to restart"},
 		{UpgradeRefused, InAPIError, "the node cannot be upgraded to this image"},
@@ -133,6 +136,7 @@ func All() []Info {
 		{Dead, InAPIError, "the node was declared dead and has not rebooted since"},
 		{CannotReplace, InAPIError, "the preconditions for replacing the voter's Raft store are not met"},
 		{CannotChangeVoters, InAPIError, "the preconditions for changing the voters are not met"},
+		{CannotSetProfile, InAPIError, "the preconditions for changing the timing profile are not met"},
 		{NoLeader, InAPIError, "there is no Raft leader"},
 
 		{Usage, InCLIError, "the command line is invalid"},

@@ -4,6 +4,7 @@ package reasons
 const (
 	AuthorityFailed Reason = "AUTHORITY_FAILED"
 	NoQuorum        Reason = "NO_QUORUM"
+	NotVoting       Reason = "NOT_VOTING"
 	NotServing      Reason = "NOT_SERVING"
 	Switchover      Reason = "SWITCHOVER"
 )
@@ -11,6 +12,7 @@ const (
 // Status problems: nodes.
 const (
 	NodeDown         Reason = "NODE_DOWN"
+	NodeUnstable     Reason = "NODE_UNSTABLE"
 	NodeReleased     Reason = "NODE_RELEASED"
 	NodeUnguarded    Reason = "NODE_UNGUARDED"
 	WatchdogMissing  Reason = "WATCHDOG_MISSING"
@@ -113,6 +115,7 @@ const (
 	FloatingAddressChanges Reason = "FLOATING_ADDRESS_CHANGES"
 	ReplicaThere           Reason = "REPLICA_THERE"
 	Votes                  Reason = "VOTES"
+	NotApplicable          Reason = "NOT_APPLICABLE"
 	CannotMoveReplica      Reason = "CANNOT_MOVE_REPLICA"
 	NotHealthy             Reason = "NOT_HEALTHY"
 	UpgradeRefused         Reason = "UPGRADE_REFUSED"
@@ -165,6 +168,7 @@ const (
 	Dead               Reason = "DEAD"
 	CannotReplace      Reason = "CANNOT_REPLACE"
 	CannotChangeVoters Reason = "CANNOT_CHANGE_VOTERS"
+	CannotSetProfile   Reason = "CANNOT_SET_PROFILE"
 	NoLeader           Reason = "NO_LEADER"
 )
 

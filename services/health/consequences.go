@@ -30,8 +30,15 @@ func explains(cause, problem *antlerv1.Problem, replica *antlerv1.Replica) bool 
 
 	switch reasons.Reason(problem.Reason) {
 	case reasons.ReplicaFailed:
+		// A replica that holds the Raft store fails together with it.
+		if hasReason(cause, reasons.AuthorityFailed) {
+			return replica.GetError() != "" && strings.Contains(cause.Summary, replica.GetError())
+		}
+
 		// A module with wrong parameters is also reported as missing, but the replica is then up, and its error is its own.
 		return lacksModule("drbd") && replica.GetPhase() != string(resources.ReplicaPhaseUp)
+	case reasons.NotVoting:
+		return hasReason(cause, reasons.AuthorityFailed, reasons.ReplicaFailed, reasons.ReplicaMissing, reasons.NoQuorum)
 	case reasons.ReplicaFrozen:
 		return hasReason(cause, reasons.NoQuorum) && resources.WaitsForFencing(replica.GetSuspended())
 	case reasons.NodeUnguarded:

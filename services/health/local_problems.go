@@ -106,16 +106,24 @@ func (v View) certificateProblem(list *problemList) {
 func (v View) configProblems(list *problemList) {
 	replicas, configured := v.Authority.Replicas, v.ConfiguredReplicas()
 
+	addReplicas := "a second replica cannot be added to a running cluster: run `antlerctl metadata backup`, and restore it onto a new cluster " +
+		"with two metadata nodes and a witness (docs/runbooks/restore.md#onto-a-new-cluster)"
+	moveReplicas := "`antlerctl replication move` shows the next step"
+
+	if v.Cluster.VotersAreReplicas() {
+		addReplicas = "add two metadata nodes, which needs no downtime (docs/operate/membership.md#add-metadata-nodes)"
+		moveReplicas = "`antlerctl voters` shows the next step"
+	}
+
 	if len(configured) == 1 && len(replicas) <= 1 {
 		list.addWarning(reasons.OneReplica, "", fmt.Sprintf("the only metadata replica is on %s: if it is lost, all data is lost", configured[0]),
-			"a second replica cannot be added to a running cluster: run `antlerctl metadata backup`, and restore it onto a new cluster "+
-				"with two metadata nodes and a witness (docs/runbooks/restore.md#onto-a-new-cluster)")
+			addReplicas)
 	}
 
 	if from, to := v.PendingReplicaMove(); len(from)+len(to) > 0 && len(replicas) > 0 {
 		list.addWarning(reasons.ReplicaToMove, "",
-			fmt.Sprintf("the replicas are on %s, but configured on %s", strings.Join(replicas, " and "), strings.Join(configured, " and ")),
-			"`antlerctl replication move` shows the next step")
+			fmt.Sprintf("the replicas are on %s, but configured on %s", enumerate(replicas), enumerate(configured)),
+			moveReplicas)
 	}
 
 	if v.Cluster.Storage.Copies == 1 {
@@ -131,4 +139,14 @@ func (v View) configProblems(list *problemList) {
 		list.addWarning(reasons.UnsafeDurability, "", "as configured, a power cut loses seconds of acknowledged operations",
 			"set storage.durability to safe in the cluster file")
 	}
+}
+
+// enumerate joins names as in "n1, n2 and n3".
+func enumerate(names []string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }

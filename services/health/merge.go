@@ -47,6 +47,8 @@ func mergePeer(into, peer *antlerv1.ClusterStatus) {
 	for i, node := range into.Nodes {
 		if node.Name == name {
 			node.Error, node.K3S = peer.Nodes[i].Error, K3sOf(peer, name)
+			// While the cluster grows, this node's configuration may not have the peer's new role yet.
+			node.Joining = node.Joining || peer.Nodes[i].Joining
 		}
 	}
 

@@ -37,6 +37,8 @@ func (v View) nodeProblems(list *problemList, member config.Member) {
 		return
 	}
 
+	v.voterProblems(list, member)
+
 	if v.HoldsReplica(member) {
 		v.replicaProblem(list, node)
 	}
@@ -55,6 +57,21 @@ func (v View) nodeProblems(list *problemList, member config.Member) {
 	}
 
 	v.serviceProblems(list, node)
+}
+
+// voterProblems adds the problems of a reachable node that the cluster cannot count on.
+func (v View) voterProblems(list *problemList, member config.Member) {
+	node := member.Name
+
+	if why := v.notVoting(member); why != "" && !v.Joining(member) {
+		list.addWarning(reasons.NotVoting, node, fmt.Sprintf("%s does not vote: %s", node, why),
+			fmt.Sprintf("wait if the node has just started; otherwise see `antlerctl status -n %s`", node))
+	}
+
+	if v.Reports[node].Report.Unstable && v.HoldsReplica(member) {
+		list.addWarning(reasons.NodeUnstable, node, node+" has lost contact repeatedly, so a failover prefers other nodes",
+			"check its cable, switch port, power and load; this clears once the node has been stable")
+	}
 }
 
 func (v View) unreachableProblem(list *problemList, node string) {
@@ -117,9 +134,9 @@ func (v View) metaloggerProblem(list *problemList, member config.Member) {
 		return
 	}
 
-	summary := fmt.Sprintf("the metalogger on %s has recorded no changes: it cannot be used if both replicas are lost", node)
+	summary := fmt.Sprintf("the metalogger on %s has recorded no changes: it cannot be used if all replicas are lost", node)
 	if !lastChange.IsZero() {
-		summary = fmt.Sprintf("the metalogger on %s has recorded no change since %s: if both replicas are lost, so are later changes",
+		summary = fmt.Sprintf("the metalogger on %s has recorded no change since %s: if all replicas are lost, so are later changes",
 			node, formatTime(lastChange))
 	}
 

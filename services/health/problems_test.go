@@ -264,9 +264,9 @@ func TestProblemTexts(t *testing.T) {
 			"synchronize the clocks with NTP: without it a node follows the active node's clock, but never backward; after a failover" +
 				" to a node whose clock is behind, recently written files cannot be written for that long", false},
 		{metalogger(time.Hour), "METALOGGER_BEHIND n3",
-			"the metalogger on n3 has recorded no change since 2026-03-01T11:00:00Z: if both replicas are lost, so are later changes", metalogHint, false},
+			"the metalogger on n3 has recorded no change since 2026-03-01T11:00:00Z: if all replicas are lost, so are later changes", metalogHint, false},
 		{metalogger(0), "METALOGGER_BEHIND n3",
-			"the metalogger on n3 has recorded no changes: it cannot be used if both replicas are lost", metalogHint, false},
+			"the metalogger on n3 has recorded no changes: it cannot be used if all replicas are lost", metalogHint, false},
 
 		{report("n2", func(r *resources.Report) { r.AddressError = "no such network" }), "ADDRESS_FAILED n2", "floating address on n2: no such network", "", false},
 		{func(v *health.View) { v.Address.Error = "conflict" }, "ADDRESS_FAILED n1", "floating address on n1: conflict", "", false},
@@ -274,7 +274,7 @@ func TestProblemTexts(t *testing.T) {
 			"n1 has taken over but has not added the floating address yet", "wait: it is added within seconds", false},
 
 		{replicaError("n2", "refused", "/dev/vdb holds ext4"), "REPLICA_FAILED n2", "replica on n2: /dev/vdb holds ext4", "", false},
-		{replicaError("n2", "missing", ""), "REPLICA_MISSING n2", "the replica device on n2 is missing", "connect the disk", false},
+		{replicaError("n2", "missing", ""), "REPLICA_MISSING n2", "the disk of the replica on n2 is missing", "connect the disk", false},
 		{suspended("fencing"), "REPLICA_FROZEN n1", "I/O is suspended on the replica on n1 (fencing)",
 			"I/O resumes automatically when the node has fenced its peer through the Raft leader", false},
 		{suspended("user"), "REPLICA_FROZEN n1", "I/O is suspended on the replica on n1 (user)", "see `antlerctl get replica -n n1`", false},

@@ -20,7 +20,7 @@ func (v View) replicaProblem(list *problemList, node string) {
 	case replica.Error != "":
 		list.addError(reasons.ReplicaFailed, node, fmt.Sprintf("replica on %s: %s", node, replica.Error), "")
 	case replica.Phase == string(resources.ReplicaPhaseMissing):
-		list.addError(reasons.ReplicaMissing, node, fmt.Sprintf("the replica device on %s is missing", node), "connect the disk")
+		list.addError(reasons.ReplicaMissing, node, fmt.Sprintf("the disk of the replica on %s is missing", node), "connect the disk")
 	case replica.Suspended != "":
 		advice := fmt.Sprintf("see `antlerctl get replica -n %s`", node)
 		if resources.WaitsForFencing(replica.Suspended) {
@@ -32,6 +32,10 @@ func (v View) replicaProblem(list *problemList, node string) {
 	case replica.Phase == string(resources.ReplicaPhaseUp) && replica.SyncPercent < 100 && replica.Disk != resources.DiskUpToDate:
 		list.addWarning(reasons.ReplicaSyncing, node, fmt.Sprintf("replica on %s is resyncing (%.0f %%)", node, replica.SyncPercent),
 			"wait: until it completes, only one replica has all writes")
+	case replica.Disk == "Inconsistent" && replica.Connection == resources.ConnectionConnected && slices.Contains(v.Authority.UpToDate, node):
+		// A replica that follows the Raft log is never recorded as outdated, and has no percentage.
+		list.addWarning(reasons.ReplicaSyncing, node, fmt.Sprintf("replica on %s is catching up (metadata version %d)", node, replica.MetaVersion),
+			"wait: it receives the missing changes from the Raft leader")
 	case v.inSplitBrain(peer):
 		// The split brain is why this replica is outdated, and it prevents an automatic resync.
 	case !slices.Contains(v.Authority.UpToDate, node):

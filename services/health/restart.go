@@ -42,7 +42,7 @@ func NodeProblem(status *antlerv1.ClusterStatus, name string) string {
 }
 
 // RestartBlocker returns why the cluster cannot tolerate a restart of the node, or "" if it can. The node must be healthy,
-// or its trial boot could not succeed. So must all other nodes, because a quorum and one of the two replicas must remain.
+// or its trial boot could not succeed. So must all other nodes, because a quorum and an up-to-date replica must remain.
 func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
 	if problem := NodeProblem(status, name); problem != "" {
 		return problem
@@ -57,13 +57,18 @@ func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
 	return cmp.Or(checkChunkservers(status, status.GetSpace().GetChunkserversExpected()), etcdBlocker(status, name))
 }
 
-// checkMember requires that the node is reachable and has no error. A node with an error may be unable to vote.
+// checkMember requires that the node is reachable and has no error. A node with an error may be unable to vote. A
+// joining node cannot vote until all others that join have rebooted with their new role, and the quorum does not need it.
 func checkMember(node *antlerv1.NodeStatus) string {
 	switch {
 	case !node.GetAlive():
 		return node.GetName() + " is unreachable"
+	case node.GetJoining():
+		return ""
 	case node.GetError() != "":
 		return node.GetName() + ": " + node.GetError()
+	case node.GetNotVoting() != "":
+		return node.GetName() + " does not vote: " + node.GetNotVoting()
 	default:
 		return ""
 	}

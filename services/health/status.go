@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/resources"
+	"antler/services/timing"
 )
 
 // Status returns the cluster status as this node knows it.
@@ -24,6 +26,12 @@ func (v View) Status() *antlerv1.ClusterStatus {
 		Space:      v.Space(),
 		Nodes:      v.nodeStatuses(),
 		Problems:   v.Problems(),
+
+		Replication: string(v.Cluster.Replication()),
+		Timing: &antlerv1.Timing{
+			Profile: cmp.Or(v.Authority.TimingProfile, timing.NoProfile), Profiles: timing.ProfileNames(),
+			Lease: durationpb.New(v.Authority.LeaseTTL), GrantWait: durationpb.New(v.Authority.GrantWait),
+		},
 	}
 
 	out.Health = healthOf(out)
@@ -81,7 +89,7 @@ func (v View) authorityStatus() *antlerv1.Authority {
 	for _, voter := range v.Cluster.Voters() {
 		out.Voters++
 
-		if v.Reports[voter.Name].Alive {
+		if v.Votes(voter) {
 			out.VotersAlive++
 		}
 	}
@@ -122,6 +130,9 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 		ServicesDown: servicesDown(report.Report),
 		Version:      report.Report.Version,
 		K3S:          v.k3sStatus(member.Name),
+		NotVoting:    v.notVoting(member),
+		Joining:      v.Joining(member),
+		Unstable:     report.Alive && report.Report.Unstable,
 	}
 
 	if !report.Alive {
@@ -152,7 +163,7 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 		out.Replica = &antlerv1.Replica{
 			Phase: r.Phase, Role: r.Role, Disk: r.Disk, Connection: r.Connection,
 			SyncPercent: r.SyncPercent, Suspended: r.Suspended, Error: r.Error, Comparison: r.Comparison,
-			UpToDate: slices.Contains(v.Authority.UpToDate, member.Name),
+			UpToDate: slices.Contains(v.Authority.UpToDate, member.Name), MetaVersion: r.MetaVersion,
 		}
 	}
 

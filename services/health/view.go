@@ -74,9 +74,9 @@ func Read(ctx context.Context, st state.State, local Local) (View, error) {
 		return v, fmt.Errorf("list node reports: %w", err)
 	}
 
-	// The authority adds these two fields when it sends the report; no other resource has them.
+	// The authority adds these fields when it sends the report; no other resource has them.
 	sent, report := v.Reports[v.Self].Report, local.Report
-	report.ClockAhead, report.Unheard = sent.ClockAhead, sent.Unheard
+	report.ClockAhead, report.Unheard, report.Unstable = sent.ClockAhead, sent.Unheard, sent.Unstable
 	v.Reports[v.Self] = resources.NodeReportSpec{Alive: true, LastSeen: local.Now, Report: report}
 
 	if event, found := local.Events.Last(events.MetadataMasterAnswering, v.Authority.Epoch); found {
@@ -169,6 +169,30 @@ func (v View) HoldsReplica(member config.Member) bool {
 	}
 
 	return slices.Contains(v.Authority.Replicas, member.Name)
+}
+
+// Joining reports whether the node is configured to hold a replica, and waits for `antlerctl voters` to add it.
+func (v View) Joining(member config.Member) bool {
+	return v.Cluster.VotersAreReplicas() && member.Has(config.RoleMetadata) && !v.HoldsReplica(member)
+}
+
+// Votes reports whether the voter is reachable and takes part in Raft.
+func (v View) Votes(voter config.Member) bool {
+	return v.Reports[voter.Name].Alive && v.notVoting(voter) == "" && !v.Joining(voter)
+}
+
+// notVoting returns why a reachable voter does not take part in Raft, or "".
+func (v View) notVoting(member config.Member) string {
+	switch report := v.Reports[member.Name]; {
+	case !member.Voter() || !report.Alive:
+		return ""
+	case member.Name != v.Self:
+		return report.Report.NotVoting
+	case v.Authority.Voting:
+		return ""
+	default:
+		return cmp.Or(v.Authority.Error, "it has not joined the quorum yet")
+	}
 }
 
 // ReplicaNodes returns the nodes that hold a replica, in the order of the configuration.

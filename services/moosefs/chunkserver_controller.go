@@ -92,7 +92,7 @@ func (c *ChunkserverController) reconcile(ctx context.Context, r controller.Runt
 	var ready []Store
 
 	for index, configured := range cfg.Node.Chunks {
-		store, storeErr := c.Stores.Prepare(ctx, index, configured, durable)
+		store, storeErr := c.Stores.Prepare(ctx, index, configured, StoreOptions{Durable: durable, Replica: cfg.ReplicaLocation()})
 		if storeErr != nil {
 			logger.Warn("chunk store is not ready", zap.Error(storeErr))
 		} else {

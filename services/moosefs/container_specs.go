@@ -65,6 +65,20 @@ const (
 	pathReserve   = "256MiB"
 )
 
+// spaceOption returns the store's space limit in the syntax of mfshdd.cfg(5). "-SIZE" subtracts only the chunks from the
+// size of the disk. "=-SIZE" starts from the free space, and so also counts what the replica has taken
+// (hdd_refresh_usage in hddspacemgr.c).
+func spaceOption(store Store) string {
+	switch {
+	case store.ReplicaReserve > 0:
+		return fmt.Sprintf("=-%dMiB", store.ReplicaReserve>>20)
+	case store.Device != "":
+		return "-" + deviceReserve
+	default:
+		return "-" + pathReserve
+	}
+}
+
 func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpecSpec, error) {
 	floating, err := config.FloatingIPv4(cfg.Cluster)
 	if err != nil {
@@ -91,13 +105,7 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 
 	for _, store := range stores {
 		inside := filepath.Join(constants.StateDir, "chunks", strconv.Itoa(store.Index))
-		reserve := pathReserve
-
-		if store.Device != "" {
-			reserve = deviceReserve
-		}
-
-		fmt.Fprintf(&disks, "%s -%s\n", inside, reserve)
+		fmt.Fprintf(&disks, "%s %s\n", inside, spaceOption(store))
 
 		mounts = append(mounts, resources.ContainerMount{Source: store.Path, Destination: inside})
 	}

@@ -97,7 +97,7 @@ func (e *recordedEvents) text() string {
 
 type fakeStores map[string]error
 
-func (f fakeStores) Prepare(_ context.Context, index int, store config.ChunkStore, _ bool) (Store, error) {
+func (f fakeStores) Prepare(_ context.Context, index int, store config.ChunkStore, _ StoreOptions) (Store, error) {
 	location := store.Device + store.Path
 
 	return Store{Index: index, Device: store.Device, Path: location + "/chunks"}, f[location]

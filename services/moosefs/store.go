@@ -33,13 +33,24 @@ type Store struct {
 	Device string
 	// Path is the host path of the chunkserver's directory.
 	Path string
+	// ReplicaReserve is the free space, in bytes, that chunks must leave to the metadata replica. It is 0 unless the
+	// replica is on the same file system.
+	ReplicaReserve uint64
+}
+
+// StoreOptions are the settings that apply to all stores of a node.
+type StoreOptions struct {
+	// Durable makes writes to a store return only once they are on disk.
+	Durable bool
+	// Replica is the location of the node's metadata directory, if it has one.
+	Replica config.ReplicaLocation
 }
 
 // Stores prepares the configured chunk stores.
 type Stores interface {
 	// Prepare returns a store that is ready for use, or an error that explains why it is not. It formats a device only
-	// if the device is blank. If durable is true, writes to the store return only once they are on disk.
-	Prepare(ctx context.Context, index int, store config.ChunkStore, durable bool) (Store, error)
+	// if the device is blank.
+	Prepare(ctx context.Context, index int, store config.ChunkStore, options StoreOptions) (Store, error)
 }
 
 // Runner runs external commands. command.Exec implements it.
@@ -68,12 +79,18 @@ type HostStores struct {
 }
 
 // Prepare implements Stores.
-func (h HostStores) Prepare(ctx context.Context, index int, store config.ChunkStore, durable bool) (Store, error) {
-	if store.Device == "" {
-		return h.preparePath(index, store.Path, durable)
+func (h HostStores) Prepare(ctx context.Context, index int, configured config.ChunkStore, options StoreOptions) (store Store, err error) {
+	if configured.Device == "" {
+		store, err = h.preparePath(index, configured.Path, options.Durable)
+	} else {
+		store, err = h.prepareDevice(ctx, index, configured.Device, options)
 	}
 
-	return h.prepareDevice(ctx, index, store.Device, durable)
+	if err == nil {
+		store.ReplicaReserve, err = reserveFor(store, options.Replica)
+	}
+
+	return store, err
 }
 
 func (h HostStores) preparePath(index int, path string, durable bool) (Store, error) {
@@ -92,7 +109,7 @@ func (h HostStores) preparePath(index int, path string, durable bool) (Store, er
 	return Store{Index: index, Path: path}, nil
 }
 
-func (h HostStores) prepareDevice(ctx context.Context, index int, device string, durable bool) (Store, error) {
+func (h HostStores) prepareDevice(ctx context.Context, index int, device string, options StoreOptions) (Store, error) {
 	point := filepath.Join(h.Root, strconv.Itoa(index))
 	store := Store{Index: index, Device: device, Path: filepath.Join(point, "chunks")}
 
@@ -108,9 +125,23 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 		}
 	}
 
+	err = h.checkOwner(device, point)
+	if err != nil {
+		return Store{}, errors.Join(err, unix.Unmount(point, unix.MNT_DETACH))
+	}
+
+	// A synchronous mount would also slow the replica down, which flushes its own writes in batches. On its disk, only
+	// the directory of the chunks is synchronous.
+	shared := device == options.Replica.Device
+
+	_, err = h.preparePath(index, store.Path, options.Durable && shared)
+	if err != nil {
+		return Store{}, err
+	}
+
 	// Remount in any case: an earlier antlerd may have mounted the store with other settings.
 	flags := uintptr(unix.MS_REMOUNT | unix.MS_NOATIME | unix.MS_NODEV | unix.MS_NOSUID | unix.MS_NOEXEC)
-	if durable {
+	if options.Durable && !shared {
 		flags |= unix.MS_SYNCHRONOUS
 	}
 
@@ -119,12 +150,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 		return Store{}, fmt.Errorf("set the mount options of %s at %s: %w", device, point, err)
 	}
 
-	err = h.checkOwner(device, point)
-	if err != nil {
-		return Store{}, errors.Join(err, unix.Unmount(point, unix.MNT_DETACH))
-	}
-
-	return store, ensureMFSDirectory(store.Path)
+	return store, nil
 }
 
 // mountDevice checks the device and mounts it at point. A blank device is formatted first.
@@ -271,8 +297,7 @@ func (h HostStores) format(ctx context.Context, device, point string) error {
 		return fmt.Errorf("format %s: %w", device, err)
 	}
 
-	unix.Sync()
-
+	// mkfs.ext4 has flushed the device.
 	return removeFormattingFlag(point)
 }
 

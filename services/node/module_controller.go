@@ -22,7 +22,7 @@ type Loader interface {
 	Load(ctx context.Context, module string, parameters ...string) error
 }
 
-// ModuleController loads the kernel modules that this node's roles need, and ensures that DRBD calls Antler's
+// ModuleController loads the kernel modules that this node's configuration needs, and ensures that DRBD calls Antler's
 // fence-peer handler.
 type ModuleController struct {
 	Loader Loader
@@ -70,7 +70,7 @@ func (c *ModuleController) Run(ctx context.Context, r controller.Runtime, logger
 
 		retry = nil
 
-		for _, module := range c.needed(cfg.TypedSpec().Self()) {
+		for _, module := range c.needed(cfg.TypedSpec().Node.Replica) {
 			loadErr := c.ensure(ctx, module)
 			if loadErr != nil && strings.HasPrefix(module.name, "drbd") {
 				retry = time.After(moduleRetryInterval)
@@ -101,7 +101,7 @@ type module struct {
 	parameters map[string]string
 }
 
-func (c *ModuleController) needed(self config.Member) []module {
+func (c *ModuleController) needed(replica config.Replica) []module {
 	modules := []module{
 		// tcp_diag is needed to close stale connections to the floating address.
 		{name: "tcp_diag"},
@@ -109,7 +109,7 @@ func (c *ModuleController) needed(self config.Member) []module {
 		{name: "fuse"},
 	}
 
-	if self.Has(config.RoleMetadata) {
+	if replica.Device != "" {
 		modules = append(modules, module{
 			name: "drbd",
 			// Antler uses only one minor. The helper is the fence-peer handler.

@@ -44,7 +44,7 @@ func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 			store := state.WrapCore(namespaced.NewState(inmem.Build))
 			require.NoError(t, store.Create(ctx, resources.NewNodeConfig(&config.Config{
 				Cluster: config.Cluster{Nodes: []config.Member{{Name: "n1", Roles: []config.Role{config.RoleMetadata}}}},
-				Node:    config.Node{Name: "n1"},
+				Node:    config.Node{Name: "n1", Replica: config.Replica{Device: "/dev/vdb"}},
 			})))
 
 			rt, err := runtime.NewRuntime(store, zaptest.NewLogger(t))
@@ -75,4 +75,39 @@ func TestModuleControllerSetsUsermodeHelper(t *testing.T) {
 			assert.Equal(t, c.want, string(got))
 		})
 	}
+}
+
+func TestModuleControllerLoadsNoDRBDWithoutReplicaDevice(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	store := state.WrapCore(namespaced.NewState(inmem.Build))
+	require.NoError(t, store.Create(ctx, resources.NewNodeConfig(&config.Config{
+		Cluster: config.Cluster{
+			Metadata: config.Metadata{Replication: config.ReplicationRaft},
+			Nodes:    []config.Member{{Name: "n1", Roles: []config.Role{config.RoleMetadata}}},
+		},
+		Node: config.Node{Name: "n1"},
+	})))
+
+	rt, err := runtime.NewRuntime(store, zaptest.NewLogger(t))
+	require.NoError(t, err)
+
+	loader := &recordingLoader{}
+	require.NoError(t, rt.RegisterController(&node.ModuleController{Loader: loader}))
+
+	done := make(chan error, 1)
+	go func() { done <- rt.Run(ctx) }()
+
+	// The controller finishes its pass before it stops.
+	rtestutils.AssertResource(ctx, t, store, "fuse", func(*resources.ModuleStatus, *assert.Assertions) {})
+	cancel()
+	require.NoError(t, <-done)
+	require.NotContains(t, loader.modules, "drbd")
+}
+
+type recordingLoader struct{ modules []string }
+
+func (l *recordingLoader) Load(_ context.Context, module string, _ ...string) error {
+	l.modules = append(l.modules, module)
+
+	return nil
 }

@@ -31,6 +31,10 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 		return nil
 	}
 
+	if err := checkKeepsReplicaLocation(r.options.Config, next); err != nil {
+		return err
+	}
+
 	if err := checkKeepsFloatingAddress(r.options.Config.Cluster, next.Cluster); err != nil {
 		return err
 	}
@@ -40,17 +44,53 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 
 // checkKeepsReplicas rejects a configuration that omits a node with a replica, or this node's own replica.
 func checkKeepsReplicas(view health.View, next *config.Config) error {
+	hint := "keep that node's entry until `antlerctl replication move` has moved its replica; nothing was changed"
+
+	if view.Cluster.VotersAreReplicas() {
+		hint = "keep that node's entry without the role metadata, configure the remaining metadata nodes, " +
+			"and run `antlerctl voters --apply` first; nothing was changed"
+
+		if active := view.ActiveNode(); active != "" && !hasMetadataRole(next.Cluster, active) {
+			return apierror.Precondition(reasons.IsHolder, active+" is the active node, but has no replica in this configuration", switchoverHint(next.Cluster))
+		}
+	}
+
 	for _, node := range view.Authority.Replicas {
 		member, found := next.Cluster.Member(node)
 		if found && (node != view.Self || member.Has(config.RoleMetadata)) {
 			continue
 		}
 
-		return apierror.Precondition(reasons.ReplicaThere, fmt.Sprintf("%s holds a replica, but has none in this configuration", node),
-			"keep that node's entry until `antlerctl replication move` has moved its replica; nothing was changed")
+		return apierror.Precondition(reasons.ReplicaThere, fmt.Sprintf("%s holds a replica, but has none in this configuration", node), hint)
 	}
 
 	return nil
+}
+
+func hasMetadataRole(cluster config.Cluster, node string) bool {
+	member, _ := cluster.Member(node)
+
+	return member.Has(config.RoleMetadata)
+}
+
+// switchoverHint is the next step if the active node is about to lose its replica.
+func switchoverHint(next config.Cluster) string {
+	return fmt.Sprintf("first run `antlerctl switchover NODE` with a node that keeps its replica (%s); nothing was changed",
+		joinNames(names(next.WithRole(config.RoleMetadata))))
+}
+
+// checkKeepsReplicaLocation rejects a configuration with which the node would look for its replica elsewhere. That is
+// easy to miss, because the default location follows from the list of chunk stores.
+func checkKeepsReplicaLocation(running, next *config.Config) error {
+	from, to, none := running.ReplicaLocation(), next.ReplicaLocation(), config.ReplicaLocation{}
+	if from == to || from == none || to == none {
+		return nil
+	}
+
+	return apierror.Precondition(reasons.ReplicaThere,
+		fmt.Sprintf("the replica of %s is on %s, but this configuration puts it on %s, and nothing copies it there", next.Node.Name, from, to),
+		"keep the first chunk device and replica.path; or, if the other metadata nodes are healthy, add --force and then rebuild the replica with "+
+			"`antlerctl node replace "+next.Node.Name+"`; nothing was changed")
 }
 
 // checkKeepsVote rejects a configuration that removes this node's vote while it is still a Raft voter.

@@ -29,6 +29,12 @@ func (r *Runner) MoveReplica(ctx context.Context, operator string, request *antl
 		return nil, err
 	}
 
+	err = checkSeparateReplicas(view, operation, "the replicas are on the voters",
+		"give the role metadata to the new node instead of the old one, and run `antlerctl voters` (docs/operate/membership.md)")
+	if err != nil {
+		return nil, err
+	}
+
 	from, to := view.PendingReplicaMove()
 	reply := &antlerv1.MoveReplicaResponse{
 		Replicas: view.Authority.Replicas, Node: view.Self,

@@ -42,6 +42,8 @@ type Authority interface {
 	Discard(ctx context.Context, node, operator, reason string) error
 	// MoveReplica moves a replica from one node to another.
 	MoveReplica(ctx context.Context, from, to, operator, reason string) error
+	// SetTimingProfile records the timing profile with the given name.
+	SetTimingProfile(ctx context.Context, name, operator, reason string) error
 }
 
 // Voters changes the Raft membership.

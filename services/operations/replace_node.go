@@ -13,7 +13,7 @@ import (
 	"antler/services/operations/apierror"
 )
 
-// ReplaceNode restores the vote of a node that has lost its Raft store. Without Forget it returns only the plan.
+// ReplaceNode restores the vote of a node whose Raft store is lost or damaged. Without Forget it returns only the plan.
 func (r *Runner) ReplaceNode(ctx context.Context, operator string, request *antlerv1.ReplaceNodeRequest) (*antlerv1.ReplaceNodeResponse, error) {
 	view, err := r.view(ctx, "replace node")
 	if err != nil {
@@ -53,8 +53,14 @@ func (r *Runner) ReplaceNode(ctx context.Context, operator string, request *antl
 		return nil, apierror.Wrap(err, "")
 	}
 
+	// An unusable store is reset only now, so the plan has no ID for its successor.
+	newStore := "a new store"
+	if stores.New != "" {
+		newStore = "store " + stores.New
+	}
+
 	r.options.Events.Emit(events.AuthorityStoreReplaced, view.Authority.Epoch,
-		fmt.Sprintf("%s now votes with store %s; store %s was discarded by %s: %s", node, stores.New, oldStore, operator, request.GetReason()))
+		fmt.Sprintf("%s now votes with %s; store %s was discarded by %s: %s", node, newStore, oldStore, operator, request.GetReason()))
 
 	reply.Done = true
 
@@ -70,7 +76,7 @@ func replacementLosses(view health.View, member config.Member, oldStore string) 
 	switch {
 	case !view.HoldsReplica(member):
 	case peerUpToDate || !view.Authority.Formatted:
-		losses = append(losses, fmt.Sprintf("no metadata: a blank replica on %s resyncs from its peer", node))
+		losses = append(losses, fmt.Sprintf("no metadata: a blank replica on %s is rebuilt from another one", node))
 	default:
 		losses = append(losses, fmt.Sprintf("the last acknowledged writes, if the old replica disk of %s is lost: no other node has them. "+
 			"If that disk still exists, do not wipe it: docs/runbooks/replace-node.md shows how the new machine adopts it", node))

@@ -239,10 +239,15 @@ func restoreLosses(view health.View, source files.Source) []string {
 		changes = fmt.Sprintf("at least changes %d to %d, which Raft has recorded as served", source.Version, served-1)
 	}
 
+	others := "if that replica returns, it is not connected automatically"
+	if view.Cluster.VotersAreReplicas() {
+		others = "every replica is replaced by the restored metadata"
+	}
+
 	return []string{
 		fmt.Sprintf("%s; the source was last changed at %s", changes, formatTime(source.Time)),
 		"the data of files created after that: mfsmaster deletes unknown chunks after a week",
-		"changes that only another replica has: if that replica returns, it is not connected automatically",
+		"changes that only another replica has: " + others,
 	}
 }
 

@@ -140,6 +140,11 @@ func describeReplica(view health.View, node string) *antlerv1.MetadataSource {
 	switch {
 	case !view.Authority.Formatted:
 		return &antlerv1.MetadataSource{Note: "it has no file system yet"}
+	case report.Alive && view.Cluster.VotersAreReplicas():
+		// Such a replica is always readable, so its node would have listed it.
+		replica := report.Report.Replica
+
+		return &antlerv1.MetadataSource{Problem: "its node found no metadata in it: " + cmp.Or(replica.Error, "it is "+cmp.Or(replica.Phase, "starting"))}
 	case upToDate && report.Alive && report.Report.Replica.Disk == "Inconsistent":
 		// A newly created replica is Inconsistent. So is a resync target, but that is never recorded as up to date.
 		return &antlerv1.MetadataSource{Problem: "its disk is blank, but the previous disk was up to date: if that still exists, put it back first"}

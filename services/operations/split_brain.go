@@ -25,6 +25,12 @@ func (r *Runner) ResolveSplitBrain(
 		return nil, err
 	}
 
+	err = checkSeparateReplicas(view, "resolve split brain", "the replicas follow one log and cannot diverge",
+		"`antlerctl status` shows the state of the replicas; `antlerctl node replace NODE` rebuilds a damaged one")
+	if err != nil {
+		return nil, err
+	}
+
 	victim, err := splitBrainVictim(view, request)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,8 @@ import (
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/reasons"
+	"antler/api/resources"
+	"antler/services/authority/lease"
 	"antler/services/health"
 	"antler/services/operations/apierror"
 )
@@ -22,7 +24,11 @@ func (r *Runner) Switchover(ctx context.Context, request *antlerv1.SwitchoverReq
 		return err
 	}
 
-	target, err := switchoverTarget(view, request.GetTarget())
+	target, err := requestedTarget(view, request)
+	if err == nil {
+		target, err = switchoverTarget(view, target)
+	}
+
 	if err != nil {
 		return err
 	}
@@ -67,17 +73,26 @@ func (r *Runner) Failover(ctx context.Context, operator string, request *antlerv
 	})
 }
 
-// switchoverTarget validates and returns the requested target, which defaults to the standby.
+// requestedTarget returns the target that the request selects. That is the holder if there is nothing to move.
+func requestedTarget(view health.View, request *antlerv1.SwitchoverRequest) (string, error) {
+	if from := request.GetFrom(); from != "" && from != view.Authority.Holder {
+		return view.Authority.Holder, checkReplicaNode(view, "from", from)
+	}
+
+	return request.GetTarget(), nil
+}
+
+// switchoverTarget validates and returns the requested target, which defaults to the best standby.
 func switchoverTarget(view health.View, requested string) (string, error) {
 	if view.Authority.Holder == "" {
 		return "", apierror.Precondition(reasons.NobodyServes, "switch over: no active master",
 			"wait for the failover; `antlerctl status` shows what blocks it")
 	}
 
-	target := cmp.Or(requested, otherReplica(view, view.Authority.Holder))
+	target := cmp.Or(requested, bestStandby(view))
 	if target == "" {
 		return "", apierror.Precondition(reasons.NoTarget, "switch over: the cluster has only one metadata node",
-			"a second one cannot be added to a running cluster; see `antlerctl status`")
+			"`antlerctl status` shows how to get more")
 	}
 
 	err := checkReplicaNode(view, "target", target)
@@ -96,16 +111,27 @@ func switchoverTarget(view health.View, requested string) (string, error) {
 			"wait until `antlerctl status` shows it as UpToDate")
 	}
 
+	if replica := view.Reports[target].Report.Replica; replica.Phase != string(resources.ReplicaPhaseUp) && replica.Error != "" {
+		return "", apierror.Precondition(reasons.TargetNotUpToDate, fmt.Sprintf("switch over to %s: its replica is %s: %s", target, replica.Phase, replica.Error),
+			"repair it, or name another node")
+	}
+
 	return target, nil
 }
 
 func checkFailover(view health.View, request *antlerv1.FailoverRequest) error {
+	err := checkSeparateReplicas(view, "fail over", "every majority has all acknowledged writes, so there is nothing to force",
+		"to move the master, use `antlerctl switchover`; if there is none, see docs/runbooks/no-quorum.md")
+	if err != nil {
+		return err
+	}
+
 	target := request.GetTarget()
 	if target == "" {
 		return apierror.BadField("target", "is required: name the node to make active")
 	}
 
-	err := checkReplicaNode(view, "target", target)
+	err = checkReplicaNode(view, "target", target)
 	if err != nil {
 		return err
 	}
@@ -117,6 +143,26 @@ func checkFailover(view health.View, request *antlerv1.FailoverRequest) error {
 	}
 
 	return requireReason(request.GetReason())
+}
+
+// bestStandby returns the replica, other than the holder's, that is best prepared to take over, or "".
+func bestStandby(view health.View) string {
+	standbys := slices.DeleteFunc(names(view.ReplicaNodes()), func(node string) bool { return node == view.Authority.Holder })
+	if len(standbys) == 0 {
+		return ""
+	}
+
+	report := func(node string) resources.Report { return view.Reports[node].Report }
+
+	return lease.SortByPreference(standbys,
+		func(node string) bool { return view.Reports[node].Alive && !report(node).Leaving },
+		func(node string) bool { return report(node).Replica.Disk == resources.DiskUpToDate },
+		// A replica without the role is about to be removed.
+		func(node string) bool { return hasMetadataRole(view.Cluster, node) },
+		func(node string) bool { return !report(node).Unstable },
+		func(node string) bool { return report(node).Follower.Phase == resources.FollowerPhaseReady },
+		func(node string) bool { return report(node).Follower.Lag == 0 },
+	)[0]
 }
 
 // otherReplica returns the last node other than the given one that holds a replica, or "".

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,8 @@ func switchoverBlocker(view health.View, target string) string {
 	case !slices.Contains(view.Authority.UpToDate, target):
 		return fmt.Sprintf("the replica on %s lacks acknowledged writes", target)
 	case replica.Role != string(resources.RolePrimary) || replica.Connection != resources.ConnectionConnected ||
-		replica.PeerDisk != resources.DiskUpToDate:
+		// A holder with several peers reports the disk of none.
+		cmp.Or(replica.PeerDisk, view.Reports[target].Report.Replica.Disk) != resources.DiskUpToDate:
 		return fmt.Sprintf("%s is not replicating to %s yet", holder, target)
 	case verifyState(view) == resources.VerifyPending:
 		return fmt.Sprintf("the online verify of the replicas on %s and %s has not completed since they connected", holder, target)

@@ -8,8 +8,10 @@ import (
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/events"
+	"antler/api/reasons"
 	"antler/services/authority"
 	"antler/services/authority/fsm"
+	"antler/services/health"
 	"antler/services/operations/apierror"
 )
 
@@ -21,6 +23,15 @@ func (r *Runner) ChangeVoters(ctx context.Context, operator string, request *ant
 
 	if err := requireReason(request.GetReason()); err != nil {
 		return nil, err
+	}
+
+	view, err := r.view(ctx, "change the voters")
+	if err != nil {
+		return nil, err
+	}
+
+	if blocker := votersBlocker(view); blocker != "" {
+		return nil, apierror.Precondition(reasons.CannotChangeVoters, "change the voters: "+blocker, "")
 	}
 
 	change, err := r.options.Voters.ChangeVoters(ctx, operator, request.GetReason())
@@ -55,8 +66,29 @@ func (r *Runner) planVoterChange(ctx context.Context) (*antlerv1.ChangeVotersRes
 	}
 
 	reply.Done = len(change.Join)+len(change.Leave) == 0
+	if reply.GetDone() {
+		return reply, nil
+	}
+
+	view, err := r.view(ctx, "list the voters")
+	if err != nil {
+		return nil, err
+	}
+
+	reply.Refused = votersBlocker(view)
 
 	return reply, nil
+}
+
+// votersBlocker returns why the voters cannot be changed to those of the configuration, or "". The leader checks this
+// too, but a leader that is leaving would first give up its leadership.
+func votersBlocker(view health.View) string {
+	holder := view.Authority.Holder
+	if member, _ := view.Cluster.Member(holder); holder == "" || member.Voter() {
+		return ""
+	}
+
+	return holder + " is the active node and would lose its vote: " + switchoverHint(view.Cluster)
 }
 
 func voterChangeToAPI(change authority.VoterChange) *antlerv1.ChangeVotersResponse {

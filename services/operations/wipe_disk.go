@@ -141,7 +141,8 @@ func (r *Runner) planWipe(ctx context.Context, disk blockdev.Disk, allowLastRepl
 
 	node, current := r.options.Config.Node.Name, currentReplica(view)
 
-	last := current == "" && mayHoldReplica(disk, r.options.Config.Node.Replica.Device, view)
+	shared := holdsReplicaDirectory(disk, r.options.Config.ReplicaLocation())
+	last := current == "" && (shared || mayHoldReplica(disk, r.options.Config.Node.Replica.Device, view))
 	if last && !allowLastReplica {
 		return nil, apierror.Precondition(reasons.LastReplica,
 			fmt.Sprintf("%s on %s may hold the only current copy of the metadata: no node is active with an UpToDate replica; nothing was wiped", disk.Path, node),
@@ -149,6 +150,9 @@ func (r *Runner) planWipe(ctx context.Context, disk blockdev.Disk, allowLastRepl
 	}
 
 	content, losses := node+" "+disk.Digest, wipeLosses(disk, current)
+	if shared {
+		losses = append(losses, "the metadata replica on this chunk store, if it has one, and with it the node's vote (see `antlerctl node replace`)")
+	}
 
 	// An ID from a dry run that did not show this loss must not confirm it.
 	if last {
@@ -176,6 +180,13 @@ func currentReplica(view health.View) string {
 	}
 
 	return active
+}
+
+// holdsReplicaDirectory reports whether the device is, or contains, a chunk store where this node keeps its replica.
+func holdsReplicaDirectory(disk blockdev.Disk, replica config.ReplicaLocation) bool {
+	return slices.ContainsFunc(disk.Signatures, func(s blockdev.Signature) bool {
+		return s.Label == chunksLabel && blockdev.Disk{Path: s.Device}.Is(replica.Device)
+	})
 }
 
 // mayHoldReplica reports whether the device or one of its partitions may hold MooseFS metadata. A replica counts even
@@ -252,6 +263,8 @@ func (r *Runner) diskMessage(disk blockdev.Disk) *antlerv1.Disk {
 	switch node := r.options.Config.Node; {
 	case disk.Contains(node.Replica.Device):
 		out.ConfiguredAs = "replica"
+	case disk.Contains(r.options.Config.ReplicaLocation().Device):
+		out.ConfiguredAs = "replica,chunks"
 	case slices.ContainsFunc(node.Chunks, func(store config.ChunkStore) bool { return disk.Contains(store.Device) }):
 		out.ConfiguredAs = "chunks"
 	}

@@ -111,3 +111,12 @@ func (c *clusterService) ChangeVoters(ctx context.Context, request *antlerv1.Cha
 
 	return c.server.operations.ChangeVoters(ctx, CallerFrom(ctx).Name, request)
 }
+
+// SetTiming implements antlerv1.ClusterServiceServer.
+func (c *clusterService) SetTiming(ctx context.Context, request *antlerv1.SetTimingRequest) (*antlerv1.SetTimingResponse, error) {
+	if c.server.options.Authority == nil {
+		return c.UnimplementedClusterServiceServer.SetTiming(ctx, request)
+	}
+
+	return c.server.operations.SetTiming(ctx, CallerFrom(ctx).Name, request)
+}

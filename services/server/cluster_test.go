@@ -312,6 +312,11 @@ func (a *fakeAuthority) MoveReplica(_ context.Context, from, to, operator, reaso
 	return a.record("move the replica of " + from + " to " + to + " by " + operator + " because " + reason)
 }
 
+// SetTimingProfile implements operations.Authority.
+func (a *fakeAuthority) SetTimingProfile(_ context.Context, name, operator, reason string) error {
+	return a.record("timing " + name + " by " + operator + " because " + reason)
+}
+
 // Replacement implements operations.Voters.
 func (a *fakeAuthority) Replacement(_ context.Context, node string) (authority.Replacement, error) {
 	return authority.Replacement{Node: node, Old: "OLD", New: "NEW"}, a.record("inspect " + node)

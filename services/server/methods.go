@@ -39,6 +39,7 @@ func methodPolicies() map[string]policy {
 		antlerv1.ClusterService_Failover_FullMethodName:          {RoleAdmin, anyNode},
 		antlerv1.ClusterService_ReplaceNode_FullMethodName:       {RoleAdmin, anyNode},
 		antlerv1.ClusterService_ChangeVoters_FullMethodName:      {RoleAdmin, anyNode},
+		antlerv1.ClusterService_SetTiming_FullMethodName:         {RoleAdmin, anyNode},
 		antlerv1.ClusterService_MoveReplica_FullMethodName:       {RoleAdmin, activeNode},
 		antlerv1.ClusterService_ResolveSplitBrain_FullMethodName: {RoleAdmin, anyNode},
 

@@ -94,10 +94,17 @@ func metricTable() []metric {
 		flag("antler_quorum", "1 if this node can reach a Raft leader.", func(in metricInput) bool { return in.Authority.HaveQuorum }),
 		flag("antler_lease_valid", "1 if this node holds a valid lease.", func(in metricInput) bool { return in.Authority.LeaseValid }),
 		gauge("antler_problems", "Number of problems in this node's status.", func(in metricInput) int { return len(in.Problems()) }),
+		gauge("antler_lease_duration_seconds", "The duration of a lease in the current timing profile.",
+			func(in metricInput) float64 { return in.Authority.LeaseTTL.Seconds() }),
+		{MetricInfo{"antler_voter_voting", typeGauge, []string{"node"}, "1 if the voter is reachable and takes part in Raft."}, collectVoters},
 		{MetricInfo{"antler_node_alive", typeGauge, []string{"node"}, "1 if the node is reachable."}, collectNodes},
 		{
 			MetricInfo{"antler_replica_up_to_date", typeGauge, []string{"node", "disk"}, "1 if the node's replica has every acknowledged write."},
 			collectReplicas,
+		},
+		{
+			MetricInfo{"antler_replica_meta_version", typeGauge, []string{"node"}, "The metadata version that the node's replica has reached; absent with drbd replication."},
+			collectReplicaVersions,
 		},
 		followerGauge("antler_follower_ready", "1 if the node's follower has caught up with the master; absent for a node that keeps none.",
 			func(f *antlerv1.Follower) float64 {
@@ -136,6 +143,20 @@ func metricTable() []metric {
 func collectNodes(in metricInput, emit emitFunc) {
 	for _, member := range in.Cluster.Nodes {
 		emit(boolToFloat(in.Reports[member.Name].Alive), member.Name)
+	}
+}
+
+func collectVoters(in metricInput, emit emitFunc) {
+	for _, member := range in.Cluster.Voters() {
+		emit(boolToFloat(in.Votes(member)), member.Name)
+	}
+}
+
+func collectReplicaVersions(in metricInput, emit emitFunc) {
+	for _, member := range in.ReplicaNodes() {
+		if report := in.Reports[member.Name]; report.Alive && report.Report.Replica.MetaVersion > 0 {
+			emit(float64(report.Report.Replica.MetaVersion), member.Name)
+		}
 	}
 }
 

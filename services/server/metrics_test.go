@@ -127,6 +127,7 @@ func TestMetricsDescribesExportedMetrics(t *testing.T) {
 	standby := resources.NewNodeReport("n2")
 	standby.TypedSpec().Alive = true
 	standby.TypedSpec().Report.Follower = resources.FollowerStatusSpec{Phase: resources.FollowerPhaseReady, MetaVersion: 70, Lag: 3}
+	standby.TypedSpec().Report.Replica.MetaVersion = 73
 	c.put(c.node("n1"), standby)
 
 	_, body, err := scrape(t, "http://127.0.0.1:"+c.serveMetrics("127.0.0.1:0"), nil)
@@ -135,6 +136,10 @@ func TestMetricsDescribesExportedMetrics(t *testing.T) {
 
 	for _, sample := range []string{`ready{node="n2"} 1`, `meta_version{node="n2"} 70`, `lag_changes{node="n2"} 3`} {
 		require.Contains(t, body, "\nantler_follower_"+sample+"\n")
+	}
+
+	for _, sample := range []string{`replica_meta_version{node="n2"} 73`, `voter_voting{node="n2"} 1`, `voter_voting{node="n3"} 0`} {
+		require.Contains(t, body, "\nantler_"+sample+"\n")
 	}
 
 	for _, m := range Metrics() {

@@ -16,7 +16,7 @@ import (
 
 // TestDocumentedClusterFilesAreValid generates a configuration from each example that users copy.
 func TestDocumentedClusterFilesAreValid(t *testing.T) {
-	for _, page := range []string{"docs/install/raspberry-pi.md", "docs/install/talos.md"} {
+	for _, page := range []string{"docs/install/engines.md", "docs/install/raspberry-pi.md", "docs/install/talos.md"} {
 		t.Run(page, func(t *testing.T) {
 			tried := 0
 

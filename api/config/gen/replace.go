@@ -33,6 +33,8 @@ type Replacement struct {
 	Stale []string
 	// SplitsEtcd is true if the existing files have k3s servers that share an etcd, and the new ones have separate servers.
 	SplitsEtcd bool
+	// ChangesEngine is true if the existing files of this cluster have another replication engine.
+	ChangesEngine bool
 }
 
 // Replacement inspects dir and returns what Write and WriteTalos would replace there. It writes nothing.
@@ -93,6 +95,8 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 		r.Names = append(r.Names, entry.Name())
 		r.SplitsEtcd = r.SplitsEtcd || own && separateServers > 1 && bytes.Contains(raw, []byte(" k3sServers:"))
 
+		r.ChangesEngine = r.ChangesEngine || own && f.hasOtherEngine(raw)
+
 		// Of the Talos patches, only the service patch contains certificates.
 		if !own && (patch == "" || patch == "service") {
 			r.Foreign = append(r.Foreign, entry.Name())
@@ -100,6 +104,13 @@ func (f *Files) Replacement(dir string) (Replacement, error) {
 	}
 
 	return r, nil
+}
+
+// hasOtherEngine reports whether raw is a node's configuration with another replication engine than the files have.
+func (f *Files) hasOtherEngine(raw []byte) bool {
+	last, err := config.Load(raw)
+
+	return err == nil && last.Cluster.Replication() != f.Nodes[0].Cluster.Replication()
 }
 
 // isNodeFile reports whether path is the named node's configuration in this cluster, or one of its Talos patches.

@@ -42,22 +42,25 @@ An example cluster file:
 
   name: home
   floating: [192.168.1.250/24]    # the master's virtual IP; must be unused
+  metadata: {replication: raft}   # one, three or five metadata nodes
   nodes:
   - name: n1
     address: 192.168.1.11
-    roles: [metadata, chunkserver, metalogger, client]
-    replica: {device: /dev/disk/by-id/...-part1}
+    roles: [metadata, chunkserver, client]
     chunks: [{device: /dev/disk/by-id/...}]
   - name: n2
     address: 192.168.1.12
-    roles: [metadata, chunkserver, metalogger, client]
-    replica: {device: /dev/disk/by-id/...-part1}
+    roles: [metadata, chunkserver, client]
     chunks: [{device: /dev/disk/by-id/...}]
   - name: n3
     address: 192.168.1.13
-    roles: [witness, chunkserver, metalogger, client]
-    chunks: [{path: /var/lib/antler/chunks}]
+    roles: [metadata, chunkserver, client]
+    chunks: [{device: /dev/disk/by-id/...}]
   storage: {copies: 2}            # copies of each chunk, on different nodes
+
+The metadata goes on each node's first chunk device, or in replica: {path}. With
+replication: drbd, the default, two nodes have the role metadata and replica: {device}, and
+a third has the role witness. docs/install/engines.md compares the engines.
 
 Other cluster keys are networks (the networks that may mount), storage.trashTime
 (as in 7d) and storage.durability (safe or lose-seconds-on-power-cut). Other node keys
@@ -171,6 +174,8 @@ func (w genOptions) resolve(dir string) (genOptions, error) {
 }
 
 func (a *app) genConfig(path, dir string, options genOptions) error {
+	drbdGiven := options.drbd != ""
+
 	options, err := options.resolve(dir)
 	if err != nil {
 		return err
@@ -184,6 +189,10 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 	file, err := gen.ParseClusterFile(raw)
 	if err != nil {
 		return fmt.Errorf("cluster file %s: %w", path, err)
+	}
+
+	if drbdGiven && file.Metadata.Replication == config.ReplicationRaft {
+		return usageError{fmt.Errorf("--talos-drbd: %s has raft replication, which needs no DRBD: omit the flag", path)}
 	}
 
 	for _, warning := range file.Warnings() {
@@ -223,7 +232,7 @@ func (a *app) genConfig(path, dir string, options genOptions) error {
 		return err
 	}
 
-	a.showGenNotices(dir, options, replacement)
+	a.showGenNotices(dir, options, files.Nodes[0].Cluster.Replication(), replacement)
 
 	plan, outcome := "create the new cluster", "created the new cluster"
 	if replacement.Renewal {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"antler/api/config"
 	"antler/api/config/gen"
 )
 
@@ -20,10 +21,18 @@ func talosSource(flag string, given, hasPatches bool, dir string) string {
 }
 
 // showGenNotices prints the versions that `gen config` has chosen and the stale files that it leaves in dir.
-func (a *app) showGenNotices(dir string, options genOptions, replacement gen.Replacement) {
+func (a *app) showGenNotices(dir string, options genOptions, engine config.Replication, replacement gen.Replacement) {
 	if options.talos {
 		a.note("Talos version: %s (%s)", options.version, options.versionSource)
+	}
+
+	if options.talos && engine == config.ReplicationDRBD {
 		a.note("DRBD version: %s (%s)", options.drbd, options.drbdSource)
+	}
+
+	if replacement.ChangesEngine {
+		fmt.Fprintf(a.Err, "Warning: the files in %s have another replication engine than %s, and installed nodes cannot change it: %s\n",
+			dirName(dir), engine, config.OtherEngineHint)
 	}
 
 	if len(replacement.Stale) > 0 {

@@ -34,3 +34,26 @@ func TestGenConfigKeepsTalosVersion(t *testing.T) {
 		require.Equal(t, step.kubeNode, strings.Contains(string(patch), "KubeNodeConfig"), step.flags)
 	}
 }
+
+func TestGenConfigWithRaftMentionsNoDRBD(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "cluster.yaml")
+	raft := "metadata: {replication: raft}" + strings.ReplaceAll(clusterFile, "replica: {device: /dev/vdb}, ", "")
+	require.NoError(t, os.WriteFile(path, []byte(raft), 0o600))
+
+	code, _, errs := run(t, t.Context(), "", "gen", "config", path, "-o", dir, "--talos", "--talos-drbd", "9")
+	require.Equal(t, exitUsage, code, errs)
+
+	for range 2 {
+		code, _, errs = run(t, t.Context(), "", "gen", "config", path, "-o", dir, "--talos")
+		require.Equal(t, exitOK, code, errs)
+		require.NotContains(t, errs, "DRBD version")
+		require.NotContains(t, errs, "Warning")
+	}
+
+	require.NoError(t, os.WriteFile(path, []byte(clusterFile), 0o600))
+
+	code, _, errs = run(t, t.Context(), "", "gen", "config", path, "-o", dir, "--talos")
+	require.Equal(t, exitOK, code, errs)
+	require.Contains(t, errs, "installed nodes cannot change it")
+}

@@ -22,7 +22,7 @@ func (a *app) metadataCommand() *cobra.Command {
 		Use:   "metadata",
 		Short: "List, back up and restore metadata",
 		Long: `Find metadata outside the replicas, back it up to another machine, and restore the cluster
-from such a copy when both replicas are lost.
+from such a copy when all replicas are lost.
 
 A restore is the last resort: an up-to-date replica is always better than a copy. Check
 "antlerctl status" first, and bring back whatever it reports as missing.`,
@@ -221,7 +221,7 @@ With that flag, the restore runs these steps:
   2. The quorum records your decision.
   3. The target node creates a file system if its replica is blank, and never otherwise.
      It saves any existing metadata, and starts the master from the copy.
-  4. The other replica, if it is blank, resyncs from the target.
+  4. The other replicas follow the target; with drbd, only a blank one does.
 
 The restore is refused while a node is active or may become active.
 

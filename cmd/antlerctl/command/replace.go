@@ -21,10 +21,12 @@ func (a *app) nodeCommand() *cobra.Command {
 	return cmd
 }
 
-const replaceHelp = `Readmit a voter that has lost its Raft store: a new machine that replaces a failed one, or
-the old machine with a new system disk.
+const replaceHelp = `Readmit a voter whose Raft store is damaged or lost: a new machine that replaces a failed one,
+or the old machine with a new disk. A damaged store is moved aside on the node, which needs no
+shell. With raft replication, the store is part of the replica, and the node receives the
+metadata from the others.
 
-Install the new machine first, with the configuration file of the node that it replaces
+Install a new machine first, with the configuration file of the node that it replaces
 (same name, same address) and a blank disk for its replica. Working chunk disks can be
 reused as they are. The node starts, finds that the other voters know it by another store,
 and waits. Its replica and its chunks are rebuilt automatically; this command only
@@ -42,7 +44,7 @@ func (a *app) nodeReplace() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:     "replace NODE [--forget STORE --reason WHY]",
-		Short:   "Readmit a voter that has new hardware or a new system disk",
+		Short:   "Readmit a voter whose Raft store is damaged or lost",
 		Long:    replaceHelp,
 		Example: "  antlerctl node replace n3                  # dry run: show what would be lost\n  antlerctl node replace n3 --forget STORE --reason \"SD card died\"",
 		Args:    args(cobra.ExactArgs(1)),
@@ -67,13 +69,21 @@ func (a *app) nodeReplace() *cobra.Command {
 func showReplacement(w io.Writer, reply *antlerv1.ReplaceNodeResponse) error {
 	node := reply.GetNode()
 
+	outcome := fmt.Sprintf("%s votes with store %s", node, reply.GetNewStore())
+	plan := fmt.Sprintf("%s has lost its Raft store %s, and runs with the new, empty store %s.", node, reply.GetOldStore(), reply.GetNewStore())
+
+	if reply.GetNewStore() == "" {
+		outcome = node + " votes with a new store"
+		plan = fmt.Sprintf("%s cannot use its Raft store %s, and would get a new, empty one.", node, reply.GetOldStore())
+	}
+
 	if reply.GetDone() {
-		_, err := fmt.Fprintf(w, "%s votes with store %s\n", node, reply.GetNewStore())
+		_, err := fmt.Fprintln(w, outcome)
 
 		return err
 	}
 
-	fmt.Fprintf(w, "%s has lost its Raft store %s, and runs with the new, empty store %s.\n\nPermanently lost:\n", node, reply.GetOldStore(), reply.GetNewStore())
+	fmt.Fprintf(w, "%s\n\nPermanently lost:\n", plan)
 
 	for _, line := range reply.GetGivenUp() {
 		fmt.Fprintf(w, "  - %s\n", line)

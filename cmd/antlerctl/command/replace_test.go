@@ -1,9 +1,12 @@
 package command
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	antlerv1 "antler/api/antler/v1"
 )
 
 func TestNodeReplaceRequiresConfirmation(t *testing.T) {
@@ -36,4 +39,13 @@ func TestNodeReplaceErrorNamesArgument(t *testing.T) {
 	code, _, errs := run(t, t.Context(), "", "-c", cluster(t), "node", "replace", "n9")
 	require.NotEqual(t, exitOK, code)
 	require.Contains(t, errs, "NODE: there is no such node")
+}
+
+func TestReplacementOfDamagedStoreNamesNoNewOne(t *testing.T) {
+	for done, want := range map[bool]string{false: "n2 cannot use its Raft store OLD, and would get a new, empty one.\n", true: "n2 votes with a new store\n"} {
+		var out strings.Builder
+
+		require.NoError(t, showReplacement(&out, &antlerv1.ReplaceNodeResponse{Node: "n2", OldStore: "OLD", Done: done}))
+		require.Contains(t, out.String(), want)
+	}
 }

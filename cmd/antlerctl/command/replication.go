@@ -14,7 +14,7 @@ import (
 func (a *app) replicationCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "replication",
-		Short:   "Move a metadata replica, or resolve a split brain",
+		Short:   "Move a metadata replica, or resolve a split brain (drbd only)",
 		Example: "  antlerctl replication move                   # dry run: show which replica would move\n  antlerctl replication resolve --keep n2      # dry run: show both sides",
 	}
 	cmd.AddCommand(a.replicationMove(), a.replicationResolve())
@@ -23,7 +23,7 @@ func (a *app) replicationCommand() *cobra.Command {
 }
 
 const moveHelp = `Move one of the two metadata replicas to another node. The new replica resyncs from the
-active node.
+active node. With raft replication, use "antlerctl voters" instead.
 
   1. In the cluster file, give the new node the role "metadata" and a blank replica
      device. Remove both from the old node.

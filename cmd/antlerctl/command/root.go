@@ -124,7 +124,7 @@ const rootExample = `  antlerctl gen config cluster.yaml -o home     # generate 
   export ANTLERCONFIG=$PWD/home/admin.yaml
   antlerctl status                              # show the active node and any problems
   antlerctl events -f                           # follow events
-  antlerctl switchover                          # move the master to the standby node
+  antlerctl switchover                          # move the master to a standby node
   antlerctl volume create photos --size 200GiB`
 
 // New returns the root command with all its subcommands. It does no I/O, so a tool that only inspects the command
@@ -181,7 +181,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	}{
 		{"Inspect:", []*cobra.Command{a.statusCommand(), a.eventsCommand(), a.servicesCommand(), a.logsCommand(), a.getCommand()}},
 		{"Storage:", []*cobra.Command{a.volumeCommand()}},
-		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.diskCommand(), a.votersCommand()}},
+		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.diskCommand(), a.votersCommand(), a.timingCommand()}},
 		{"Set up:", []*cobra.Command{a.genCommand(), a.flashCommand(), a.kubeconfigCommand()}},
 		{"Recover:", []*cobra.Command{a.failoverCommand(), a.metadataCommand(), a.replicationCommand()}},
 	} {

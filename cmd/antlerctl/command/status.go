@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -15,15 +16,17 @@ func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster status and any problems",
-		Long: `Show the active node, the quorum, the storage space, each node with its replica, and every
-problem with advice. With --node, show only what that node knows locally.
+		Long: `Show the active node, the replication engine, the quorum, the storage space, each node with
+its replica, and every problem with advice. With --node, show only what that node knows
+locally. A voter that does not take part in Raft is not counted as available.
 
-The follower holds the metadata in the standby node's memory. Its lag is the number of
+A follower holds the metadata in a standby node's memory. Its lag is the number of
 changes that it is behind. Until it is ready, a failover loads the metadata from disk.
 
 METALOGGER is the age of the newest change in the node's metalogger. Even an idle cluster
 makes a change every 30 s. A replica is marked "(outdated)" if DRBD reports it as UpToDate
-but the quorum has recorded that it may lack acknowledged writes.
+but the quorum has recorded that it may lack acknowledged writes. With raft replication, a
+replica is Inconsistent while it catches up.
 
 The exit code is 0 whenever a node responds. Scripts should check .cluster.health in the
 JSON output.`,
@@ -50,6 +53,7 @@ func showStatus(out io.Writer, c *antlerv1.ClusterStatus) error {
 	head := [][2]string{
 		{"cluster", fmt.Sprintf("%s is %s", c.GetName(), health)},
 		{"active", activeLine(c)},
+		{"engine", engineLine(c)},
 		{"quorum", quorumLine(c.GetAuthority())},
 		{"space", spaceLine(c.GetSpace())},
 	}
@@ -147,13 +151,24 @@ func activeLine(c *antlerv1.ClusterStatus) string {
 	return strings.Join(append(parts, serving.GetAddresses()...), ", ")
 }
 
+// engineLine names the replication engine and the timing profile. Older nodes report neither, and have only drbd.
+func engineLine(c *antlerv1.ClusterStatus) string {
+	line := cmp.Or(c.GetReplication(), "drbd")
+
+	if timing := c.GetTiming(); timing != nil {
+		line += fmt.Sprintf(", timing profile %s (lease %s)", timing.GetProfile(), timing.GetLease().AsDuration())
+	}
+
+	return line
+}
+
 func quorumLine(authority *antlerv1.Authority) string {
 	leader := "no leader"
 	if authority.GetQuorum() && authority.GetLeader() != "" {
 		leader = "leader " + authority.GetLeader()
 	}
 
-	return fmt.Sprintf("%s, %d of %d voters reachable", leader, authority.GetVotersAlive(), authority.GetVoters())
+	return fmt.Sprintf("%s, %d of %d voters available", leader, authority.GetVotersAlive(), authority.GetVoters())
 }
 
 func followerLine(node string, follower *antlerv1.Follower) string {
@@ -197,6 +212,17 @@ func nodeState(node *antlerv1.NodeStatus) string {
 
 	if node.GetLeader() {
 		state += ",leader"
+	}
+
+	switch {
+	case node.GetJoining():
+		state += ",joining"
+	case node.GetNotVoting() != "":
+		state += ",not-voting"
+	}
+
+	if node.GetUnstable() {
+		state += ",unstable"
 	}
 
 	return state

@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	antlerv1 "antler/api/antler/v1"
@@ -98,6 +100,29 @@ func TestStatusOutput(t *testing.T) {
 			golden(t, "status-"+name+".txt", out.String())
 		})
 	}
+}
+
+func TestStatusOutputWithRaft(t *testing.T) {
+	c := healthy()
+	c.Replication, c.Timing = "raft", &antlerv1.Timing{Profile: "fast", Lease: durationpb.New(600 * time.Millisecond)}
+	c.Authority.Leader, c.Authority.Voters, c.Authority.VotersAlive = "n1", 5, 3
+	c.Health, c.Nodes = antlerv1.Health_HEALTH_DEGRADED, c.Nodes[:2]
+	c.Nodes[0].Leader, c.Nodes[1].Follower = true, &antlerv1.Follower{Phase: "ready", MetaVersion: 4711}
+
+	for i, node := range []*antlerv1.NodeStatus{
+		{Unstable: true, Replica: c.Nodes[1].Replica, Follower: &antlerv1.Follower{Phase: "ready", MetaVersion: 4700, Lag: 11}},
+		{NotVoting: "its store is damaged", Replica: &antlerv1.Replica{Phase: "down"}},
+		{Joining: true, NotVoting: "it is not a voter yet"},
+	} {
+		node.Name, node.Address = fmt.Sprintf("n%d", i+3), fmt.Sprintf("192.168.1.1%d", i+3)
+		node.Alive, node.Roles = true, []string{"metadata"}
+		c.Nodes = append(c.Nodes, node)
+	}
+
+	var out bytes.Buffer
+
+	require.NoError(t, showStatus(&out, c))
+	golden(t, "status-raft.txt", out.String())
 }
 
 func TestStatusPrintsProblemsAndAdviceOnce(t *testing.T) {

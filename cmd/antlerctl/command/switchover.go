@@ -29,12 +29,13 @@ func (a *app) switchoverCommand() *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "switchover [NODE]",
-		Short: "Move the master to NODE or to the standby node",
+		Short: "Move the master to NODE or to a standby node",
 		Long: `Move the master to another metadata node. The master saves its metadata and stops first,
 and clients pause briefly. The switchover is refused if the target lacks any acknowledged
-write. Without --now it cannot lose data.
+write. Without --now it cannot lose data. Without NODE, the target is the standby that is best
+prepared: up to date, stable, and with a follower that is ready.
 
-Each time the two replicas connect, DRBD compares them with an online verify, because a
+With drbd replication, an online verify compares the replicas each time they connect: a
 disk may lose writes in a power failure that it had reported as durable. A switchover waits
 for the verify: 30 s plus the time to read a whole replica. --now does not wait. Writes that
 the target's disk has lost may then be lost permanently, because the other replica resyncs
@@ -48,7 +49,7 @@ no problems, the new problems that remain, and the earlier problems that persist
 A switchover that has started continues after --timeout (default 20m) or Ctrl-C; follow it
 with "antlerctl events -f". Until the first progress line other than "waiting", it may not
 have started.`,
-		Example: "  antlerctl switchover        # to the standby node\n  antlerctl switchover n1     # to n1; returns at once if n1 is already active\n  antlerctl switchover --now  # do not wait for the online verify",
+		Example: "  antlerctl switchover        # to a standby node\n  antlerctl switchover n1     # to n1; returns at once if n1 is already active\n  antlerctl switchover --now  # do not wait for the online verify",
 		Args:    args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
 			if len(argv) > 0 {
@@ -73,7 +74,8 @@ func (a *app) failoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover NODE --force --reason WHY",
 		Short: "Force a failover to NODE (may lose acknowledged writes)",
-		Long: `Force the quorum to grant the authority to NODE.
+		Long: `Force the quorum to grant the authority to NODE. Only for drbd replication: with raft, every
+majority has all acknowledged writes.
 
 The cluster fails over automatically whenever that loses no data. Use this command when it
 cannot, because the only replica with the latest writes is permanently lost. Acknowledged

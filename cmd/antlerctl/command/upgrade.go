@@ -31,7 +31,7 @@ const upgradeHelp = `Perform a rolling upgrade: run "antlerctl node upgrade" on 
 active node last. k3s servers go before all other nodes, even if one of them is active.
 
 A node is upgraded only when the previous one has committed its new system and the
-cluster is healthy again, so the two replicas are never down together. The upgrade stops
+cluster is healthy again, so two replicas are never down together. The upgrade stops
 at the first node that rolls back. Nodes that already run the image's system are
 skipped, so the command is safe to repeat. --timeout applies to each node (default 45m).`
 

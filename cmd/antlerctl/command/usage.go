@@ -54,8 +54,8 @@ func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 
 func noArgs(cmd *cobra.Command, argv []string) error { return args(cobra.NoArgs)(cmd, argv) }
 
-// configureParents makes every command that has subcommands print its help when it is run alone, and reject an unknown
-// subcommand with suggestions.
+// configureParents makes every command that has subcommands reject an unknown subcommand with suggestions, and print
+// its help when it is run alone, unless it has an action of its own.
 func configureParents(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		configureParents(child)
@@ -73,7 +73,10 @@ func configureParents(cmd *cobra.Command) {
 
 		return unknownCommand(cmd, argv[0])
 	}
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+
+	if cmd.RunE == nil {
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	}
 }
 
 func unknownCommand(cmd *cobra.Command, name string) error {

@@ -11,16 +11,17 @@ import (
 )
 
 const votersHelp = `Show the Raft voters, or change them to the voters in the nodes' configuration. A
-configuration change alone never adds or removes a voter.
+configuration change alone never adds or removes a voter. With raft replication, the voters
+are the metadata nodes, so this command also adds and removes replicas.
 
-To add voters, for example from 3 to 5:
+To add voters, for example from 1 to 3 or from 3 to 5:
   1. Add the new nodes to the cluster file, and run "antlerctl gen config".
   2. Configure the existing nodes with "antlerctl node configure".
   3. Start the new nodes. They report that they are not voters yet.
   4. Run this command to list them, and again with --apply to add them.
 
 To remove voters, configure the remaining voters first, run this command with --apply, and
-then configure the other nodes.
+then configure the other nodes. The active node cannot be removed: switch over first.
 
 Service is not interrupted. If the command is interrupted, run it again. The cluster
 records your name (from your certificate) and the reason.`
@@ -32,7 +33,7 @@ func (a *app) votersCommand() *cobra.Command {
 		Use:     "voters [--apply --reason WHY]",
 		Short:   "Show or change the Raft voters",
 		Long:    votersHelp,
-		Example: "  antlerctl voters                               # dry run: show the voters and pending changes\n  antlerctl voters --apply --reason \"two more witnesses\"",
+		Example: "  antlerctl voters                               # dry run: show the voters and pending changes\n  antlerctl voters --apply --reason \"two more voters\"",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.ChangeVoters, request)

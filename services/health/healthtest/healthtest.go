@@ -3,7 +3,9 @@
 package healthtest
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"antler/api/config"
@@ -33,6 +35,38 @@ func View() health.View {
 	}
 
 	Edit(&view, "n1", func(r *resources.NodeReportSpec) { r.Report.Addresses = []string{"10.5.0.250/24"} })
+
+	return view
+}
+
+// RaftView returns the view of n1, which is active and the leader in a cluster with the raft engine and the given number
+// of metadata nodes. Every other node has a follower that is ready.
+func RaftView(nodes int) health.View {
+	view := View()
+	view.Cluster.Metadata.Replication, view.Cluster.Nodes = config.ReplicationRaft, nil
+	view.Authority.Leader, view.Authority.Replicas = "n1", nil
+	clear(view.Reports)
+
+	for i := range nodes {
+		name := fmt.Sprintf("n%d", i+1)
+		report := Report("n2", "n1", 5)
+		report.Follower = resources.FollowerStatusSpec{Phase: resources.FollowerPhaseReady, MetaVersion: 70}
+
+		if i == 0 {
+			report = Report(name, name, 5)
+			report.Addresses, report.Master.Chunkservers = []string{"10.5.0.250/24"}, nodes
+		}
+
+		report.Replica.PeerDisk, report.Replica.MetaVersion = "", 70
+		view.Reports[name] = resources.NodeReportSpec{Alive: true, LastSeen: Now(), Report: report}
+		view.Authority.Replicas = append(view.Authority.Replicas, name)
+		view.Cluster.Nodes = append(view.Cluster.Nodes, config.Member{
+			Name: name, Address: netip.AddrFrom4([4]byte{10, 5, 0, byte(i + 1)}),
+			Roles: []config.Role{config.RoleMetadata, config.RoleChunkserver, config.RoleClient},
+		})
+	}
+
+	view.Authority.UpToDate = slices.Clone(view.Authority.Replicas)
 
 	return view
 }

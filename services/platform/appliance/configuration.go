@@ -1,7 +1,9 @@
 package appliance
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -23,7 +25,14 @@ func (o Configuration) Check(raw []byte) (*config.Config, error) {
 
 // Replace implements server.Configuration.
 func (o Configuration) Replace(raw []byte) error {
-	return bootconfig.Mount(filepath.Join(constants.RunDir, "boot-partition"), bootMount, func(boot bootconfig.Partition) error {
+	partition := filepath.Join(constants.RunDir, "boot-partition")
+
+	// The image's init creates this link. Without it, as in a container, nothing overwrites the stored file at boot.
+	if _, err := os.Lstat(partition); errors.Is(err, fs.ErrNotExist) {
+		return bootconfig.ReplaceStored(raw, o.Path, time.Now())
+	}
+
+	return bootconfig.Mount(partition, bootMount, func(boot bootconfig.Partition) error {
 		return bootconfig.Replace(boot, raw, o.Path, time.Now(), k3sNote)
 	})
 }

@@ -68,10 +68,10 @@ func runningConfig() (*config.Config, error) {
 	return config.Load(raw)
 }
 
-// switchoverOnDrain switches over to the peer when Talos starts to shut down, while pods may still be using their
+// switchoverOnDrain moves the master off this node when Talos starts to shut down, while pods may still be using their
 // volumes. Talos's 10 s stop timeout is then needed only for exiting. This is an ordinary switchover, so a node that
 // is drained but stays up can become active again. When the service is stopped, antlerd hands over in any case.
-func switchoverOnDrain(ctx context.Context, shutdownStarted <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, target string) error) error {
+func switchoverOnDrain(ctx context.Context, shutdownStarted <-chan struct{}, running func() (*config.Config, error), switchover func(ctx context.Context, from string) error) error {
 	select {
 	case <-ctx.Done():
 		return nil
@@ -87,23 +87,22 @@ func switchoverOnDrain(ctx context.Context, shutdownStarted <-chan struct{}, run
 		return err
 	}
 
-	peer, ok := cfg.Peer()
-	if !ok || !cfg.Self().Has(config.RoleMetadata) {
+	if _, hasPeer := cfg.Peer(); !hasPeer || !cfg.Self().Has(config.RoleMetadata) {
 		return nil // no peer to switch over to
 	}
 
-	return switchover(ctx, peer.Name)
+	return switchover(ctx, cfg.Node.Name)
 }
 
-// switchover requests a switchover from antlerd. It is a no-op if the target is already active.
-func switchover(ctx context.Context, target string) error {
+// switchover requests a switchover from antlerd. It is a no-op if another node than from is active.
+func switchover(ctx context.Context, from string) error {
 	conn, err := grpc.NewClient("unix://"+constants.APISocket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 
-	progress, err := antlerv1.NewClusterServiceClient(conn).Switchover(ctx, &antlerv1.SwitchoverRequest{Target: target})
+	progress, err := antlerv1.NewClusterServiceClient(conn).Switchover(ctx, &antlerv1.SwitchoverRequest{From: from})
 	for err == nil {
 		_, err = progress.Recv()
 	}

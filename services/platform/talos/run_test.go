@@ -30,8 +30,8 @@ func TestSwitchoverOnDrain(t *testing.T) {
 		stays   bool
 		asked   []string
 	}{
-		"first replica":         {node: "n1", members: replicas, asked: []string{"n2"}},
-		"second replica":        {node: "n2", members: replicas, asked: []string{"n1"}},
+		"first replica":         {node: "n1", members: replicas, asked: []string{"n1"}},
+		"second replica":        {node: "n2", members: replicas, asked: []string{"n2"}},
 		"witness":               {node: "n3", members: replicas},
 		"single node":           {node: "n1", members: replicas[:1]},
 		"no shutdown":           {node: "n1", members: replicas, stays: true},
@@ -55,8 +55,8 @@ func TestSwitchoverOnDrain(t *testing.T) {
 
 			var asked []string
 
-			err := switchoverOnDrain(ctx, shutdownStarted, running, func(_ context.Context, target string) error {
-				asked = append(asked, target)
+			err := switchoverOnDrain(ctx, shutdownStarted, running, func(_ context.Context, from string) error {
+				asked = append(asked, from)
 
 				return nil
 			})

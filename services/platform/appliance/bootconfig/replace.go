@@ -40,3 +40,19 @@ func Replace(boot Partition, raw []byte, storedPath string, now time.Time, note 
 
 	return errors.Join(result.Rejected, result.Incomplete)
 }
+
+// ReplaceStored is Replace for a node without a boot partition.
+func ReplaceStored(raw []byte, storedPath string, now time.Time) error {
+	last := loadStored(storedPath)
+
+	next, err := loadWithSecrets(raw, last, now)
+	if err == nil {
+		err = checkSuccessor(last, next, true)
+	}
+
+	if err != nil {
+		return err
+	}
+
+	return store(storedPath, last, next)
+}

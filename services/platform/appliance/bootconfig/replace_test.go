@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 
 	"antler/api/config"
 	"antler/services/platform/appliance/bootconfig"
@@ -38,5 +39,34 @@ func TestReplaceWithInvalidFileChangesNothing(t *testing.T) {
 
 	require.ErrorContains(t, d.replace(strings.ReplaceAll(text, "/dev/sda1", "sda1")), "replica.device")
 	require.Equal(t, before, d.get(bootconfig.File))
+	require.Equal(t, cfg, d.config())
+}
+
+func TestReplaceStoredNeedsNoBootPartition(t *testing.T) {
+	d := newDevice(t)
+	text, cfg := generated(t)
+	require.NoError(t, bootconfig.ReplaceStored([]byte(text), d.storedPath, now()))
+	require.Equal(t, cfg, d.config())
+
+	require.NoError(t, bootconfig.ReplaceStored([]byte(strings.Replace(text, "trashTime: 86400", "trashTime: 3600", 1)), d.storedPath, now()))
+	require.Error(t, bootconfig.ReplaceStored([]byte("version: 2"), d.storedPath, now()))
+	require.Equal(t, 3600, d.config().Cluster.Storage.TrashTime)
+}
+
+func TestEngineCannotChangeEvenWithForce(t *testing.T) {
+	d := newDevice(t)
+	text, cfg := generated(t)
+	d.put(bootconfig.File, text)
+	d.start()
+
+	next := *cfg
+	next.Cluster.Metadata.Replication, next.Node.Replica = config.ReplicationRaft, config.Replica{}
+
+	raw, err := yaml.Marshal(next)
+	require.NoError(t, err)
+
+	d.put(bootconfig.File, string(raw))
+	d.put(bootconfig.ForceFile, "")
+	require.ErrorIs(t, d.start().Rejected, config.ErrOtherEngine)
 	require.Equal(t, cfg, d.config())
 }
