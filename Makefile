@@ -100,12 +100,15 @@ extension: build ## Build and validate the Talos system extension
 	CGO_ENABLED=0 GOOS=linux GOARCH=amd64 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BUILD)/bin/amd64/ ./cmd/antlerd ./cmd/antler-fence
 	$(GO) run ./extension -o $(BUILD)/extension -bin $(BUILD)/bin -cache $(BUILD)/cache -version $(VERSION) $(EXTENSION_FLAGS)
 
+# With ENGINE=raft, the extension of the Talos node has no kernel module.
+TALOS_MODULES = $(if $(filter raft,$(ENGINE)),,-modules $(BUILD)/talos/modules/$$(cat $(BUILD)/talos/release))
+
 # TALOS_FLAGS=-allow-expired accepts a Debian mirror whose package lists have expired.
 .PHONY: talos-node
 talos-node: packages build ## Build a Talos node with the extension, for tests
 	programs=$$(scripts/build-talos) && $(GO) run ./qemu-tests/talos/node -o $(BUILD)/talos -cache $(BUILD)/cache -programs $$programs $(TALOS_FLAGS)
 	$(GO) run ./extension -o $(BUILD)/talos-extension -bin $(BUILD)/bin -cache $(BUILD)/cache -version $(VERSION) \
-		-arch arm64 -modules $(BUILD)/talos/modules/$$(cat $(BUILD)/talos/release)
+		-arch arm64 $(TALOS_MODULES)
 	cd qemu-tests/talos/pack && $(GO) run . -extension $(abspath $(BUILD)/talos-extension/oci) \
 		-from $(abspath $(BUILD)/talos/initramfs.zst) -o $(abspath $(BUILD)/talos/initramfs-antler.zst)
 
@@ -113,7 +116,7 @@ talos-node: packages build ## Build a Talos node with the extension, for tests
 .PHONY: talos-node-next
 talos-node-next: talos-node build-next
 	$(GO) run ./extension -o $(BUILD)/next/talos-extension -bin $(BUILD)/next/bin -cache $(BUILD)/cache -version $(VERSION)-next \
-		-arch arm64 -modules $(BUILD)/talos/modules/$$(cat $(BUILD)/talos/release)
+		-arch arm64 $(TALOS_MODULES)
 	cd qemu-tests/talos/pack && $(GO) run . -extension $(abspath $(BUILD)/next/talos-extension/oci) \
 		-from $(abspath $(BUILD)/talos/initramfs.zst) -o $(abspath $(BUILD)/talos/initramfs-antler-next.zst)
 
@@ -285,7 +288,7 @@ ifeq ($(ONLY)$(NATIVE),)
 endif
 
 .PHONY: test-faults
-test-faults: build $(IMAGE) ## Every fault on every node, under load
+test-faults: $(LAB_IMAGE) ## Every fault on every node, under load
 	ONLY='$(ONLY)' TIMES=$(TIMES) FROM=$(FROM) DURATION=$(DURATION) SEED=$(SEED) $(GO) test -tags vm -count=1 -v -timeout 0 -run 'TestEveryFault$(if $(ONLY)$(TIMES)$(FROM)$(DURATION),,|TestFirstBoot)' ./qemu-tests/faults/...
 
 .PHONY: test-first-boot
@@ -293,7 +296,7 @@ test-first-boot: build $(IMAGE) ## A power cut in each bootstrap step
 	ONLY='$(ONLY)' $(GO) test -tags vm -count=1 -v -timeout 0 -run 'TestFirstBoot' ./qemu-tests/faults/...
 
 .PHONY: soak
-soak: build $(IMAGE) ## Random faults under load
+soak: $(LAB_IMAGE) ## Random faults under load
 	ONLY='$(ONLY)' SEED=$(SEED) DURATION=$(or $(DURATION),$(if $(HOURS),$(HOURS)h)) $(GO) test -tags vm -count=1 -v -timeout 0 -run 'TestRandomFaults' ./qemu-tests/faults/...
 
 .PHONY: test-recovery
@@ -319,6 +322,11 @@ test-upgrade: build image ## Rolling upgrade from the last release, under load
 .PHONY: test-talos
 test-talos: talos-node-next ## A Talos cluster: power cut and upgrade
 	ANTLER_TALOS=$$(scripts/build-talos) $(GO) test -tags vm -count=1 -v -timeout 90m ./qemu-tests/talos
+
+.PHONY: test-talos-raft
+test-talos-raft: ## A Talos cluster with the raft engine and no DRBD module: first boot and a power cut
+	$(MAKE) talos-node ENGINE=raft
+	ENGINE=raft ANTLER_TALOS=$$(scripts/build-talos) $(GO) test -tags vm -count=1 -v -timeout 60m -run '^Test(Node|PowerCut)' ./qemu-tests/talos
 
 .PHONY: test-kubernetes
 test-kubernetes: build image csi-sanity ## csi-sanity, claims and pods on a real cluster
@@ -353,6 +361,13 @@ bench-takeover: packages ## Client gap and errors when a follower takes over, wi
 bench-against-release: build image ## Client gap after a power cut, compared with the last release
 	scripts/build-released
 	ROUNDS="$(ROUNDS)" $(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench PowerCutAgainstRelease -benchtime 1x ./qemu-tests/upgrade
+
+# Takes about an hour, and fails if a target is missed. PEERS_FLAGS=-allow-expired accepts a Debian mirror whose package
+# lists have expired.
+.PHONY: bench-peers
+bench-peers: native ## The raft engine beside SaunaFS and a stock mfsmaster, in the native lab (needs root)
+	LAB=native ENGINE=raft ONLY='$(ONLY)' ROUNDS="$(ROUNDS)" FILES="$(FILES)" DURATION=$(DURATION) \
+		$(GO) test -tags vm -count=1 -v -timeout 0 -run '^$$' -bench 'Peers/($(ONLY))' -benchtime 1x ./qemu-tests/peers $(PEERS_FLAGS)
 
 .PHONY: bench-durability
 bench-durability: build image ## Cost of safe metadata durability

@@ -4,6 +4,7 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,33 @@ import (
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
 )
+
+// awaitRecovery waits until the cluster has settled. If a machine has reset itself, it allows for a boot too. The only
+// operator action is the replacement of a store that the round has damaged, if the status asks for it.
+func (r *run) awaitRecovery() error {
+	await := func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(r.ctx, timeout)
+		defer cancel()
+
+		if r.damaged == nil {
+			return r.cluster.AwaitSettled(ctx)
+		}
+
+		replaced, err := r.cluster.AwaitSettledReplacing(ctx, r.damaged)
+		r.damaged, r.replaced = nil, r.replaced || replaced
+
+		return err
+	}
+
+	err := await(settleTimeout)
+	if errors.Is(err, context.DeadlineExceeded) && slices.ContainsFunc(r.cluster.EventsSince(r.settledMarks, time.Now()), isReset) {
+		return await(bootTimeout)
+	}
+
+	return err
+}
+
+func isReset(event lab.Event) bool { return event.Kind == "lab.reset" }
 
 // awaitActive waits for an active node.
 func (r *run) awaitActive() {
@@ -23,6 +51,44 @@ func (r *run) awaitActive() {
 	}
 
 	r.cluster.Logf("%s is active", serving.Name)
+}
+
+// awaitSuccessor waits until either follower emits the event, and makes that one the round's Follower. The plan cannot
+// know which of them takes over.
+func (r *run) awaitSuccessor(roles map[Role]*lab.Machine, marks map[string]int, kind string) {
+	ctx, cancel := context.WithTimeout(r.ctx, bootTimeout)
+	defer cancel()
+
+	emitted := make(chan *lab.Machine, 2)
+
+	for _, m := range []*lab.Machine{roles[Follower], roles[OtherFollower]} {
+		go func() {
+			if lab.AwaitEvent(ctx, m, marks[m.Name], kind) == nil {
+				emitted <- m
+			}
+		}()
+	}
+
+	select {
+	case <-ctx.Done():
+		r.Fatalf("wait for event %s on a follower: %v", kind, ctx.Err())
+	case m := <-emitted:
+		if m != roles[Follower] {
+			roles[Follower], roles[OtherFollower] = m, roles[Follower]
+		}
+	}
+}
+
+// activate switches over to the machine, unless it is active. It does not wait for an online verify.
+func (r *run) activate(m *lab.Machine) error {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
+	defer cancel()
+
+	if r.roles()[Active] == m {
+		return nil
+	}
+
+	return r.cluster.SwitchoverNow(ctx, r.cluster.Machine("n3"), m.Name)
 }
 
 // awaitVerified waits until an online verify has passed: see lab.Cluster.AwaitVerified.

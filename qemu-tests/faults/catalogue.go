@@ -9,8 +9,10 @@ import (
 // multi-step operations, and sequences of faults whose order matters. `make test-faults` makes one pass over it. FROM=
 // and the report refer to rounds by their position.
 
-// Catalogue returns all rounds, with the slow ones last.
-func Catalogue() []Round { return slices.Concat(Singles(), Steps(), Sequences(), Absences()) }
+// Catalogue returns all rounds of the setup. New rounds go last, so that the others keep their positions.
+func Catalogue(setup Setup) []Round {
+	return setup.pick(slices.Concat(Singles(), Steps(), Sequences(), Absences(), Services(), Voters()))
+}
 
 var (
 	anyOne     = [][]Role{{Active}, {Standby}, {Witness}}
@@ -43,6 +45,10 @@ var expectedEvents = map[Kind]string{
 	ClockBehind:   "clock.set",
 	ClockLost:     "clock.set",
 }
+
+// drbdEvents are those of expectedEvents that are required only with DRBD. With the raft engine, another node may take
+// over first.
+var drbdEvents = []string{"replication.io-error", "replication.resync-started", "metadata.full"}
 
 // longHold is longer than a failover, so that all consequences of a fault occur.
 const longHold = 12 * time.Second
@@ -84,12 +90,29 @@ var singles = []entry{
 }
 
 // Singles returns the rounds with one fault.
-func Singles() []Round {
+func Singles() []Round { return expand(singles) }
+
+// Services returns the rounds that kill and stop the processes that Singles leaves out.
+func Services() []Round {
+	standby := [][]Role{{Standby}}
+
+	return expand([]entry{
+		{FollowerKilled, standby, time.Second},
+		{FollowerStopped, standby, longHold},
+		{MetaloggerKilled, standby, time.Second},
+		{MetaloggerStopped, standby, longHold},
+		{MountKilled, replicas, time.Second},
+		{MountStopped, replicas, longHold},
+	})
+}
+
+// expand returns a round for each fault and each of its sets of machines.
+func expand(entries []entry) []Round {
 	var rounds []Round
 
-	for _, e := range singles {
-		for _, on := range e.on {
-			rounds = append(rounds, Round{Faults: []Fault{{Kind: e.kind, On: on}}, Hold: e.hold, Settle: true})
+	for _, e := range entries {
+		for _, roles := range e.on {
+			rounds = append(rounds, alone(on(e.kind, roles...), e.hold))
 		}
 	}
 
@@ -99,7 +122,7 @@ func Singles() []Round {
 // Absences returns the rounds in which a client is disconnected for longer than MooseFS's own timeouts.
 func Absences() []Round {
 	away := func(hold time.Duration) Round {
-		return Round{Faults: []Fault{on(Isolated, Witness)}, Hold: hold, Settle: true}
+		return alone(on(Isolated, Witness), hold).needing(needsQEMU)
 	}
 
 	return []Round{away(4 * time.Minute), away(20 * time.Minute)}
@@ -115,6 +138,10 @@ var (
 		"metadata.saving", "metadata.saved", "address.removed", "metadata.master-stopped", "metadata.unmounted", "replication.demoted", "authority.released",
 	}
 )
+
+// distinctSteps are the steps that a fault can hit with the raft engine. The others follow them within milliseconds,
+// or do not occur.
+var distinctSteps = []string{"authority.granted", "metadata.master-answering", "address.removed", "authority.released"}
 
 // Steps returns the rounds that cut the power in each step of a takeover, of a switchover (on either side) and of a
 // resync. Nodes stay powered off until every fault of the round has been injected.
@@ -143,13 +170,21 @@ func Steps() []Round {
 	blank := []Fault{on(DiskReplaced, Standby), on(PowerOn, Standby)}
 	resync := func(faults ...Fault) Round { return sequence(slices.Concat(blank, faults)...) }
 
-	return append(rounds,
+	rounds = append(rounds,
 		resync(duringResync(PowerCut, Active)),
 		resync(duringResync(PowerCut, Standby)),
 		resync(duringResync(PowerCut, Standby, Active), on(PowerOn, Standby, Active), beforeResyncEnd(on(PowerCut, Standby, Active))),
 		// Only the half-synced replica is available, and it holds no usable metadata.
 		resync(duringResync(PowerCut, Standby, Active), on(PowerOn, Standby), on(ExpectOutage)),
 	)
+
+	for i, round := range rounds {
+		if !slices.ContainsFunc(round.Faults, func(f Fault) bool { return slices.Contains(distinctSteps, f.At) }) {
+			rounds[i] = round.needing(needsDRBD)
+		}
+	}
+
+	return rounds
 }
 
 // Sequences returns the rounds in which the order of the faults matters.
@@ -185,8 +220,13 @@ func Sequences() []Round {
 		// A node that was isolated becomes active only after it has caught up.
 		longSequence(on(Isolated, Standby), on(Heal), on(AwaitHealthy), on(Isolated, Active), on(AwaitActive), on(Heal), on(Isolated, Standby)),
 		// The witness switches sides, to a replica that lacks the writes acknowledged without it.
-		longSequence(on(LinkCut, Active, Standby), on(LinkCut, Standby, Witness), on(Heal, Standby, Witness), on(LinkCut, Active, Witness), on(ExpectOutage)),
+		longSequence(on(LinkCut, Active, Standby), on(LinkCut, Standby, Witness), on(Heal, Standby, Witness), on(LinkCut, Active, Witness), on(ExpectOutage)).needing(needsDRBD),
 	)
+}
+
+// alone returns a round with one fault.
+func alone(f Fault, hold time.Duration) Round {
+	return Round{Faults: []Fault{f}, Hold: hold, Settle: true}
 }
 
 // sequence returns a round whose faults are a few seconds apart.

@@ -53,7 +53,7 @@ func newPass(t *testing.T) *pass {
 	only, err := regexp.Compile(os.Getenv("ONLY"))
 	require.NoError(t, err, "ONLY")
 
-	rounds := slices.DeleteFunc(Catalogue(), func(r Round) bool { return !only.MatchString(r.String()) })
+	rounds := slices.DeleteFunc(Catalogue(selectedSetup()), func(r Round) bool { return !only.MatchString(r.String()) })
 	require.NotEmpty(t, rounds, "nothing in the catalogue matches ONLY=%s", only)
 
 	times, err := strconv.Atoi(cmp.Or(os.Getenv("TIMES"), "1"))
@@ -67,7 +67,7 @@ func newPass(t *testing.T) *pass {
 	require.True(t, 0 < from && from <= len(rounds), "FROM: there are rounds 1 to %d", len(rounds))
 
 	// A resumed run keeps the earlier rounds in the report.
-	p := &pass{rounds: rounds, seed: seed(t), report: &lab.Report{Name: "faults", Partial: from > 1}, done: from - 1}
+	p := &pass{rounds: rounds, seed: seed(t), report: &lab.Report{Name: selectedSetup().reportName("faults"), Partial: from > 1}, done: from - 1}
 
 	if given := os.Getenv("DURATION"); given != "" {
 		duration, err := time.ParseDuration(given)

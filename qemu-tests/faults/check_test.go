@@ -20,7 +20,7 @@ const verifyTimeout = 8 * time.Minute
 const copiesTimeout = 8 * time.Minute
 
 // check is the final check: the cluster has recovered, every response to a client was correct, there were never two
-// masters, and both replicas are identical and can serve.
+// masters, DRBD's replicas are identical, and every replica can serve.
 func (r *run) check(name, promise string) {
 	r.activity = promise
 	r.settle("all rounds")
@@ -73,23 +73,24 @@ func (r *run) failOnce(failure string) {
 	}
 }
 
-// checkOnStandby switches over to the standby and reads everything back from its replica.
+// checkOnStandby switches over to each other metadata node and reads everything back from its replica.
 func (r *run) checkOnStandby() {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
-	defer cancel()
+	first := r.roles()[Active]
 
-	target := r.roles()[Standby]
+	for _, target := range r.cluster.MetadataNodes() {
+		if target == first {
+			continue
+		}
 
-	// Do not wait for another online verify: the read-back checks the replica.
-	err := r.cluster.SwitchoverNow(ctx, r.cluster.Machine("n3"), target.Name)
-	if err != nil {
-		r.Errorf("final switchover: %v", err)
+		if err := r.activate(target); err != nil {
+			r.Errorf("final switchover: %v", err)
 
-		return
+			return
+		}
+
+		r.cluster.Logf("%s is active: reading everything back again", target.Name)
+		r.readAgain(r.clients())
 	}
-
-	r.cluster.Logf("%s is active: reading everything back again", target.Name)
-	r.readAgain(r.clients())
 }
 
 // awaitCopies waits until MooseFS has restored all chunk copies without operator action.
@@ -108,7 +109,10 @@ func (r *run) awaitCopies(figures map[string]any) {
 
 // verify runs a DRBD online verify of both replicas, regardless of antlerd's own results.
 func (r *run) verify(figures map[string]any) error {
-	if r.drbd9 {
+	switch {
+	case r.setup.Raft:
+		return nil
+	case r.drbd9:
 		return r.verify9()
 	}
 

@@ -20,6 +20,9 @@ var gapLimits = map[Kind]time.Duration{
 	WriteErrors: 8 * time.Second, ReadErrors: 8 * time.Second, DiskReplaced: 8 * time.Second,
 	Delay: 8 * time.Second, Loss: 8 * time.Second, Reorder: 8 * time.Second,
 	ChunkserverKilled: 3 * time.Second, ChunkserverStopped: 3 * time.Second,
+	FollowerKilled: 3 * time.Second, FollowerStopped: 3 * time.Second, MetaloggerKilled: 3 * time.Second, MetaloggerStopped: 3 * time.Second,
+	MountKilled: 3 * time.Second, MountStopped: 3 * time.Second,
+	Flapping: 8 * time.Second, DiskSlow: 8 * time.Second,
 	DiskStalled: 25 * time.Second,
 	ClockAhead:  3 * time.Second, ClockBehind: 3 * time.Second, ClockLost: 8 * time.Second,
 }
@@ -27,6 +30,7 @@ var gapLimits = map[Kind]time.Duration{
 // noResetKinds are the faults that must not make a machine reset itself or a client exit.
 var noResetKinds = []Kind{
 	LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Reorder, MasterKilled, MasterOOM, ChunkserverKilled, AntlerdKilled, ClockAhead, ClockBehind,
+	Flapping, FollowerKilled, MetaloggerKilled, MountKilled, DiskSlow,
 }
 
 // noErrorKinds are the faults that must not cause client errors, because mfsmaster keeps running.
@@ -92,22 +96,43 @@ func (r *run) checkTypicalGaps(figures map[string]any) {
 // checkReaction checks that antlerd on the machine emitted the fault's expected event, and that no machine reset
 // itself without a reason. Such a reset would otherwise go unnoticed, because its client is replaced.
 func (r *run) checkReaction(f Fault, held time.Duration, m *lab.Machine, marks map[string]int) {
-	if want, known := expectedEvents[f.Kind]; known && !r.hasEvent(want, marks, m) {
+	want, known := expectedEvents[f.Kind]
+	if r.setup.Raft && slices.Contains(drbdEvents, want) {
+		known = false
+	}
+
+	if known && !r.hasEvent(want, marks, m) {
 		r.Errorf("%s: %s did not emit %s", f, m.Name, want)
 	}
 
 	reset := false
 
 	for _, event := range r.cluster.EventsSince(marks, time.Now()) {
-		if event.Kind == "lab.reset" && slices.Contains(noResetKinds, f.Kind) {
+		if isReset(event) && slices.Contains(noResetKinds, f.Kind) {
 			r.Errorf("%s: %s reset itself", f, event.Node)
 		}
 
-		reset = reset || event.Kind == "lab.reset" && event.Node == m.Name
+		reset = reset || isReset(event) && event.Node == m.Name
 	}
 
 	if f.Kind == AntlerdStopped && held >= watchdogHold && !reset {
 		r.Errorf("%s: the watchdog did not reset %s", f, m.Name)
+	}
+}
+
+// checkFailovers compares the number of epochs since the start of a round with the plan. Without a failover, the master
+// must not have restarted either.
+func (r *run) checkFailovers(plan Round, since uint64, marks map[string]int, figures map[string]any) {
+	failovers := r.epoch - since
+	figures["failovers"] = failovers
+
+	switch {
+	case plan.Failovers == OneFailover && failovers != 1:
+		r.Errorf("%s: %d failovers, want one", plan, failovers)
+	case plan.Failovers == NoFailover && failovers != 0:
+		r.Errorf("%s: %d failovers, want none", plan, failovers)
+	case plan.Failovers == NoFailover && r.hasEvent("metadata.master-started", marks, r.active):
+		r.Errorf("%s: the master on %s restarted", plan, r.active.Name)
 	}
 }
 

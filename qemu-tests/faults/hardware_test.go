@@ -23,6 +23,8 @@ import (
 // TestHardwareLost removes hardware permanently, and recovers by following the runbooks in docs/runbooks/README.md.
 // The subtest names are part of the report file names.
 func TestHardwareLost(t *testing.T) {
+	skipWithoutDRBD(t)
+
 	backup := config.Backup{Every: time.Minute, Keep: 1}
 
 	for name, scenario := range map[string]struct {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"antler/api/constants"
 	"antler/qemu-tests/lab"
 )
@@ -19,7 +21,8 @@ const commandTimeout = 20 * time.Second
 // wait, or apply to a link.
 func (f Fault) needsRunningNode() bool {
 	return !slices.Contains([]Kind{
-		Switchover, PowerOn, Heal, AwaitActive, ExpectOutage, AwaitHealthy, AwaitVerified, AwaitMismatch, AwaitVerifying, AwaitWrites, LinkCut, OneWay, Isolated, Delay, Loss, HeavyLoss, Reorder,
+		Switchover, Activate, PowerOn, Heal, AwaitVoteLost, AwaitActive, ExpectOutage, AwaitHealthy, AwaitVerified, AwaitMismatch, AwaitVerifying, AwaitWrites,
+		LinkCut, OneWay, Isolated, Flapping, Delay, Loss, HeavyLoss, Reorder,
 	}, f.Kind)
 }
 
@@ -54,6 +57,8 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 		r.cluster.Switch.Cut(on[0].Name, others...)
 
 		return func() { r.cluster.Switch.Heal(on[0].Name, others...) }
+	case Flapping:
+		r.flap(on[0])
 	case MasterKilled:
 		r.runFault(on[0], lab.SignalMaster("KILL"))
 	case MasterStopped:
@@ -76,6 +81,21 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 		return heal
 	case ContainerdStopped:
 		return r.stopProcess(on[0], "containerd")
+	case FollowerKilled:
+		r.runFault(on[0], "kill -KILL $("+lab.StandbyPIDs+")")
+	case FollowerStopped:
+		// By its ID, because the process changes its name if it is promoted.
+		r.runFault(on[0], "("+lab.StandbyPIDs+") > /run/stopped.pid && kill -STOP $(cat /run/stopped.pid)")
+
+		return func() { r.runFault(on[0], "kill -CONT $(cat /run/stopped.pid) || true") }
+	case MetaloggerKilled:
+		r.runFault(on[0], "kill -KILL $(pidof mfsmetalogger)")
+	case MetaloggerStopped:
+		return r.stopProcess(on[0], "mfsmetalogger")
+	case MountKilled:
+		r.killMounts(on[0])
+	case MountStopped:
+		return r.stopProcess(on[0], "mfsmount")
 	case Paused:
 		r.pause(on[0], time.Second)
 	case PausedLong:
@@ -94,6 +114,12 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 // injectStep handles the kinds that are steps of a sequence rather than faults, and passes the rest to injectDisk.
 func (r *run) injectStep(kind Kind, on []*lab.Machine) (heal func()) {
 	switch kind {
+	case Activate:
+		if err := r.activate(on[0]); err != nil {
+			r.Errorf("%v", err)
+		}
+	case AwaitVoteLost:
+		r.awaitVoteLost(on[0])
 	case PowerOn:
 		r.start(on)
 	case Heal:
@@ -133,6 +159,12 @@ func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 		return r.breakDisk(m, "write")
 	case ReadErrors:
 		return r.breakDisk(m, "read")
+	case DiskSlow:
+		require.NoError(r, m.SlowFlushes(slowFlush))
+
+		return func() { require.NoError(r, m.SlowFlushes(0)) }
+	case LogTorn, LogCorrupted, ChangelogTorn, ChangelogCorrupted, StoreDamaged, StoreEmptied:
+		r.injectDamage(kind, m)
 	case DiskLies:
 		// Check the earlier mismatches now, so that this disk does not excuse them.
 		if err := r.checkMismatches(map[string]any{}); err != nil {
@@ -149,6 +181,11 @@ func (r *run) injectDisk(kind Kind, m *lab.Machine) (heal func()) {
 
 		if err := r.cluster.ReplaceDisk(m, "replica", replicaSize); err != nil {
 			r.Fatalf("%v", err)
+		}
+
+		// With the raft engine, the disk held the voter's store.
+		if r.setup.Raft {
+			r.damaged = m
 		}
 	case ClockLost:
 		m.NoClock = true
@@ -291,7 +328,8 @@ func (r *run) pause(m *lab.Machine, d time.Duration) {
 	}
 
 	// The clock of a paused machine stops, so after it resumes, its master's responses are as stale as its lease.
-	if d > time.Second {
+	// A native machine loses even a short lease, and reports that only when it resumes.
+	if d > time.Second || r.setup.Native {
 		r.cluster.MarkSuspended(m)
 	}
 
@@ -325,4 +363,13 @@ func (r *run) stall(m *lab.Machine) (heal func()) {
 			r.Fatalf("%v", err)
 		}
 	}
+}
+
+// killMounts stops the machine's client, and kills its mounts. The next client needs them back.
+func (r *run) killMounts(m *lab.Machine) {
+	if w := r.working[m.Name]; w != nil {
+		r.stopClient(w)
+	}
+
+	r.runFault(m, "kill -KILL $(pidof mfsmount)")
 }

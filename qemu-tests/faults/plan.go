@@ -1,4 +1,4 @@
-// Package faults tests the failover guarantees by injecting faults into a cluster of virtual machines under load, from
+// Package faults tests the failover guarantees by injecting faults into a cluster under load, in either lab, from
 // a catalogue or in seeded random sequences. A plan is data, and depends only on the seed. The runner executes it, and
 // checks the responses that every client received against the final state.
 package faults
@@ -20,6 +20,9 @@ const (
 	Active  Role = "serving"
 	Standby Role = "standby"
 	Witness Role = "witness"
+	// With the raft engine, these two replace Standby and Witness: see Setup.
+	Follower      Role = "follower"
+	OtherFollower Role = "other follower"
 )
 
 // Kind is a kind of fault. ONLY= is matched against its value.
@@ -49,6 +52,15 @@ const (
 	AntlerdStopped     Kind = "antlerd stopped"
 	ContainerdKilled   Kind = "containerd killed"
 	ContainerdStopped  Kind = "containerd stopped"
+	FollowerKilled     Kind = "follower mfsmaster killed"
+	FollowerStopped    Kind = "follower mfsmaster stopped"
+	MetaloggerKilled   Kind = "mfsmetalogger killed"
+	MetaloggerStopped  Kind = "mfsmetalogger stopped"
+	// MountKilled first ends the machine's client, whose open files would not survive.
+	MountKilled  Kind = "mfsmount killed"
+	MountStopped Kind = "mfsmount stopped"
+	// Flapping isolates one machine and reconnects it several times.
+	Flapping Kind = "link flaps"
 	// Reorder also applies to a link. It reorders all frames and duplicates a tenth of them.
 	Reorder Kind = "frames out of order and duplicated"
 	// Paused pauses the whole machine for a second. The other two pause it for longer than any lease.
@@ -65,6 +77,17 @@ const (
 	DiskLies Kind = "replica disk lies"
 	// DiskFull fills the replica's file system.
 	DiskFull Kind = "replica full"
+	// DiskSlow delays each flush of the replica disk.
+	DiskSlow Kind = "replica disk slow"
+	// These kinds cut the power, and leave the newest file of the Raft log or the changelog without its last bytes, or
+	// with wrong bytes in its middle.
+	LogTorn            Kind = "Raft log torn"
+	LogCorrupted       Kind = "Raft log corrupted"
+	ChangelogTorn      Kind = "changelog torn"
+	ChangelogCorrupted Kind = "changelog corrupted"
+	// StoreDamaged and StoreEmptied cut the power, and leave the voter's whole Raft store unreadable or missing.
+	StoreDamaged Kind = "Raft store damaged"
+	StoreEmptied Kind = "Raft store emptied"
 	// ClockAhead and ClockBehind step the wall clock by a day and a half.
 	ClockAhead  Kind = "clock steps ahead"
 	ClockBehind Kind = "clock steps behind"
@@ -73,16 +96,20 @@ const (
 	// The remaining kinds are steps of a sequence rather than faults:
 	//
 	//   - Switchover requests a switchover.
+	//   - Activate makes the machine the active node, and fails if it cannot.
 	//   - PowerOn and Heal end a fault within the round. Heal applies to the link between two machines, or to all
 	//     links.
 	//   - AwaitActive waits until any available node is active.
 	//   - ExpectOutage fails if a node is active after the last lease has expired.
 	//   - AwaitHealthy waits until the cluster is healthy.
+	//   - AwaitVoteLost waits until the status reports that the machine does not vote, and leaves it so for a while.
 	//   - AwaitVerified waits until an online verify has passed since the replicas connected.
 	//   - AwaitMismatch waits until an online verify finds a mismatch.
 	//   - AwaitVerifying waits until an online verify is running.
 	//   - AwaitWrites waits for enough acknowledged changes to fill whole blocks of the replica.
 	Switchover     Kind = "switchover"
+	Activate       Kind = "make active"
+	AwaitVoteLost  Kind = "await lost vote"
 	PowerOn        Kind = "power on"
 	Heal           Kind = "links healed"
 	AwaitActive    Kind = "await active node"
@@ -133,7 +160,21 @@ type Round struct {
 	// recovery.
 	Settle bool
 	Pause  time.Duration
+	// Failovers is how many failovers the round must cause, if it starts and ends with a healthy cluster.
+	Failovers Failovers
+	// Needs are the round's conditions in addition to those of its kinds of fault.
+	Needs Needs
 }
+
+// Failovers is an expected number of failovers.
+type Failovers int
+
+// The expected numbers of failovers.
+const (
+	AnyFailovers Failovers = iota
+	NoFailover
+	OneFailover
+)
 
 // String describes the round. ONLY= is matched against it.
 func (r Round) String() string {
@@ -146,11 +187,14 @@ func (r Round) String() string {
 }
 
 // Planner generates rounds. The same seed yields the same rounds.
-type Planner struct{ random *rand.Rand }
+type Planner struct {
+	random *rand.Rand
+	setup  Setup
+}
 
 // NewPlanner returns a planner at its first round.
-func NewPlanner(seed uint64) *Planner {
-	return &Planner{random: rand.New(rand.NewPCG(seed, planStream))}
+func NewPlanner(seed uint64, setup Setup) *Planner {
+	return &Planner{random: rand.New(rand.NewPCG(seed, planStream)), setup: setup}
 }
 
 // planStream makes the plan independent of other uses of the seed.
@@ -167,8 +211,24 @@ func (p *Planner) NextMatching(only *regexp.Regexp) (Round, error) {
 	return Round{}, fmt.Errorf("no generated round matches %s", only)
 }
 
-// Next returns the next round: one or two faults held for up to 15 s, or one of Steps.
+// Next returns the next round that the setup supports.
 func (p *Planner) Next() Round {
+	for {
+		if round := p.draw(); p.setup.supports(round) {
+			return p.setup.adapt(round)
+		}
+	}
+}
+
+// draw returns one or two faults held for up to 15 s, or one of Steps. With the raft engine it may also return one of
+// Services and Voters.
+func (p *Planner) draw() Round {
+	if p.setup.Raft && p.random.IntN(5) == 0 {
+		rounds := slices.Concat(Services(), Voters())
+
+		return rounds[p.random.IntN(len(rounds))]
+	}
+
 	round := Round{
 		Gap:    p.upTo(3 * time.Second),
 		Hold:   time.Second + p.upTo(14*time.Second),
@@ -201,9 +261,15 @@ func (p *Planner) Next() Round {
 //   - A node whose clock steps ahead must stay active. Otherwise its clock stays ahead, and the status shows a
 //     warning.
 //   - A step that triggers a fault occurs only if a node is available to take it.
+//   - A client can be stopped only while it is served.
 func (r Round) Exclusive() bool {
-	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.At != "" || slices.Contains(exclusiveKinds, f.Kind) })
+	return slices.ContainsFunc(r.Faults, func(f Fault) bool {
+		return f.At != "" || f.Kind == MountKilled || slices.Contains(exclusiveKinds, f.Kind) || slices.Contains(damageKinds, f.Kind)
+	})
 }
+
+// damageKinds are the faults that damage a voter's files.
+var damageKinds = []Kind{LogTorn, LogCorrupted, ChangelogTorn, ChangelogCorrupted, StoreDamaged, StoreEmptied}
 
 var exclusiveKinds = []Kind{DiskReplaced, WriteErrors, ReadErrors, DiskFull, ClockAhead}
 

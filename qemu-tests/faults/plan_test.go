@@ -13,7 +13,7 @@ import (
 )
 
 func TestPlanIsDeterministic(t *testing.T) {
-	a, b, other := NewPlanner(7), NewPlanner(7), NewPlanner(8)
+	a, b, other := NewPlanner(7, Setup{}), NewPlanner(7, Setup{}), NewPlanner(8, Setup{})
 
 	different := false
 
@@ -32,7 +32,7 @@ func TestPlansCoverEveryFault(t *testing.T) {
 	seen, cuts, steps := map[Kind]map[Role]bool{}, map[int]bool{}, map[string]bool{}
 
 	for seed := range uint64(200) {
-		p := NewPlanner(seed)
+		p := NewPlanner(seed, Setup{})
 
 		for range 10 {
 			round := p.Next()
@@ -84,7 +84,7 @@ func TestPlansCoverEveryFault(t *testing.T) {
 }
 
 func TestNextMatchingFiltersRounds(t *testing.T) {
-	p := NewPlanner(7)
+	p := NewPlanner(7, Setup{})
 
 	for range 20 {
 		round, err := p.NextMatching(regexp.MustCompile("killed"))
@@ -115,7 +115,7 @@ func TestCatalogueCoversEveryFault(t *testing.T) {
 	}
 
 	for seed := range uint64(100) {
-		round := NewPlanner(seed).Next()
+		round := NewPlanner(seed, Setup{}).Next()
 		if slices.ContainsFunc(Steps(), func(step Round) bool { return step.String() == round.String() }) {
 			continue
 		}
@@ -129,7 +129,7 @@ func TestCatalogueCoversEveryFault(t *testing.T) {
 
 	names := map[string]bool{}
 
-	for _, round := range Catalogue() {
+	for _, round := range Catalogue(Setup{}) {
 		name := round.String() + ", for " + round.Hold.String()
 		require.False(t, names[name], "duplicate round: %s", name)
 		names[name] = true
@@ -138,9 +138,9 @@ func TestCatalogueCoversEveryFault(t *testing.T) {
 
 // The events that trigger or confirm faults must be kinds that antlerd emits.
 func TestCatalogueUsesKnownEvents(t *testing.T) {
-	kinds := slices.Collect(maps.Values(expectedEvents))
+	kinds := slices.Concat(slices.Collect(maps.Values(expectedEvents)), drbdEvents, distinctSteps)
 
-	for _, round := range Catalogue() {
+	for _, round := range Catalogue(Setup{}) {
 		for _, f := range round.Faults {
 			kinds = append(kinds, f.At, f.Before)
 		}
@@ -150,4 +150,57 @@ func TestCatalogueUsesKnownEvents(t *testing.T) {
 		known := slices.ContainsFunc(events.Kinds(), func(k events.Info) bool { return string(k.Kind) == event })
 		require.True(t, event == "" || known, event)
 	}
+}
+
+// FROM= and earlier reports refer to the rounds of QEMU with DRBD by their position.
+func TestDRBDRoundsKeepTheirPositions(t *testing.T) {
+	first := slices.Concat(Singles(), Steps(), Sequences(), Absences())
+
+	require.Equal(t, first, Catalogue(Setup{})[:len(first)])
+}
+
+func TestNativeCatalogue(t *testing.T) {
+	rounds := map[string]Round{}
+
+	for _, round := range Catalogue(Setup{Native: true, Raft: true}) {
+		require.NotRegexp(t, "standby|witness|clock|verify|resync|memory", round.String())
+		require.Less(t, round.Hold, 20*time.Second, round)
+
+		rounds[round.String()] = round
+	}
+
+	for name, failovers := range map[string]Failovers{
+		"power cut (serving)":                           AnyFailovers,
+		"power cut (follower)":                          NoFailover,
+		"power cut (follower, other follower)":          AnyFailovers,
+		"power cut (serving, follower, other follower)": AnyFailovers,
+		"link cut (follower, other follower)":           NoFailover,
+		"one-way cut (follower, serving)":               AnyFailovers,
+		"link flaps (serving)":                          OneFailover,
+	} {
+		require.Contains(t, rounds, name)
+		require.Equal(t, failovers, rounds[name].Failovers, name)
+	}
+
+	require.NotContains(t, rounds, "power cut (other follower)", "it equals the power cut of the first follower")
+}
+
+// A native soak draws every kind of the native catalogue, and no other.
+func TestNativePlansMatchCatalogue(t *testing.T) {
+	setup := Setup{Native: true, Raft: true}
+	want, got := map[Kind]bool{}, map[Kind]bool{}
+
+	for _, round := range Catalogue(setup) {
+		for _, f := range round.Faults {
+			want[f.Kind] = true
+		}
+	}
+
+	for p, n := NewPlanner(1, setup), 0; n < 5000; n++ {
+		for _, f := range p.Next().Faults {
+			got[f.Kind] = true
+		}
+	}
+
+	require.Equal(t, want, got)
 }

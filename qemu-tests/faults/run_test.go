@@ -18,8 +18,9 @@ import (
 type run struct {
 	*testing.T
 
-	ctx  context.Context
-	seed uint64
+	ctx   context.Context
+	setup Setup
+	seed  uint64
 	// backup is the metadata backup schedule. The zero value disables backups.
 	backup  config.Backup
 	cluster *lab.Booted
@@ -47,8 +48,13 @@ type run struct {
 	// injected is then a failure. missed counts the round's faults that could not be injected at other times.
 	healthy bool
 	missed  int
-	// version is the highest metadata version seen.
-	version uint64
+	// settledMarks are the console positions at which the cluster last settled.
+	settledMarks map[string]int
+	// damaged is the machine whose Raft store may need a replacement, and replaced is set if the round had one.
+	damaged  *lab.Machine
+	replaced bool
+	// version is the highest metadata version seen, and epoch the epoch in which the cluster last settled.
+	version, epoch uint64
 	// working are the running workloads by machine, and past are those that have ended, as in a power cut.
 	working map[string]*lab.Workload
 	past    []*lab.Workload
@@ -87,7 +93,8 @@ func (r *run) round(plan Round) {
 	roles, from, marks := r.roles(), time.Now(), r.cluster.Marks()
 	standalone := r.healthy && plan.Settle
 	single := standalone && len(plan.Faults) == 1
-	r.missed = 0
+	epoch := r.epoch
+	r.missed, r.replaced = 0, false
 
 	heals := r.injectAll(plan, roles, marks)
 
@@ -112,6 +119,10 @@ func (r *run) round(plan Round) {
 		r.checkReaction(f, plan.Hold, roles[f.On[0]], marks)
 	}
 
+	if standalone {
+		r.checkFailovers(plan, epoch, marks, result.Figures)
+	}
+
 	window := history.Window{From: from, To: time.Now()}
 
 	if !single || !slices.Contains(noErrorKinds, plan.Faults[0].Kind) {
@@ -121,7 +132,7 @@ func (r *run) round(plan Round) {
 	// Only with a single fault is it certain that the affected machine was not active.
 	spared := single && !slices.Contains(plan.Faults[0].On, Active)
 
-	if !spared && slices.ContainsFunc(plan.Faults, func(f Fault) bool { return slices.Contains(staleReadKinds, f.Kind) }) {
+	if !spared && !r.setup.Native && slices.ContainsFunc(plan.Faults, func(f Fault) bool { return slices.Contains(staleReadKinds, f.Kind) }) {
 		r.staleWindows = append(r.staleWindows, window)
 		r.staleWindowOpen = !plan.Settle
 	}
@@ -144,6 +155,11 @@ func (r *run) round(plan Round) {
 
 	result.Figures["longest_op_ms"] = longest.Milliseconds()
 	result.Figures["missed"] = r.missed
+
+	if r.replaced {
+		result.Figures["store_replaced"] = true
+	}
+
 	r.add(result)
 }
 
@@ -151,6 +167,8 @@ func (r *run) round(plan Round) {
 func (r *run) injectAll(plan Round, roles map[Role]*lab.Machine, marks map[string]int) (heals []func()) {
 	for i, f := range plan.Faults {
 		switch {
+		case f.At != "" && f.On[0] == Follower:
+			r.awaitSuccessor(roles, marks, f.At)
 		case f.At != "":
 			r.awaitEvent(roles[f.On[0]], marks, f.At)
 		case i > 0:
@@ -173,7 +191,8 @@ func (r *run) injectAll(plan Round, roles map[Role]*lab.Machine, marks map[strin
 }
 
 // staleReadKinds are the faults after which a master may briefly respond while another one is active, because its
-// machine's clock was stopped (docs/limits.md). Reads and metadata versions may then be stale.
+// machine's clock was stopped (docs/limits.md). Reads and metadata versions may then be stale. A native
+// machine's clock never stops.
 var staleReadKinds = []Kind{PausedLong, PausedMinute}
 
 // awaitEvent waits until the machine emits an event of that kind. The timeout allows for the slowest case, a boot.
@@ -208,18 +227,25 @@ func (r *run) roles() map[Role]*lab.Machine {
 		roles[Standby] = r.cluster.Machine("n2")
 	}
 
+	if r.setup.Raft {
+		// Start after the active node, so that each machine gets each role.
+		all := r.cluster.Machines
+		i := slices.Index(all, r.active)
+		roles = map[Role]*lab.Machine{Active: r.active, Follower: all[(i+1)%len(all)], OtherFollower: all[(i+2)%len(all)]}
+	}
+
 	return roles
 }
 
 // settle waits until the cluster has recovered by itself, checks that the metadata version has not decreased, and
 // starts a client on each machine that has none.
 func (r *run) settle(after string) {
-	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
-	defer cancel()
-
-	if err := r.cluster.AwaitSettled(ctx); err != nil {
+	if err := r.awaitRecovery(); err != nil {
 		r.Fatalf("after %s: %v", after, err)
 	}
+
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
+	defer cancel()
 
 	// New connections must succeed too, whatever happened to the clocks.
 	r.cluster.CloseConnections()
@@ -243,7 +269,8 @@ func (r *run) settle(after string) {
 		r.Errorf("after %s: the metadata version decreased from %d to %d", after, r.version, version)
 	}
 
-	r.healthy, r.version = true, version
+	r.healthy, r.version, r.epoch = true, version, status.GetServing().GetEpoch()
+	r.settledMarks = r.cluster.Marks()
 
 	if r.staleWindowOpen {
 		r.staleWindows[len(r.staleWindows)-1].To, r.staleWindowOpen = time.Now(), false
@@ -298,6 +325,10 @@ func (r *run) retireClient(m *lab.Machine) {
 	}
 }
 
+// nativeThink limits the rate of a native client, because the time to check a history grows with the square of its
+// length.
+const nativeThink = 25 * time.Millisecond
+
 // startClient starts a client on the machine.
 func (r *run) startClient(ctx context.Context, m *lab.Machine) {
 	// Without the mount, the client would write to the machine's local disk.
@@ -313,7 +344,12 @@ func (r *run) startClient(ctx context.Context, m *lab.Machine) {
 	seed := r.seed + uint64(r.started)
 
 	// The think time keeps the load low: a machine takes twice as long to boot next to busy ones.
-	w, err := m.StartWorkload(ctx, dir, seed, lab.Load{Workers: 1, Think: time.Second, Mixed: true})
+	load := lab.Load{Workers: 1, Think: time.Second, Mixed: true}
+	if r.setup.Native {
+		load.MinThink = nativeThink
+	}
+
+	w, err := m.StartWorkload(ctx, dir, seed, load)
 	if err != nil {
 		r.Fatalf("%v", err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 )
 
@@ -82,6 +83,8 @@ func awaitStep(ctx context.Context, m *lab.Machine, step string) error {
 // TestFirstBoot cuts the power of all machines in each step of the bootstrap from blank disks. Once they are powered
 // on again, the cluster must form without operator action.
 func TestFirstBoot(t *testing.T) {
+	skipWithoutDRBD(t)
+
 	only, err := regexp.Compile(os.Getenv("ONLY"))
 	require.NoError(t, err, "ONLY")
 
@@ -147,13 +150,39 @@ func (r *run) firstBoot(step string) {
 	r.check("FirstBoot", "a first boot with a power cut of all nodes at "+step+" forms a cluster")
 }
 
+// selectedSetup returns the setup that LAB and ENGINE select.
+func selectedSetup() Setup {
+	return Setup{Native: lab.Native(), Raft: lab.Engine() == config.ReplicationRaft}
+}
+
+// reportName keeps the reports of the setups apart.
+func (s Setup) reportName(suite string) string {
+	switch {
+	case s.Native:
+		return suite + "-native"
+	case s.Raft:
+		return suite + "-raft"
+	default:
+		return suite
+	}
+}
+
+// skipWithoutDRBD skips a test of DRBD's replicas if another engine is selected.
+func skipWithoutDRBD(t *testing.T) {
+	t.Helper()
+
+	if selectedSetup().Raft {
+		t.Skip("this test needs QEMU and DRBD")
+	}
+}
+
 // newRun returns a run whose context is canceled at the end of the test, or by Ctrl-C.
 func newRun(t *testing.T, name string, seed uint64) (*run, context.CancelFunc) {
 	t.Helper()
 
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 
-	return &run{T: t, ctx: ctx, seed: seed, report: &lab.Report{Name: name}}, stop
+	return &run{T: t, ctx: ctx, setup: selectedSetup(), seed: seed, report: &lab.Report{Name: name}}, stop
 }
 
 // TestRandomFaults runs random rounds that match ONLY for DURATION, and checks the clients' histories every
@@ -165,16 +194,16 @@ func TestRandomFaults(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("DURATION"), defaultDuration))
 	require.NoError(t, err, "DURATION")
 
-	r, stop := newRun(t, "soak", seed(t))
+	r, stop := newRun(t, selectedSetup().reportName("soak"), seed(t))
 	defer stop()
 	defer r.end()
 
 	r.boot()
 
 	for {
-		r.cluster.Logf("seed %d: `make soak SEED=%d ONLY='%s'` repeats the plan", r.seed, r.seed, only)
+		r.cluster.Logf("seed %d: `make soak SEED=%d ONLY='%s'` repeats the plan, with the same LAB and ENGINE", r.seed, r.seed, only)
 
-		for planner, n := NewPlanner(r.seed), 0; n < checkpointRounds && time.Since(r.began) < duration; n++ {
+		for planner, n := NewPlanner(r.seed, r.setup), 0; n < checkpointRounds && time.Since(r.began) < duration; n++ {
 			round, err := planner.NextMatching(only)
 			require.NoError(r, err)
 			r.round(round)
@@ -235,6 +264,6 @@ func (r *run) options() lab.Options {
 
 	return lab.Options{
 		Dir: root + "lab/faults", Image: image, Agent: root + "lab/agent", Seed: r.seed, Backup: r.backup, Progress: os.Stdout,
-		ReplicaSize: replicaSize,
+		ReplicaSize: replicaSize, ReplicaDisk: true, DiskFaults: true,
 	}
 }

@@ -18,6 +18,8 @@ import (
 // TestFirstBootOnAUsedDisk checks that a used disk blocks the bootstrap and is left unmodified, and that the cluster
 // forms once a blank disk replaces it.
 func TestFirstBootOnAUsedDisk(t *testing.T) {
+	skipWithoutDRBD(t)
+
 	if only := os.Getenv("ONLY"); only != "" && only != "used" {
 		t.Skip("ONLY=" + only)
 	}

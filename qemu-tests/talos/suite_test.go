@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/services/metadata"
 	"antler/services/platform/talos"
@@ -53,6 +54,9 @@ func run(m *testing.M) int {
 	defer stop()
 
 	suite.report.Name = "talos"
+	if !withDRBD() {
+		suite.report.Name = "talos-raft"
+	}
 
 	suite.programs = os.Getenv("ANTLER_TALOS")
 	if suite.programs == "" {
@@ -91,6 +95,9 @@ func run(m *testing.M) int {
 
 	return code
 }
+
+// withDRBD reports whether ENGINE selects DRBD.
+func withDRBD() bool { return lab.Engine() == config.ReplicationDRBD }
 
 // nodes returns the cluster size. ANTLER_NODES=1 is for quick experiments, and runs only the TestNode* tests.
 func nodes() int {

@@ -164,6 +164,10 @@ func TestRejectedConfigurationChangesNothing(t *testing.T) {
 //
 // The standby then boots without a configuration, and receives one afterwards.
 func TestFenceHandlerRunsOnImmutableRoot(t *testing.T) {
+	if !withDRBD() {
+		t.Skip("only DRBD has a fence handler")
+	}
+
 	ctx, c, _ := begin(t, "the kernel runs the fence handler on the immutable root, and writes resume; an unconfigured node reports that, and accepts its first configuration")
 
 	active, err := c.AwaitServing(ctx, "")
@@ -200,7 +204,7 @@ func TestFenceHandlerRunsOnImmutableRoot(t *testing.T) {
 }
 
 func TestPowerCutOfActiveNodeLosesNoData(t *testing.T) {
-	ctx, c, figures := begin(t, "after a power cut of the active node, the standby takes over with every acknowledged volume, and the node rejoins")
+	ctx, c, figures := begin(t, "after a power cut of the active node, another node takes over with every acknowledged volume, and the node rejoins")
 
 	active, err := c.AwaitServing(ctx, "")
 	require.NoError(t, err)
@@ -237,7 +241,7 @@ func TestPowerCutOfActiveNodeLosesNoData(t *testing.T) {
 }
 
 func TestNodeIsShownByTalosctl(t *testing.T) {
-	ctx, c, _ := begin(t, "talosctl shows the extension, its SBOM, its service, its log and the DRBD module")
+	ctx, c, _ := begin(t, "talosctl shows the extension, its SBOM, its service and its log; the DRBD module is loaded only for that engine")
 
 	for _, m := range c.Machines {
 		require.Regexp(t, `(?m)ext-antler +Running`, talosctl(ctx, t, m, "services"), "on %s", m.Name)
@@ -246,7 +250,10 @@ func TestNodeIsShownByTalosctl(t *testing.T) {
 		require.Contains(t, talosctl(ctx, t, m, "logs", "ext-antler"), "node.started")
 	}
 
-	require.Regexp(t, `(?m) drbd +`, talosctl(ctx, t, c.Machines[0], "get", "loadedkernelmodules"))
+	for _, m := range c.MetadataNodes() {
+		modules := talosctl(ctx, t, m, "get", "loadedkernelmodules")
+		require.Equal(t, withDRBD(), strings.Contains(modules, " drbd "), "whether %s has loaded DRBD:\n%s", m.Name, modules)
+	}
 }
 
 // TestRollingUpgrade shuts each node down through Talos, as a Talos upgrade does, and boots the next version. The
