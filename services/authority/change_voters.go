@@ -89,7 +89,10 @@ func (a *Authority) changeVoters(ctx context.Context, l *leadership, change Vote
 		if err := a.catchUp(ctx, l, name, audited); err != nil {
 			return err
 		}
+	}
 
+	// The votes come last, so that a slow transfer does not leave an even number of voters.
+	for _, name := range change.Join {
 		if err := a.addVoter(ctx, l, name); err != nil {
 			return err
 		}
@@ -148,7 +151,7 @@ func (a *Authority) catchUp(ctx context.Context, l *leadership, name string, ind
 
 		select {
 		case <-ctx.Done():
-			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s did not receive the Raft log within %s, and does not vote yet (%v): check its log and that all nodes can reach its TCP port %d, then retry",
+			return fsm.Reject(fsm.ErrCannotChangeVoters, "%s did not receive the Raft log within %s, and does not vote yet (%v): a large transfer continues, so retry; otherwise check its log, and that all nodes can reach its TCP port %d",
 				name, timeout, err, constants.RaftPort)
 		case <-time.After(a.config.Timing.RenewInterval / 2):
 		}

@@ -24,6 +24,7 @@ import (
 	"antler/services/address"
 	"antler/services/authority"
 	"antler/services/eventlog"
+	"antler/services/metadata"
 	"antler/services/node/clock"
 	"antler/services/raftengine"
 	"antler/services/server"
@@ -43,7 +44,8 @@ func newAuthority(ctx context.Context, cfg *config.Config, raft *raftengine.Engi
 
 	parts := authority.Config{
 		Members: authority.MembersOf(cfg.Cluster), AwaitRestore: cfg.Cluster.Metadata.AwaitRestore,
-		Self: cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
+		Lossy: !metadata.CommitsChanges(cfg.Cluster),
+		Self:  cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
 		Timing: times, ServerTLS: serverTLS, ClientTLS: clientTLS, Now: time.Now, Logger: logger,
 		OnActiveClock: func(name string, at time.Time) { wall.AdvanceTo("the clock of "+name, at) }, OnRenewal: wall.UndoBackwardStep,
 		LeaseStore: leaseStore{constants.LeasePath, addressLifetime},

@@ -98,7 +98,7 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 		&authority.HolderController{
 			Authority: d.authority, PeerUpToDate: d.engine.peerUpToDate, Timing: d.timing, Now: time.Now,
 			ChangedSince: func(since uint64) (bool, error) { return files.ChangedSince(metadata.DataPath, since) },
-			Lossy:        d.config.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
+			Lossy:        !metadata.CommitsChanges(d.config.Cluster),
 		},
 		&metadata.SpecController{},
 		&metadata.KillController{Killer: d.tasks, Events: d.events},

@@ -408,7 +408,7 @@ func start(t *testing.T, m *fakeNode) {
 
 	require.NoError(t, r.RegisterController(&metadata.MasterController{
 		HandoverTime: 2 * time.Second,
-		Disk: m, Prober: m, Killer: m, Events: m, Timing: timing, Now: m.now, Activity: m.activity, ObserveTime: m.observeTime,
+		Disk:         m, Prober: m, Killer: m, Events: m, Timing: timing, Now: m.now, Activity: m.activity, ObserveTime: m.observeTime,
 		SelfFence: func(reason string) error { m.record("self-fence: " + reason); return nil },
 		Reachable: func() bool {
 			m.mu.Lock()

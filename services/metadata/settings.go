@@ -73,8 +73,8 @@ func startupSettings() string {
 		constants.ChunkserverCountPath, timing.Default().ChunkserverWait.Milliseconds())
 }
 
-// commitsChanges reports whether mfsmaster commits each change before it replies. The raft engine has no other mode.
-func commitsChanges(cluster config.Cluster) bool {
+// CommitsChanges reports whether mfsmaster commits each change before it replies. The raft engine has no other mode.
+func CommitsChanges(cluster config.Cluster) bool {
 	return cluster.Storage.Durability != config.DurabilityLoseSecondsOnPowerCut || cluster.Replication() == config.ReplicationRaft
 }
 
@@ -82,7 +82,7 @@ func masterSettings(cluster config.Cluster, data string) string {
 	// Mode 2 syncs the changelog before replying to a client. Mode 0 writes it in the background, so a power cut loses
 	// recently acknowledged changes.
 	mode := "2"
-	if !commitsChanges(cluster) {
+	if !CommitsChanges(cluster) {
 		mode = "0"
 	}
 

@@ -222,7 +222,7 @@ func (m *master) drain(ctx context.Context) {
 // syncsChangelog reports whether every acknowledged change is in the changelog on both replicas. If so, SIGKILL is as
 // safe as a graceful stop, which takes mfsmaster several seconds longer.
 func (m *master) syncsChangelog() bool {
-	return commitsChanges(m.config.Cluster)
+	return CommitsChanges(m.config.Cluster)
 }
 
 // requestStop writes a stopped ContainerSpec with a new generation. The container status reports that generation once

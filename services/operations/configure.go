@@ -27,12 +27,17 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 		return err
 	}
 
-	if force || !r.options.Config.NeedsReboot(next) {
-		return nil
+	// Even with force, the other nodes must be able to rebuild the replica.
+	if err := checkKeepsReplicaLocation(r.options.Config, next); err != nil {
+		if !force || len(next.Cluster.Voters()) == 1 {
+			return err
+		}
+
+		return r.CheckRestart(ctx, "")
 	}
 
-	if err := checkKeepsReplicaLocation(r.options.Config, next); err != nil {
-		return err
+	if force || !r.options.Config.NeedsReboot(next) {
+		return nil
 	}
 
 	if err := checkKeepsFloatingAddress(r.options.Config.Cluster, next.Cluster); err != nil {
@@ -48,7 +53,7 @@ func checkKeepsReplicas(view health.View, next *config.Config) error {
 
 	if view.Cluster.VotersAreReplicas() {
 		hint = "keep that node's entry without the role metadata, configure the remaining metadata nodes, " +
-			"and run `antlerctl voters --apply` first; nothing was changed"
+			"and run `antlerctl voters --apply -n NODE` on one of them first; nothing was changed"
 
 		if active := view.ActiveNode(); active != "" && !hasMetadataRole(next.Cluster, active) {
 			return apierror.Precondition(reasons.IsHolder, active+" is the active node, but has no replica in this configuration", switchoverHint(next.Cluster))

@@ -64,8 +64,8 @@ func (t Timing) leaseRules() []rule {
 			"ReplicaPingInterval + ReplicaPingTimeout >= GrantWait: the next holder would be granted before DRBD detects the loss of its peer, and could not promote",
 		},
 		{
-			t.RenewInterval < t.PreVoteDelay() && t.ReportInterval < t.OutageMin && t.OutageMin < t.StableAfter,
-			"3/4 LeaderSilence <= RenewInterval, or OutageMin outside ReportInterval .. StableAfter: healthy nodes would count as unreachable",
+			min(t.RenewInterval, t.HeartbeatInterval) < t.PreVoteDelay() && t.ReportInterval+t.RenewTimeout < t.OutageMin && t.OutageMin < t.StableAfter,
+			"3/4 LeaderSilence <= RenewInterval, or OutageMin outside ReportInterval + RenewTimeout .. StableAfter: healthy nodes would count as unreachable",
 		},
 	}
 }

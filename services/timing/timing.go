@@ -48,8 +48,8 @@ type Timing struct {
 	// serving.
 	RestartHold time.Duration
 
-	// OutageMin is the time without contact between a node and the leader that counts as an outage. A node with two
-	// outages less than StableAfter apart is unstable, until it has had none for StableAfter.
+	// OutageMin is the time without contact between a node and the leader that counts as an outage, which one lost
+	// renewal must not. A node with two outages less than StableAfter apart is unstable, until it has had none for StableAfter.
 	OutageMin, StableAfter time.Duration
 
 	// WatchdogTimeout is the time after which the watchdog resets a node whose antlerd has exited or hangs. It is the
@@ -159,7 +159,7 @@ func Default() Timing {
 		GrantWait:       3900 * ms,
 		RestartHold:     15 * time.Second,
 
-		OutageMin:   1500 * ms,
+		OutageMin:   1900 * ms,
 		StableAfter: 30 * time.Second,
 
 		WatchdogTimeout: 15 * time.Second,

@@ -20,6 +20,8 @@ type Input struct {
 	Members []Member
 	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
+	// Lossy is true if mfsmaster acknowledges changes before they are replicated.
+	Lossy bool
 	// State is the last applied state.
 	State fsm.State
 	// Nodes has the last report of each node.

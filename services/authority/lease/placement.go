@@ -49,6 +49,11 @@ func (s Input) leaderOffHolder() string {
 	nodes := []string{s.Self}
 
 	for _, m := range s.Members {
+		// A leader of the first release would return the leadership to a witness at once.
+		if !s.State.IsReplica(s.Self) && !s.Nodes[m.Name].reportsStability() {
+			continue
+		}
+
 		if m.Name != s.Nodes[s.State.Holder].Report.Unheard && s.mayLead(m.Name) && s.followsSteadily(m.Name) {
 			nodes = append(nodes, m.Name)
 		}

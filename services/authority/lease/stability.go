@@ -69,6 +69,9 @@ func (n NodeView) Updated(t timing.Timing, now time.Time, h Heard) NodeView {
 	return n
 }
 
+// reportsStability reports whether the node's release tracks outages. It came together with the timing profiles.
+func (n NodeView) reportsStability() bool { return len(n.Report.Profiles) > 0 }
+
 func (n NodeView) inOutage(t timing.Timing, now time.Time) bool {
 	return !n.LastSeen.IsZero() && now.Sub(n.LastSeen) > t.OutageMin
 }
@@ -80,7 +83,10 @@ func (s Input) Evicts() bool {
 	holder := s.Nodes[s.State.Holder]
 	recent := !holder.ReturnedAt.Before(s.EpochSince) && s.Now.Sub(holder.ReturnedAt) < s.Timing.StableAfter/2
 
-	return recent && (holder.Report.Unstable || holder.Report.Replica.Suspended != "") && s.hasStableSuccessor()
+	// A master that is still loading may cause outages itself, and would start again on the next node.
+	unstable := holder.Report.Unstable && holder.Report.Master.Phase == string(resources.MasterPhaseServing)
+
+	return recent && (unstable || holder.Report.Replica.Suspended != "") && s.hasStableSuccessor()
 }
 
 // DefersOutdate reports whether the holder must wait to outdate its peer: it is being evicted, or its report on an
@@ -93,11 +99,16 @@ func (s Input) DefersOutdate() bool {
 }
 
 // hasStableSuccessor reports whether a node that has had no recent outage can be granted the next epoch. An outage
-// that all nodes share says nothing about the holder.
+// that all nodes share says nothing about the holder, and a node of the first release does not report its outages.
 func (s Input) hasStableSuccessor() bool {
+	// An eviction would lose the changes that are not flushed, or leave clients waiting for the end of the hold.
+	if s.Lossy || s.State.HoldMS > 0 {
+		return false
+	}
+
 	return slices.ContainsFunc(s.candidates(), func(n string) bool {
 		view := s.Nodes[n]
 
-		return s.whyIneligible(n) == "" && !view.Report.Unstable && !view.inOutage(s.Timing, s.Now) && s.Now.Sub(view.ReturnedAt) >= s.Timing.StableAfter
+		return s.whyIneligible(n) == "" && view.reportsStability() && !view.Report.Unstable && !view.inOutage(s.Timing, s.Now) && s.Now.Sub(view.ReturnedAt) >= s.Timing.StableAfter
 	})
 }

@@ -68,6 +68,11 @@ func checkSuccessor(last, next *config.Config, force bool) error {
 		return fmt.Errorf("%w: generate it with this cluster's ca.yaml; or, if all nodes get the new CA, %s", err, confirm)
 	}
 
+	if from, to, none := last.ReplicaLocation(), next.ReplicaLocation(), (config.ReplicaLocation{}); from != to && from != none && to != none {
+		return fmt.Errorf("the replica would move from %s to %s, and nothing copies it there: keep the first chunk device and replica.path; "+
+			"or, to rebuild this one replica from the other nodes, %s", from, to, confirm)
+	}
+
 	// Both configurations have been validated.
 	from, _ := config.FloatingIPv4(last.Cluster)
 	to, _ := config.FloatingIPv4(next.Cluster)
