@@ -130,7 +130,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11, 0}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14, 0}
 }
 
 // GetStatusRequest requests the cluster status.
@@ -246,7 +246,12 @@ type ClusterStatus struct {
 	// space is the capacity of the chunkservers.
 	Space *Space `protobuf:"bytes,9,opt,name=space,proto3" json:"space,omitempty"`
 	// problems lists errors first, then warnings. It is empty if the cluster is healthy.
-	Problems      []*Problem `protobuf:"bytes,10,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []*Problem `protobuf:"bytes,10,rep,name=problems,proto3" json:"problems,omitempty"`
+	// replication is the engine that replicates the metadata: "drbd" or "raft". Older nodes, which have only
+	// drbd, leave it empty.
+	Replication string `protobuf:"bytes,11,opt,name=replication,proto3" json:"replication,omitempty"`
+	// timing is the timing profile. Older nodes leave it unset.
+	Timing        *Timing `protobuf:"bytes,12,opt,name=timing,proto3" json:"timing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +356,194 @@ func (x *ClusterStatus) GetProblems() []*Problem {
 	return nil
 }
 
+func (x *ClusterStatus) GetReplication() string {
+	if x != nil {
+		return x.Replication
+	}
+	return ""
+}
+
+func (x *ClusterStatus) GetTiming() *Timing {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
+}
+
+// Timing describes the timing profile, which decides how soon a silent active node is replaced.
+type Timing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// profile is the name of the profile in the replicated state, or "none".
+	Profile string `protobuf:"bytes,1,opt,name=profile,proto3" json:"profile,omitempty"`
+	// lease is how long the active node may serve after a renewal.
+	Lease *durationpb.Duration `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	// grant_wait is how long the Raft leader waits after the last renewal before it grants another epoch.
+	GrantWait *durationpb.Duration `protobuf:"bytes,3,opt,name=grant_wait,json=grantWait,proto3" json:"grant_wait,omitempty"`
+	// profiles lists the names of all profiles, fastest first.
+	Profiles      []string `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Timing) Reset() {
+	*x = Timing{}
+	mi := &file_antler_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Timing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Timing) ProtoMessage() {}
+
+func (x *Timing) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Timing.ProtoReflect.Descriptor instead.
+func (*Timing) Descriptor() ([]byte, []int) {
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Timing) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
+func (x *Timing) GetLease() *durationpb.Duration {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *Timing) GetGrantWait() *durationpb.Duration {
+	if x != nil {
+		return x.GrantWait
+	}
+	return nil
+}
+
+func (x *Timing) GetProfiles() []string {
+	if x != nil {
+		return x.Profiles
+	}
+	return nil
+}
+
+// SetTimingRequest selects a timing profile.
+type SetTimingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// profile is one of Timing.profiles, or "none" to remove the profile.
+	Profile string `protobuf:"bytes,1,opt,name=profile,proto3" json:"profile,omitempty"`
+	// reason is the operator's justification, which the cluster records. It is optional.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTimingRequest) Reset() {
+	*x = SetTimingRequest{}
+	mi := &file_antler_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTimingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTimingRequest) ProtoMessage() {}
+
+func (x *SetTimingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTimingRequest.ProtoReflect.Descriptor instead.
+func (*SetTimingRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SetTimingRequest) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
+func (x *SetTimingRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// SetTimingResponse confirms that the quorum has recorded the profile.
+type SetTimingResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// profile is the name of the profile.
+	Profile       string `protobuf:"bytes,1,opt,name=profile,proto3" json:"profile,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTimingResponse) Reset() {
+	*x = SetTimingResponse{}
+	mi := &file_antler_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTimingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTimingResponse) ProtoMessage() {}
+
+func (x *SetTimingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTimingResponse.ProtoReflect.Descriptor instead.
+func (*SetTimingResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SetTimingResponse) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
 // Serving describes the active node, which runs mfsmaster.
 type Serving struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -377,7 +570,7 @@ type Serving struct {
 
 func (x *Serving) Reset() {
 	*x = Serving{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[3]
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +582,7 @@ func (x *Serving) String() string {
 func (*Serving) ProtoMessage() {}
 
 func (x *Serving) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[3]
+	mi := &file_antler_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +595,7 @@ func (x *Serving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Serving.ProtoReflect.Descriptor instead.
 func (*Serving) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Serving) GetNode() string {
@@ -478,7 +671,7 @@ type Authority struct {
 	UpToDate []string `protobuf:"bytes,6,rep,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
 	// voters is the number of voters in the configuration.
 	Voters uint32 `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`
-	// voters_alive is the number of voters that are reachable.
+	// voters_alive is the number of voters that are reachable and take part in Raft.
 	VotersAlive   uint32 `protobuf:"varint,8,opt,name=voters_alive,json=votersAlive,proto3" json:"voters_alive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -486,7 +679,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[4]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +691,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[4]
+	mi := &file_antler_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +704,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Authority) GetFormed() bool {
@@ -601,14 +794,21 @@ type NodeStatus struct {
 	// k3s is set for nodes that run k3s and report it, which older versions do not.
 	K3S *K3S `protobuf:"bytes,13,opt,name=k3s,proto3" json:"k3s,omitempty"`
 	// follower is set for a standby node that keeps a follower.
-	Follower      *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
+	Follower *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
+	// not_voting explains why a reachable voter does not take part in Raft. It is empty for all other nodes.
+	NotVoting string `protobuf:"bytes,15,opt,name=not_voting,json=notVoting,proto3" json:"not_voting,omitempty"`
+	// joining is true for a metadata node of a raft cluster that `antlerctl voters` has not added yet.
+	Joining bool `protobuf:"varint,16,opt,name=joining,proto3" json:"joining,omitempty"`
+	// unstable is true if the node has lost contact repeatedly. A failover prefers other nodes until it has
+	// been stable.
+	Unstable      bool `protobuf:"varint,17,opt,name=unstable,proto3" json:"unstable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[5]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +820,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[5]
+	mi := &file_antler_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +833,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -734,6 +934,27 @@ func (x *NodeStatus) GetFollower() *Follower {
 	return nil
 }
 
+func (x *NodeStatus) GetNotVoting() string {
+	if x != nil {
+		return x.NotVoting
+	}
+	return ""
+}
+
+func (x *NodeStatus) GetJoining() bool {
+	if x != nil {
+		return x.Joining
+	}
+	return false
+}
+
+func (x *NodeStatus) GetUnstable() bool {
+	if x != nil {
+		return x.Unstable
+	}
+	return false
+}
+
 // Follower describes a standby node's follower, which holds the metadata in memory for a takeover. antlerd checks
 // it every few seconds.
 type Follower struct {
@@ -754,7 +975,7 @@ type Follower struct {
 
 func (x *Follower) Reset() {
 	*x = Follower{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +987,7 @@ func (x *Follower) String() string {
 func (*Follower) ProtoMessage() {}
 
 func (x *Follower) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[6]
+	mi := &file_antler_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +1000,7 @@ func (x *Follower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follower.ProtoReflect.Descriptor instead.
 func (*Follower) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Follower) GetPhase() string {
@@ -839,7 +1060,7 @@ type K3S struct {
 
 func (x *K3S) Reset() {
 	*x = K3S{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -851,7 +1072,7 @@ func (x *K3S) String() string {
 func (*K3S) ProtoMessage() {}
 
 func (x *K3S) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[7]
+	mi := &file_antler_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -864,7 +1085,7 @@ func (x *K3S) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use K3S.ProtoReflect.Descriptor instead.
 func (*K3S) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *K3S) GetRole() string {
@@ -924,7 +1145,7 @@ type Metalogger struct {
 
 func (x *Metalogger) Reset() {
 	*x = Metalogger{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +1157,7 @@ func (x *Metalogger) String() string {
 func (*Metalogger) ProtoMessage() {}
 
 func (x *Metalogger) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[8]
+	mi := &file_antler_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +1170,7 @@ func (x *Metalogger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metalogger.ProtoReflect.Descriptor instead.
 func (*Metalogger) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Metalogger) GetMetaVersion() uint64 {
@@ -966,7 +1187,9 @@ func (x *Metalogger) GetLastChange() *timestamppb.Timestamp {
 	return nil
 }
 
-// Replica is the state of a node's DRBD replica of the metadata.
+// Replica is the state of a node's replica of the metadata. Both engines use DRBD's terms. With raft
+// replication, the active node is Primary, a replica is Inconsistent while it catches up, and it is Connected
+// while it has a Raft leader.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// phase is one of: missing (no device), refused (the device is too small or holds foreign data), blank
@@ -989,14 +1212,16 @@ type Replica struct {
 	// comparison is the state of the DRBD online verify that the active node runs after the replicas connect:
 	// "outstanding" (not finished), "different" (mismatch found), or empty (the replicas match, or no verify is
 	// due).
-	Comparison    string `protobuf:"bytes,9,opt,name=comparison,proto3" json:"comparison,omitempty"`
+	Comparison string `protobuf:"bytes,9,opt,name=comparison,proto3" json:"comparison,omitempty"`
+	// meta_version is the metadata version that the replica has reached. It is 0 with drbd replication.
+	MetaVersion   uint64 `protobuf:"varint,10,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1233,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[9]
+	mi := &file_antler_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1246,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Replica) GetPhase() string {
@@ -1087,6 +1312,13 @@ func (x *Replica) GetComparison() string {
 	return ""
 }
 
+func (x *Replica) GetMetaVersion() uint64 {
+	if x != nil {
+		return x.MetaVersion
+	}
+	return 0
+}
+
 // Space is the storage capacity as mfsmaster reports it.
 type Space struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1106,7 +1338,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1350,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[10]
+	mi := &file_antler_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1363,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Space) GetTotalBytes() uint64 {
@@ -1193,7 +1425,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1437,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[11]
+	mi := &file_antler_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1450,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Problem) GetSeverity() Problem_Severity {
@@ -1281,7 +1513,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1525,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[12]
+	mi := &file_antler_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1538,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchEventsRequest) GetSince() *timestamppb.Timestamp {
@@ -1347,7 +1579,7 @@ type WatchEventsResponse struct {
 
 func (x *WatchEventsResponse) Reset() {
 	*x = WatchEventsResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1591,7 @@ func (x *WatchEventsResponse) String() string {
 func (*WatchEventsResponse) ProtoMessage() {}
 
 func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[13]
+	mi := &file_antler_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1604,7 @@ func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchEventsResponse) GetEvent() *Event {
@@ -1403,7 +1635,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1647,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[14]
+	mi := &file_antler_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1660,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Event) GetTime() *timestamppb.Timestamp {
@@ -1476,18 +1708,21 @@ func (x *Event) GetMessage() string {
 // SwitchoverRequest requests a planned move of the master.
 type SwitchoverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// target is the metadata node that becomes active. If empty, it is the standby.
+	// target is the metadata node that becomes active. If empty, it is the standby that is best prepared.
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	// now skips the wait for the online verify of the replicas, and switches over even if they differ. Writes
 	// that the target's disk reported as durable but lost in a power failure may then be lost permanently.
-	Now           bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	// from, if set, makes the call move the master only if that node has it. Otherwise the call succeeds
+	// without a change. Older nodes ignore it.
+	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SwitchoverRequest) Reset() {
 	*x = SwitchoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1734,7 @@ func (x *SwitchoverRequest) String() string {
 func (*SwitchoverRequest) ProtoMessage() {}
 
 func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[15]
+	mi := &file_antler_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1747,7 @@ func (x *SwitchoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverRequest.ProtoReflect.Descriptor instead.
 func (*SwitchoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SwitchoverRequest) GetTarget() string {
@@ -1529,6 +1764,13 @@ func (x *SwitchoverRequest) GetNow() bool {
 	return false
 }
 
+func (x *SwitchoverRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
 // SwitchoverResponse is one progress message of a switchover.
 type SwitchoverResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1539,7 +1781,7 @@ type SwitchoverResponse struct {
 
 func (x *SwitchoverResponse) Reset() {
 	*x = SwitchoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1793,7 @@ func (x *SwitchoverResponse) String() string {
 func (*SwitchoverResponse) ProtoMessage() {}
 
 func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[16]
+	mi := &file_antler_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1806,7 @@ func (x *SwitchoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverResponse.ProtoReflect.Descriptor instead.
 func (*SwitchoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SwitchoverResponse) GetProgress() *Progress {
@@ -1589,7 +1831,7 @@ type FailoverRequest struct {
 
 func (x *FailoverRequest) Reset() {
 	*x = FailoverRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1843,7 @@ func (x *FailoverRequest) String() string {
 func (*FailoverRequest) ProtoMessage() {}
 
 func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[17]
+	mi := &file_antler_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1856,7 @@ func (x *FailoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRequest.ProtoReflect.Descriptor instead.
 func (*FailoverRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FailoverRequest) GetTarget() string {
@@ -1648,7 +1890,7 @@ type FailoverResponse struct {
 
 func (x *FailoverResponse) Reset() {
 	*x = FailoverResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1902,7 @@ func (x *FailoverResponse) String() string {
 func (*FailoverResponse) ProtoMessage() {}
 
 func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[18]
+	mi := &file_antler_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1915,7 @@ func (x *FailoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverResponse.ProtoReflect.Descriptor instead.
 func (*FailoverResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FailoverResponse) GetProgress() *Progress {
@@ -1705,7 +1947,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1959,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[19]
+	mi := &file_antler_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1972,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Progress) GetEvent() *Event {
@@ -1790,7 +2032,7 @@ type ReplaceNodeRequest struct {
 
 func (x *ReplaceNodeRequest) Reset() {
 	*x = ReplaceNodeRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +2044,7 @@ func (x *ReplaceNodeRequest) String() string {
 func (*ReplaceNodeRequest) ProtoMessage() {}
 
 func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[20]
+	mi := &file_antler_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +2057,7 @@ func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplaceNodeRequest) GetNode() string {
@@ -1846,7 +2088,8 @@ type ReplaceNodeResponse struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// old_store is the ID of the Raft store by which the other voters know the node.
 	OldStore string `protobuf:"bytes,2,opt,name=old_store,json=oldStore,proto3" json:"old_store,omitempty"`
-	// new_store is the ID of the Raft store that the node runs with now.
+	// new_store is the ID of the Raft store that the node runs with now. It is empty if that store is
+	// damaged: the replacement then moves it aside and creates a new one.
 	NewStore string `protobuf:"bytes,3,opt,name=new_store,json=newStore,proto3" json:"new_store,omitempty"`
 	// given_up describes the data that the replacement loses permanently, one item per entry.
 	GivenUp []string `protobuf:"bytes,4,rep,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
@@ -1861,7 +2104,7 @@ type ReplaceNodeResponse struct {
 
 func (x *ReplaceNodeResponse) Reset() {
 	*x = ReplaceNodeResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +2116,7 @@ func (x *ReplaceNodeResponse) String() string {
 func (*ReplaceNodeResponse) ProtoMessage() {}
 
 func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[21]
+	mi := &file_antler_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +2129,7 @@ func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplaceNodeResponse) GetNode() string {
@@ -1944,7 +2187,7 @@ type ChangeVotersRequest struct {
 
 func (x *ChangeVotersRequest) Reset() {
 	*x = ChangeVotersRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2199,7 @@ func (x *ChangeVotersRequest) String() string {
 func (*ChangeVotersRequest) ProtoMessage() {}
 
 func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[22]
+	mi := &file_antler_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2212,7 @@ func (x *ChangeVotersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeVotersRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeVotersRequest) GetApply() bool {
@@ -2006,7 +2249,7 @@ type ChangeVotersResponse struct {
 
 func (x *ChangeVotersResponse) Reset() {
 	*x = ChangeVotersResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2261,7 @@ func (x *ChangeVotersResponse) String() string {
 func (*ChangeVotersResponse) ProtoMessage() {}
 
 func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[23]
+	mi := &file_antler_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2274,7 @@ func (x *ChangeVotersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeVotersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeVotersResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeVotersResponse) GetVoters() []string {
@@ -2082,7 +2325,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2337,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[24]
+	mi := &file_antler_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2350,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MoveReplicaRequest) GetApply() bool {
@@ -2146,7 +2389,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2401,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[25]
+	mi := &file_antler_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2414,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveReplicaResponse) GetReplicas() []string {
@@ -2231,7 +2474,7 @@ type ResolveSplitBrainRequest struct {
 
 func (x *ResolveSplitBrainRequest) Reset() {
 	*x = ResolveSplitBrainRequest{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2486,7 @@ func (x *ResolveSplitBrainRequest) String() string {
 func (*ResolveSplitBrainRequest) ProtoMessage() {}
 
 func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[26]
+	mi := &file_antler_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2499,7 @@ func (x *ResolveSplitBrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainRequest.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResolveSplitBrainRequest) GetKeep() string {
@@ -2301,7 +2544,7 @@ type ResolveSplitBrainResponse struct {
 
 func (x *ResolveSplitBrainResponse) Reset() {
 	*x = ResolveSplitBrainResponse{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[27]
+	mi := &file_antler_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2313,7 +2556,7 @@ func (x *ResolveSplitBrainResponse) String() string {
 func (*ResolveSplitBrainResponse) ProtoMessage() {}
 
 func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[27]
+	mi := &file_antler_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2326,7 +2569,7 @@ func (x *ResolveSplitBrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveSplitBrainResponse.ProtoReflect.Descriptor instead.
 func (*ResolveSplitBrainResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResolveSplitBrainResponse) GetKeep() *SplitBrainSide {
@@ -2381,7 +2624,7 @@ type SplitBrainSide struct {
 
 func (x *SplitBrainSide) Reset() {
 	*x = SplitBrainSide{}
-	mi := &file_antler_v1_cluster_proto_msgTypes[28]
+	mi := &file_antler_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2636,7 @@ func (x *SplitBrainSide) String() string {
 func (*SplitBrainSide) ProtoMessage() {}
 
 func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_cluster_proto_msgTypes[28]
+	mi := &file_antler_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2649,7 @@ func (x *SplitBrainSide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrainSide.ProtoReflect.Descriptor instead.
 func (*SplitBrainSide) Descriptor() ([]byte, []int) {
-	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_antler_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SplitBrainSide) GetNode() string {
@@ -2445,7 +2688,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\x10GetStatusRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\"G\n" +
 	"\x11GetStatusResponse\x122\n" +
-	"\acluster\x18\x01 \x01(\v2\x18.antler.v1.ClusterStatusR\acluster\"\x96\x03\n" +
+	"\acluster\x18\x01 \x01(\v2\x18.antler.v1.ClusterStatusR\acluster\"\xe3\x03\n" +
 	"\rClusterStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1f\n" +
@@ -2458,7 +2701,20 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\x05nodes\x18\b \x03(\v2\x15.antler.v1.NodeStatusR\x05nodes\x12&\n" +
 	"\x05space\x18\t \x01(\v2\x10.antler.v1.SpaceR\x05space\x12.\n" +
 	"\bproblems\x18\n" +
-	" \x03(\v2\x12.antler.v1.ProblemR\bproblems\"\xff\x01\n" +
+	" \x03(\v2\x12.antler.v1.ProblemR\bproblems\x12 \n" +
+	"\vreplication\x18\v \x01(\tR\vreplication\x12)\n" +
+	"\x06timing\x18\f \x01(\v2\x11.antler.v1.TimingR\x06timing\"\xa9\x01\n" +
+	"\x06Timing\x12\x18\n" +
+	"\aprofile\x18\x01 \x01(\tR\aprofile\x12/\n" +
+	"\x05lease\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x128\n" +
+	"\n" +
+	"grant_wait\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tgrantWait\x12\x1a\n" +
+	"\bprofiles\x18\x04 \x03(\tR\bprofiles\"D\n" +
+	"\x10SetTimingRequest\x12\x18\n" +
+	"\aprofile\x18\x01 \x01(\tR\aprofile\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"-\n" +
+	"\x11SetTimingResponse\x12\x18\n" +
+	"\aprofile\x18\x01 \x01(\tR\aprofile\"\xff\x01\n" +
 	"\aServing\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x120\n" +
@@ -2477,7 +2733,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"up_to_date\x18\x06 \x03(\tR\bupToDate\x12\x16\n" +
 	"\x06voters\x18\a \x01(\rR\x06voters\x12!\n" +
-	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xe0\x03\n" +
+	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xb5\x04\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2497,7 +2753,11 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
 	"metalogger\x12 \n" +
 	"\x03k3s\x18\r \x01(\v2\x0e.antler.v1.K3sR\x03k3s\x12/\n" +
-	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\"\xa3\x01\n" +
+	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\x12\x1d\n" +
+	"\n" +
+	"not_voting\x18\x0f \x01(\tR\tnotVoting\x12\x18\n" +
+	"\ajoining\x18\x10 \x01(\bR\ajoining\x12\x1a\n" +
+	"\bunstable\x18\x11 \x01(\bR\bunstable\"\xa3\x01\n" +
 	"\bFollower\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
 	"\fmeta_version\x18\x02 \x01(\x04R\vmetaVersion\x12\x10\n" +
@@ -2515,7 +2775,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"Metalogger\x12!\n" +
 	"\fmeta_version\x18\x01 \x01(\x04R\vmetaVersion\x12;\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"lastChange\"\xfc\x01\n" +
+	"lastChange\"\x9f\x02\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -2530,7 +2790,9 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\x05error\x18\b \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"comparison\x18\t \x01(\tR\n" +
-	"comparison\"\xb8\x01\n" +
+	"comparison\x12!\n" +
+	"\fmeta_version\x18\n" +
+	" \x01(\x04R\vmetaVersion\"\xb8\x01\n" +
 	"\x05Space\x12\x1f\n" +
 	"\vtotal_bytes\x18\x01 \x01(\x04R\n" +
 	"totalBytes\x12\x1d\n" +
@@ -2563,10 +2825,11 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x12\n" +
 	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\"=\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\"Q\n" +
 	"\x11SwitchoverRequest\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x10\n" +
-	"\x03now\x18\x02 \x01(\bR\x03now\"E\n" +
+	"\x03now\x18\x02 \x01(\bR\x03now\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"E\n" +
 	"\x12SwitchoverResponse\x12/\n" +
 	"\bprogress\x18\x01 \x01(\v2\x13.antler.v1.ProgressR\bprogress\"W\n" +
 	"\x0fFailoverRequest\x12\x16\n" +
@@ -2631,7 +2894,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\x12HEALTH_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tHEALTH_OK\x10\x01\x12\x13\n" +
 	"\x0fHEALTH_DEGRADED\x10\x02\x12\x0f\n" +
-	"\vHEALTH_DOWN\x10\x032\x89\x05\n" +
+	"\vHEALTH_DOWN\x10\x032\xd1\x05\n" +
 	"\x0eClusterService\x12F\n" +
 	"\tGetStatus\x12\x1b.antler.v1.GetStatusRequest\x1a\x1c.antler.v1.GetStatusResponse\x12N\n" +
 	"\vWatchEvents\x12\x1d.antler.v1.WatchEventsRequest\x1a\x1e.antler.v1.WatchEventsResponse0\x01\x12K\n" +
@@ -2641,7 +2904,8 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\vReplaceNode\x12\x1d.antler.v1.ReplaceNodeRequest\x1a\x1e.antler.v1.ReplaceNodeResponse\x12O\n" +
 	"\fChangeVoters\x12\x1e.antler.v1.ChangeVotersRequest\x1a\x1f.antler.v1.ChangeVotersResponse\x12L\n" +
 	"\vMoveReplica\x12\x1d.antler.v1.MoveReplicaRequest\x1a\x1e.antler.v1.MoveReplicaResponse\x12^\n" +
-	"\x11ResolveSplitBrain\x12#.antler.v1.ResolveSplitBrainRequest\x1a$.antler.v1.ResolveSplitBrainResponseB\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"
+	"\x11ResolveSplitBrain\x12#.antler.v1.ResolveSplitBrainRequest\x1a$.antler.v1.ResolveSplitBrainResponse\x12F\n" +
+	"\tSetTiming\x12\x1b.antler.v1.SetTimingRequest\x1a\x1c.antler.v1.SetTimingResponseB\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"
 
 var (
 	file_antler_v1_cluster_proto_rawDescOnce sync.Once
@@ -2656,92 +2920,100 @@ func file_antler_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_antler_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_antler_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_antler_v1_cluster_proto_goTypes = []any{
 	(Health)(0),                       // 0: antler.v1.Health
 	(Problem_Severity)(0),             // 1: antler.v1.Problem.Severity
 	(*GetStatusRequest)(nil),          // 2: antler.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),         // 3: antler.v1.GetStatusResponse
 	(*ClusterStatus)(nil),             // 4: antler.v1.ClusterStatus
-	(*Serving)(nil),                   // 5: antler.v1.Serving
-	(*Authority)(nil),                 // 6: antler.v1.Authority
-	(*NodeStatus)(nil),                // 7: antler.v1.NodeStatus
-	(*Follower)(nil),                  // 8: antler.v1.Follower
-	(*K3S)(nil),                       // 9: antler.v1.K3s
-	(*Metalogger)(nil),                // 10: antler.v1.Metalogger
-	(*Replica)(nil),                   // 11: antler.v1.Replica
-	(*Space)(nil),                     // 12: antler.v1.Space
-	(*Problem)(nil),                   // 13: antler.v1.Problem
-	(*WatchEventsRequest)(nil),        // 14: antler.v1.WatchEventsRequest
-	(*WatchEventsResponse)(nil),       // 15: antler.v1.WatchEventsResponse
-	(*Event)(nil),                     // 16: antler.v1.Event
-	(*SwitchoverRequest)(nil),         // 17: antler.v1.SwitchoverRequest
-	(*SwitchoverResponse)(nil),        // 18: antler.v1.SwitchoverResponse
-	(*FailoverRequest)(nil),           // 19: antler.v1.FailoverRequest
-	(*FailoverResponse)(nil),          // 20: antler.v1.FailoverResponse
-	(*Progress)(nil),                  // 21: antler.v1.Progress
-	(*ReplaceNodeRequest)(nil),        // 22: antler.v1.ReplaceNodeRequest
-	(*ReplaceNodeResponse)(nil),       // 23: antler.v1.ReplaceNodeResponse
-	(*ChangeVotersRequest)(nil),       // 24: antler.v1.ChangeVotersRequest
-	(*ChangeVotersResponse)(nil),      // 25: antler.v1.ChangeVotersResponse
-	(*MoveReplicaRequest)(nil),        // 26: antler.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),       // 27: antler.v1.MoveReplicaResponse
-	(*ResolveSplitBrainRequest)(nil),  // 28: antler.v1.ResolveSplitBrainRequest
-	(*ResolveSplitBrainResponse)(nil), // 29: antler.v1.ResolveSplitBrainResponse
-	(*SplitBrainSide)(nil),            // 30: antler.v1.SplitBrainSide
-	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
+	(*Timing)(nil),                    // 5: antler.v1.Timing
+	(*SetTimingRequest)(nil),          // 6: antler.v1.SetTimingRequest
+	(*SetTimingResponse)(nil),         // 7: antler.v1.SetTimingResponse
+	(*Serving)(nil),                   // 8: antler.v1.Serving
+	(*Authority)(nil),                 // 9: antler.v1.Authority
+	(*NodeStatus)(nil),                // 10: antler.v1.NodeStatus
+	(*Follower)(nil),                  // 11: antler.v1.Follower
+	(*K3S)(nil),                       // 12: antler.v1.K3s
+	(*Metalogger)(nil),                // 13: antler.v1.Metalogger
+	(*Replica)(nil),                   // 14: antler.v1.Replica
+	(*Space)(nil),                     // 15: antler.v1.Space
+	(*Problem)(nil),                   // 16: antler.v1.Problem
+	(*WatchEventsRequest)(nil),        // 17: antler.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),       // 18: antler.v1.WatchEventsResponse
+	(*Event)(nil),                     // 19: antler.v1.Event
+	(*SwitchoverRequest)(nil),         // 20: antler.v1.SwitchoverRequest
+	(*SwitchoverResponse)(nil),        // 21: antler.v1.SwitchoverResponse
+	(*FailoverRequest)(nil),           // 22: antler.v1.FailoverRequest
+	(*FailoverResponse)(nil),          // 23: antler.v1.FailoverResponse
+	(*Progress)(nil),                  // 24: antler.v1.Progress
+	(*ReplaceNodeRequest)(nil),        // 25: antler.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),       // 26: antler.v1.ReplaceNodeResponse
+	(*ChangeVotersRequest)(nil),       // 27: antler.v1.ChangeVotersRequest
+	(*ChangeVotersResponse)(nil),      // 28: antler.v1.ChangeVotersResponse
+	(*MoveReplicaRequest)(nil),        // 29: antler.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),       // 30: antler.v1.MoveReplicaResponse
+	(*ResolveSplitBrainRequest)(nil),  // 31: antler.v1.ResolveSplitBrainRequest
+	(*ResolveSplitBrainResponse)(nil), // 32: antler.v1.ResolveSplitBrainResponse
+	(*SplitBrainSide)(nil),            // 33: antler.v1.SplitBrainSide
+	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 35: google.protobuf.Duration
 }
 var file_antler_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: antler.v1.GetStatusResponse.cluster:type_name -> antler.v1.ClusterStatus
-	31, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
+	34, // 1: antler.v1.ClusterStatus.time:type_name -> google.protobuf.Timestamp
 	0,  // 2: antler.v1.ClusterStatus.health:type_name -> antler.v1.Health
-	5,  // 3: antler.v1.ClusterStatus.serving:type_name -> antler.v1.Serving
-	6,  // 4: antler.v1.ClusterStatus.authority:type_name -> antler.v1.Authority
-	7,  // 5: antler.v1.ClusterStatus.nodes:type_name -> antler.v1.NodeStatus
-	12, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
-	13, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
-	31, // 8: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
-	31, // 9: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
-	11, // 10: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
-	10, // 11: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
-	9,  // 12: antler.v1.NodeStatus.k3s:type_name -> antler.v1.K3s
-	8,  // 13: antler.v1.NodeStatus.follower:type_name -> antler.v1.Follower
-	32, // 14: antler.v1.Follower.load_time:type_name -> google.protobuf.Duration
-	31, // 15: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
-	1,  // 16: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
-	31, // 17: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
-	16, // 18: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
-	31, // 19: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
-	21, // 20: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
-	21, // 21: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
-	16, // 22: antler.v1.Progress.event:type_name -> antler.v1.Event
-	32, // 23: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
-	11, // 24: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
-	30, // 25: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
-	30, // 26: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
-	31, // 27: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
-	2,  // 28: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
-	14, // 29: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
-	17, // 30: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
-	19, // 31: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
-	22, // 32: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
-	24, // 33: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
-	26, // 34: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
-	28, // 35: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
-	3,  // 36: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
-	15, // 37: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
-	18, // 38: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
-	20, // 39: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
-	23, // 40: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
-	25, // 41: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
-	27, // 42: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
-	29, // 43: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
-	36, // [36:44] is the sub-list for method output_type
-	28, // [28:36] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	8,  // 3: antler.v1.ClusterStatus.serving:type_name -> antler.v1.Serving
+	9,  // 4: antler.v1.ClusterStatus.authority:type_name -> antler.v1.Authority
+	10, // 5: antler.v1.ClusterStatus.nodes:type_name -> antler.v1.NodeStatus
+	15, // 6: antler.v1.ClusterStatus.space:type_name -> antler.v1.Space
+	16, // 7: antler.v1.ClusterStatus.problems:type_name -> antler.v1.Problem
+	5,  // 8: antler.v1.ClusterStatus.timing:type_name -> antler.v1.Timing
+	35, // 9: antler.v1.Timing.lease:type_name -> google.protobuf.Duration
+	35, // 10: antler.v1.Timing.grant_wait:type_name -> google.protobuf.Duration
+	34, // 11: antler.v1.Serving.since:type_name -> google.protobuf.Timestamp
+	34, // 12: antler.v1.NodeStatus.last_heard:type_name -> google.protobuf.Timestamp
+	14, // 13: antler.v1.NodeStatus.replica:type_name -> antler.v1.Replica
+	13, // 14: antler.v1.NodeStatus.metalogger:type_name -> antler.v1.Metalogger
+	12, // 15: antler.v1.NodeStatus.k3s:type_name -> antler.v1.K3s
+	11, // 16: antler.v1.NodeStatus.follower:type_name -> antler.v1.Follower
+	35, // 17: antler.v1.Follower.load_time:type_name -> google.protobuf.Duration
+	34, // 18: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
+	1,  // 19: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
+	34, // 20: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
+	19, // 21: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
+	34, // 22: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
+	24, // 23: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
+	24, // 24: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
+	19, // 25: antler.v1.Progress.event:type_name -> antler.v1.Event
+	35, // 26: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
+	14, // 27: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
+	33, // 28: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
+	33, // 29: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
+	34, // 30: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
+	2,  // 31: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
+	17, // 32: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
+	20, // 33: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
+	22, // 34: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
+	25, // 35: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
+	27, // 36: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
+	29, // 37: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
+	31, // 38: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
+	6,  // 39: antler.v1.ClusterService.SetTiming:input_type -> antler.v1.SetTimingRequest
+	3,  // 40: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
+	18, // 41: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
+	21, // 42: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
+	23, // 43: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
+	26, // 44: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
+	28, // 45: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
+	30, // 46: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
+	32, // 47: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
+	7,  // 48: antler.v1.ClusterService.SetTiming:output_type -> antler.v1.SetTimingResponse
+	40, // [40:49] is the sub-list for method output_type
+	31, // [31:40] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_cluster_proto_init() }
@@ -2755,7 +3027,7 @@ func file_antler_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_cluster_proto_rawDesc), len(file_antler_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	ClusterService_ChangeVoters_FullMethodName      = "/antler.v1.ClusterService/ChangeVoters"
 	ClusterService_MoveReplica_FullMethodName       = "/antler.v1.ClusterService/MoveReplica"
 	ClusterService_ResolveSplitBrain_FullMethodName = "/antler.v1.ClusterService/ResolveSplitBrain"
+	ClusterService_SetTiming_FullMethodName         = "/antler.v1.ClusterService/SetTiming"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -52,27 +53,32 @@ type ClusterServiceClient interface {
 	// target is not up to date. Requires the admin role.
 	Switchover(ctx context.Context, in *SwitchoverRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SwitchoverResponse], error)
 	// Failover forces a grant of the authority when an automatic failover would be unsafe. It can lose
-	// acknowledged writes. Requires `force`, `reason` and the admin role.
+	// acknowledged writes. Only for drbd replication. Requires `force`, `reason` and the admin role.
 	Failover(ctx context.Context, in *FailoverRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FailoverResponse], error)
-	// ReplaceNode readmits a voter that has lost its Raft store (a new machine or a new system disk). Without
-	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node runs with a new store and every
+	// ReplaceNode readmits a voter whose Raft store is damaged or lost (a new machine or a new disk). Without
+	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node has a new or damaged store and every
 	// other voter is reachable. Safe to retry after any error. Requires the admin role.
 	ReplaceNode(ctx context.Context, in *ReplaceNodeRequest, opts ...grpc.CallOption) (*ReplaceNodeResponse, error)
 	// ChangeVoters changes the Raft voters to those in the configuration; a configuration change alone never
 	// does. Without `apply` it is a dry run that lists the nodes that would join and leave. Fails with
 	// FAILED_PRECONDITION unless every configured voter is reachable and has the same voters in its
-	// configuration. Safe to retry after any error. Requires the admin role.
+	// configuration, and the active node stays a voter. With raft replication it also adds and removes
+	// replicas. Safe to retry after any error. Requires the admin role.
 	ChangeVoters(ctx context.Context, in *ChangeVotersRequest, opts ...grpc.CallOption) (*ChangeVotersResponse, error)
 	// MoveReplica moves a metadata replica to the node that the configuration names. The new replica resyncs
 	// from the active node and replaces the standby's. Without `apply` it is a dry run. Fails with
 	// FAILED_PRECONDITION if the replica to remove is on the active node, or if the new node has no blank
-	// device. Requires the admin role.
+	// device. Only for drbd replication. Requires the admin role.
 	MoveReplica(ctx context.Context, in *MoveReplicaRequest, opts ...grpc.CallOption) (*MoveReplicaResponse, error)
 	// ResolveSplitBrain resolves a split brain by discarding the changes that only one replica has. Without
 	// `discard` it saves the metadata of the side that would be discarded, and describes both sides. Fails with
-	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Requires
-	// the admin role.
+	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Only for
+	// drbd replication. Requires the admin role.
 	ResolveSplitBrain(ctx context.Context, in *ResolveSplitBrainRequest, opts ...grpc.CallOption) (*ResolveSplitBrainResponse, error)
+	// SetTiming changes the timing profile in service; GetStatus returns the current one. Fails with
+	// FAILED_PRECONDITION if a voter is unreachable or too old, or if the replication engine does not support
+	// the profile. Safe to retry. Requires the admin role.
+	SetTiming(ctx context.Context, in *SetTimingRequest, opts ...grpc.CallOption) (*SetTimingResponse, error)
 }
 
 type clusterServiceClient struct {
@@ -190,6 +196,16 @@ func (c *clusterServiceClient) ResolveSplitBrain(ctx context.Context, in *Resolv
 	return out, nil
 }
 
+func (c *clusterServiceClient) SetTiming(ctx context.Context, in *SetTimingRequest, opts ...grpc.CallOption) (*SetTimingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetTimingResponse)
+	err := c.cc.Invoke(ctx, ClusterService_SetTiming_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -213,27 +229,32 @@ type ClusterServiceServer interface {
 	// target is not up to date. Requires the admin role.
 	Switchover(*SwitchoverRequest, grpc.ServerStreamingServer[SwitchoverResponse]) error
 	// Failover forces a grant of the authority when an automatic failover would be unsafe. It can lose
-	// acknowledged writes. Requires `force`, `reason` and the admin role.
+	// acknowledged writes. Only for drbd replication. Requires `force`, `reason` and the admin role.
 	Failover(*FailoverRequest, grpc.ServerStreamingServer[FailoverResponse]) error
-	// ReplaceNode readmits a voter that has lost its Raft store (a new machine or a new system disk). Without
-	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node runs with a new store and every
+	// ReplaceNode readmits a voter whose Raft store is damaged or lost (a new machine or a new disk). Without
+	// `forget` it is a dry run. Fails with FAILED_PRECONDITION unless the node has a new or damaged store and every
 	// other voter is reachable. Safe to retry after any error. Requires the admin role.
 	ReplaceNode(context.Context, *ReplaceNodeRequest) (*ReplaceNodeResponse, error)
 	// ChangeVoters changes the Raft voters to those in the configuration; a configuration change alone never
 	// does. Without `apply` it is a dry run that lists the nodes that would join and leave. Fails with
 	// FAILED_PRECONDITION unless every configured voter is reachable and has the same voters in its
-	// configuration. Safe to retry after any error. Requires the admin role.
+	// configuration, and the active node stays a voter. With raft replication it also adds and removes
+	// replicas. Safe to retry after any error. Requires the admin role.
 	ChangeVoters(context.Context, *ChangeVotersRequest) (*ChangeVotersResponse, error)
 	// MoveReplica moves a metadata replica to the node that the configuration names. The new replica resyncs
 	// from the active node and replaces the standby's. Without `apply` it is a dry run. Fails with
 	// FAILED_PRECONDITION if the replica to remove is on the active node, or if the new node has no blank
-	// device. Requires the admin role.
+	// device. Only for drbd replication. Requires the admin role.
 	MoveReplica(context.Context, *MoveReplicaRequest) (*MoveReplicaResponse, error)
 	// ResolveSplitBrain resolves a split brain by discarding the changes that only one replica has. Without
 	// `discard` it saves the metadata of the side that would be discarded, and describes both sides. Fails with
-	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Requires
-	// the admin role.
+	// FAILED_PRECONDITION unless the node to keep is active and the other is in a split brain with it. Only for
+	// drbd replication. Requires the admin role.
 	ResolveSplitBrain(context.Context, *ResolveSplitBrainRequest) (*ResolveSplitBrainResponse, error)
+	// SetTiming changes the timing profile in service; GetStatus returns the current one. Fails with
+	// FAILED_PRECONDITION if a voter is unreachable or too old, or if the replication engine does not support
+	// the profile. Safe to retry. Requires the admin role.
+	SetTiming(context.Context, *SetTimingRequest) (*SetTimingResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -267,6 +288,9 @@ func (UnimplementedClusterServiceServer) MoveReplica(context.Context, *MoveRepli
 }
 func (UnimplementedClusterServiceServer) ResolveSplitBrain(context.Context, *ResolveSplitBrainRequest) (*ResolveSplitBrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResolveSplitBrain not implemented")
+}
+func (UnimplementedClusterServiceServer) SetTiming(context.Context, *SetTimingRequest) (*SetTimingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetTiming not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -412,6 +436,24 @@ func _ClusterService_ResolveSplitBrain_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_SetTiming_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetTimingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).SetTiming(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_SetTiming_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).SetTiming(ctx, req.(*SetTimingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -438,6 +480,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ResolveSplitBrain",
 			Handler:    _ClusterService_ResolveSplitBrain_Handler,
+		},
+		{
+			MethodName: "SetTiming",
+			Handler:    _ClusterService_SetTiming_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -122,8 +122,8 @@ type Disk struct {
 	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// links are the device's stable names in /dev/disk/by-id and /dev/disk/by-partlabel.
 	Links []string `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`
-	// configured_as is "replica" or "chunks" if the node's configuration names the device or one of its partitions, and
-	// empty otherwise.
+	// configured_as is "replica" or "chunks" if the node's configuration names the device or one of its partitions,
+	// "replica,chunks" for the chunk device that holds the raft engine's replica, and empty otherwise.
 	ConfiguredAs string `protobuf:"bytes,4,opt,name=configured_as,json=configuredAs,proto3" json:"configured_as,omitempty"`
 	// unavailable explains why the device cannot be wiped or read, such as "is on the system disk". It is empty if
 	// the device is unused.

@@ -95,7 +95,11 @@ type HelloResponse struct {
 	Voters []string `protobuf:"bytes,5,rep,name=voters,proto3" json:"voters,omitempty"`
 	// given_up is true if the callee's store has been replaced or removed: the other voters know the callee by
 	// another store, or by none. The caller must then ignore what the callee has recorded about other stores.
-	GivenUp       bool `protobuf:"varint,6,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	GivenUp bool `protobuf:"varint,6,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	// unusable is why the callee cannot vote with its store. It is empty if the store is usable.
+	Unusable string `protobuf:"bytes,7,opt,name=unusable,proto3" json:"unusable,omitempty"`
+	// standby is the callee's position for the next election. It is unset if the callee does not vote.
+	Standby       *Standby `protobuf:"bytes,20,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +176,102 @@ func (x *HelloResponse) GetGivenUp() bool {
 	return false
 }
 
+func (x *HelloResponse) GetUnusable() string {
+	if x != nil {
+		return x.Unusable
+	}
+	return ""
+}
+
+func (x *HelloResponse) GetStandby() *Standby {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+// Standby is what voters compare to agree on one candidate when the leader is silent.
+type Standby struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// term is the voter's Raft term.
+	Term uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	// follower is false while the voter is a candidate or the leader.
+	Follower bool `protobuf:"varint,2,opt,name=follower,proto3" json:"follower,omitempty"`
+	// silence is the time since the voter's last contact with a leader.
+	Silence *durationpb.Duration `protobuf:"bytes,3,opt,name=silence,proto3" json:"silence,omitempty"`
+	// last_index is the index of the last entry of the voter's log.
+	LastIndex uint64 `protobuf:"varint,4,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	// unstable is as in NodeReport.
+	Unstable      bool `protobuf:"varint,5,opt,name=unstable,proto3" json:"unstable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Standby) Reset() {
+	*x = Standby{}
+	mi := &file_antler_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Standby) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Standby) ProtoMessage() {}
+
+func (x *Standby) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Standby.ProtoReflect.Descriptor instead.
+func (*Standby) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Standby) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Standby) GetFollower() bool {
+	if x != nil {
+		return x.Follower
+	}
+	return false
+}
+
+func (x *Standby) GetSilence() *durationpb.Duration {
+	if x != nil {
+		return x.Silence
+	}
+	return nil
+}
+
+func (x *Standby) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+func (x *Standby) GetUnstable() bool {
+	if x != nil {
+		return x.Unstable
+	}
+	return false
+}
+
 // RenewRequest is a node's heartbeat and lease renewal.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -186,14 +286,16 @@ type RenewRequest struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	// term is the Raft term in which the sender follows the callee, or 0 if it does not follow it. The sender
 	// reads the term after it has noted the send time, so it had not voted in a later term at that time.
-	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	Term uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	// after_outage is true if the sender has had no answer from a leader for so long that it counts as an outage.
+	AfterOutage   bool `protobuf:"varint,6,opt,name=after_outage,json=afterOutage,proto3" json:"after_outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[2]
+	mi := &file_antler_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -205,7 +307,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[2]
+	mi := &file_antler_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -218,7 +320,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RenewRequest) GetRun() uint64 {
@@ -256,6 +358,13 @@ func (x *RenewRequest) GetTerm() uint64 {
 	return 0
 }
 
+func (x *RenewRequest) GetAfterOutage() bool {
+	if x != nil {
+		return x.AfterOutage
+	}
+	return false
+}
+
 // RenewResponse is the leader's view of the cluster.
 type RenewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -276,14 +385,17 @@ type RenewResponse struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
 	// term is the term in which the leader leads when it responds, so the response counts as a Raft heartbeat.
 	// It is 0 if the leader may have lost its leadership.
-	Term          uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
+	Term uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
+	// lease_ttl is the length of the renewed lease. It is unset if no timing profile is recorded; the sender then
+	// uses its own table.
+	LeaseTtl      *durationpb.Duration `protobuf:"bytes,9,opt,name=lease_ttl,json=leaseTtl,proto3" json:"lease_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[3]
+	mi := &file_antler_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +407,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[3]
+	mi := &file_antler_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +420,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RenewResponse) GetLeader() string {
@@ -367,6 +479,13 @@ func (x *RenewResponse) GetTerm() uint64 {
 	return 0
 }
 
+func (x *RenewResponse) GetLeaseTtl() *durationpb.Duration {
+	if x != nil {
+		return x.LeaseTtl
+	}
+	return nil
+}
+
 // RenewStreamRequest is one renewal on a stream.
 type RenewStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -378,7 +497,7 @@ type RenewStreamRequest struct {
 
 func (x *RenewStreamRequest) Reset() {
 	*x = RenewStreamRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[4]
+	mi := &file_antler_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -390,7 +509,7 @@ func (x *RenewStreamRequest) String() string {
 func (*RenewStreamRequest) ProtoMessage() {}
 
 func (x *RenewStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[4]
+	mi := &file_antler_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -403,7 +522,7 @@ func (x *RenewStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewStreamRequest.ProtoReflect.Descriptor instead.
 func (*RenewStreamRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RenewStreamRequest) GetRenew() *RenewRequest {
@@ -424,7 +543,7 @@ type RenewStreamResponse struct {
 
 func (x *RenewStreamResponse) Reset() {
 	*x = RenewStreamResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[5]
+	mi := &file_antler_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +555,7 @@ func (x *RenewStreamResponse) String() string {
 func (*RenewStreamResponse) ProtoMessage() {}
 
 func (x *RenewStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[5]
+	mi := &file_antler_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +568,7 @@ func (x *RenewStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewStreamResponse.ProtoReflect.Descriptor instead.
 func (*RenewStreamResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RenewStreamResponse) GetRenew() *RenewResponse {
@@ -470,7 +589,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[6]
+	mi := &file_antler_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +601,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[6]
+	mi := &file_antler_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +614,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -526,7 +645,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[7]
+	mi := &file_antler_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +657,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[7]
+	mi := &file_antler_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +670,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ProposeResponse) GetRejectionCode() string {
@@ -641,14 +760,18 @@ type Record struct {
 	// consents maps each node to which a replica was moved to the ID of the consent for that replica.
 	Consents map[string]string `protobuf:"bytes,19,rep,name=consents,proto3" json:"consents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// moves counts the replica moves.
-	Moves         uint32 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
+	Moves uint32 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
+	// profile is the name of the timing profile, or empty if none is recorded.
+	Profile string `protobuf:"bytes,21,opt,name=profile,proto3" json:"profile,omitempty"`
+	// profile_change identifies the last change of `profile`, while a lease from before it may be valid.
+	ProfileChange string `protobuf:"bytes,22,opt,name=profile_change,json=profileChange,proto3" json:"profile_change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_antler_v1_peer_proto_msgTypes[8]
+	mi := &file_antler_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +783,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[8]
+	mi := &file_antler_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +796,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Record) GetPhase() string {
@@ -816,6 +939,20 @@ func (x *Record) GetMoves() uint32 {
 	return 0
 }
 
+func (x *Record) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
+func (x *Record) GetProfileChange() string {
+	if x != nil {
+		return x.ProfileChange
+	}
+	return ""
+}
+
 // Guard is a node's guarantee to self-fence: it resets itself if it loses contact with the quorum.
 type Guard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -833,7 +970,7 @@ type Guard struct {
 
 func (x *Guard) Reset() {
 	*x = Guard{}
-	mi := &file_antler_v1_peer_proto_msgTypes[9]
+	mi := &file_antler_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +982,7 @@ func (x *Guard) String() string {
 func (*Guard) ProtoMessage() {}
 
 func (x *Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[9]
+	mi := &file_antler_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +995,7 @@ func (x *Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guard.ProtoReflect.Descriptor instead.
 func (*Guard) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Guard) GetBoot() string {
@@ -899,7 +1036,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_antler_v1_peer_proto_msgTypes[10]
+	mi := &file_antler_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1048,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[10]
+	mi := &file_antler_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1061,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GiveUp) GetEpoch() uint64 {
@@ -976,7 +1113,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_antler_v1_peer_proto_msgTypes[11]
+	mi := &file_antler_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1125,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[11]
+	mi := &file_antler_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1138,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Audit) GetKind() string {
@@ -1063,7 +1200,7 @@ type MemberView struct {
 
 func (x *MemberView) Reset() {
 	*x = MemberView{}
-	mi := &file_antler_v1_peer_proto_msgTypes[12]
+	mi := &file_antler_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1212,7 @@ func (x *MemberView) String() string {
 func (*MemberView) ProtoMessage() {}
 
 func (x *MemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[12]
+	mi := &file_antler_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1225,7 @@ func (x *MemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberView.ProtoReflect.Descriptor instead.
 func (*MemberView) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MemberView) GetName() string {
@@ -1154,14 +1291,20 @@ type NodeReport struct {
 	ClusterDigest string `protobuf:"bytes,13,opt,name=cluster_digest,json=clusterDigest,proto3" json:"cluster_digest,omitempty"`
 	// follower is the state of the node's follower. It is unset if the node keeps none, or if the Raft leader runs
 	// the first release.
-	Follower      *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
+	Follower *Follower `protobuf:"bytes,14,opt,name=follower,proto3" json:"follower,omitempty"`
+	// not_voting explains why a configured voter does not participate in Raft. It is empty if it does.
+	NotVoting string `protobuf:"bytes,15,opt,name=not_voting,json=notVoting,proto3" json:"not_voting,omitempty"`
+	// unstable is true if the node has repeatedly lost contact with the leader, and has not been stable since.
+	Unstable bool `protobuf:"varint,16,opt,name=unstable,proto3" json:"unstable,omitempty"`
+	// profiles lists the timing profiles that the node supports.
+	Profiles      []string `protobuf:"bytes,17,rep,name=profiles,proto3" json:"profiles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_antler_v1_peer_proto_msgTypes[13]
+	mi := &file_antler_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1316,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[13]
+	mi := &file_antler_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1329,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeReport) GetVersion() string {
@@ -1287,6 +1430,27 @@ func (x *NodeReport) GetFollower() *Follower {
 	return nil
 }
 
+func (x *NodeReport) GetNotVoting() string {
+	if x != nil {
+		return x.NotVoting
+	}
+	return ""
+}
+
+func (x *NodeReport) GetUnstable() bool {
+	if x != nil {
+		return x.Unstable
+	}
+	return false
+}
+
+func (x *NodeReport) GetProfiles() []string {
+	if x != nil {
+		return x.Profiles
+	}
+	return nil
+}
+
 // ReplicaReport is the state of a replica, in DRBD's terms.
 type ReplicaReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1311,14 +1475,16 @@ type ReplicaReport struct {
 	// comparison is the state of the DRBD online verify: "outstanding", "different" or empty, as in Replica.
 	Comparison string `protobuf:"bytes,10,opt,name=comparison,proto3" json:"comparison,omitempty"`
 	// size is the size in bytes of a device that is not attached.
-	Size          uint64 `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"`
+	Size uint64 `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"`
+	// meta_version is the metadata version that a replica of the raft engine has reached.
+	MetaVersion   uint64 `protobuf:"varint,12,opt,name=meta_version,json=metaVersion,proto3" json:"meta_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_antler_v1_peer_proto_msgTypes[14]
+	mi := &file_antler_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1496,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[14]
+	mi := &file_antler_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1509,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplicaReport) GetPhase() string {
@@ -1423,6 +1589,13 @@ func (x *ReplicaReport) GetSize() uint64 {
 	return 0
 }
 
+func (x *ReplicaReport) GetMetaVersion() uint64 {
+	if x != nil {
+		return x.MetaVersion
+	}
+	return 0
+}
+
 // MasterReport is the state of mfsmaster.
 type MasterReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1458,7 +1631,7 @@ type MasterReport struct {
 
 func (x *MasterReport) Reset() {
 	*x = MasterReport{}
-	mi := &file_antler_v1_peer_proto_msgTypes[15]
+	mi := &file_antler_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1643,7 @@ func (x *MasterReport) String() string {
 func (*MasterReport) ProtoMessage() {}
 
 func (x *MasterReport) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[15]
+	mi := &file_antler_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1656,7 @@ func (x *MasterReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterReport.ProtoReflect.Descriptor instead.
 func (*MasterReport) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MasterReport) GetPhase() string {
@@ -1594,7 +1767,7 @@ type ReplaceStoreRequest struct {
 
 func (x *ReplaceStoreRequest) Reset() {
 	*x = ReplaceStoreRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[16]
+	mi := &file_antler_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1779,7 @@ func (x *ReplaceStoreRequest) String() string {
 func (*ReplaceStoreRequest) ProtoMessage() {}
 
 func (x *ReplaceStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[16]
+	mi := &file_antler_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1792,7 @@ func (x *ReplaceStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceStoreRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceStoreRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplaceStoreRequest) GetNode() string {
@@ -1669,7 +1842,7 @@ type ReplaceStoreResponse struct {
 
 func (x *ReplaceStoreResponse) Reset() {
 	*x = ReplaceStoreResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[17]
+	mi := &file_antler_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1854,7 @@ func (x *ReplaceStoreResponse) String() string {
 func (*ReplaceStoreResponse) ProtoMessage() {}
 
 func (x *ReplaceStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[17]
+	mi := &file_antler_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1867,7 @@ func (x *ReplaceStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceStoreResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceStoreResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplaceStoreResponse) GetNotLeader() bool {
@@ -1745,7 +1918,7 @@ type AcceptStoreRequest struct {
 
 func (x *AcceptStoreRequest) Reset() {
 	*x = AcceptStoreRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[18]
+	mi := &file_antler_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1930,7 @@ func (x *AcceptStoreRequest) String() string {
 func (*AcceptStoreRequest) ProtoMessage() {}
 
 func (x *AcceptStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[18]
+	mi := &file_antler_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1943,7 @@ func (x *AcceptStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptStoreRequest.ProtoReflect.Descriptor instead.
 func (*AcceptStoreRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AcceptStoreRequest) GetNode() string {
@@ -1796,7 +1969,7 @@ type AcceptStoreResponse struct {
 
 func (x *AcceptStoreResponse) Reset() {
 	*x = AcceptStoreResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[19]
+	mi := &file_antler_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1981,7 @@ func (x *AcceptStoreResponse) String() string {
 func (*AcceptStoreResponse) ProtoMessage() {}
 
 func (x *AcceptStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[19]
+	mi := &file_antler_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1994,7 @@ func (x *AcceptStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptStoreResponse.ProtoReflect.Descriptor instead.
 func (*AcceptStoreResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 // AlignVotersRequest carries the operator's decision to change the voters.
@@ -1842,7 +2015,7 @@ type AlignVotersRequest struct {
 
 func (x *AlignVotersRequest) Reset() {
 	*x = AlignVotersRequest{}
-	mi := &file_antler_v1_peer_proto_msgTypes[20]
+	mi := &file_antler_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2027,7 @@ func (x *AlignVotersRequest) String() string {
 func (*AlignVotersRequest) ProtoMessage() {}
 
 func (x *AlignVotersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[20]
+	mi := &file_antler_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2040,7 @@ func (x *AlignVotersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignVotersRequest.ProtoReflect.Descriptor instead.
 func (*AlignVotersRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AlignVotersRequest) GetApply() bool {
@@ -1919,7 +2092,7 @@ type AlignVotersResponse struct {
 
 func (x *AlignVotersResponse) Reset() {
 	*x = AlignVotersResponse{}
-	mi := &file_antler_v1_peer_proto_msgTypes[21]
+	mi := &file_antler_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2104,7 @@ func (x *AlignVotersResponse) String() string {
 func (*AlignVotersResponse) ProtoMessage() {}
 
 func (x *AlignVotersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_peer_proto_msgTypes[21]
+	mi := &file_antler_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2117,7 @@ func (x *AlignVotersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignVotersResponse.ProtoReflect.Descriptor instead.
 func (*AlignVotersResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AlignVotersResponse) GetNotLeader() bool {
@@ -1989,6 +2162,300 @@ func (x *AlignVotersResponse) GetVoters() []string {
 	return nil
 }
 
+// ResetStoreRequest asks a voter for a new store.
+type ResetStoreRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResetStoreRequest) Reset() {
+	*x = ResetStoreRequest{}
+	mi := &file_antler_v1_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResetStoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResetStoreRequest) ProtoMessage() {}
+
+func (x *ResetStoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResetStoreRequest.ProtoReflect.Descriptor instead.
+func (*ResetStoreRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{23}
+}
+
+// ResetStoreResponse confirms that the old store was moved aside.
+type ResetStoreResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResetStoreResponse) Reset() {
+	*x = ResetStoreResponse{}
+	mi := &file_antler_v1_peer_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResetStoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResetStoreResponse) ProtoMessage() {}
+
+func (x *ResetStoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResetStoreResponse.ProtoReflect.Descriptor instead.
+func (*ResetStoreResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{24}
+}
+
+// CommitRequest proposes a metadata change.
+type CommitRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// change is the encoded log entry.
+	Change        []byte `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitRequest) Reset() {
+	*x = CommitRequest{}
+	mi := &file_antler_v1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitRequest) ProtoMessage() {}
+
+func (x *CommitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
+func (*CommitRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *CommitRequest) GetChange() []byte {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+// CommitResponse is the outcome of a change.
+type CommitResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// rejection_code identifies why the change was rejected. It is empty if the change was accepted.
+	RejectionCode string `protobuf:"bytes,1,opt,name=rejection_code,json=rejectionCode,proto3" json:"rejection_code,omitempty"`
+	// rejection_detail describes the rejection.
+	RejectionDetail string `protobuf:"bytes,2,opt,name=rejection_detail,json=rejectionDetail,proto3" json:"rejection_detail,omitempty"`
+	// not_leader is true if the callee is not the Raft leader. The change was not proposed.
+	NotLeader bool `protobuf:"varint,3,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
+	// index is the log index of the change.
+	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitResponse) Reset() {
+	*x = CommitResponse{}
+	mi := &file_antler_v1_peer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitResponse) ProtoMessage() {}
+
+func (x *CommitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
+func (*CommitResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CommitResponse) GetRejectionCode() string {
+	if x != nil {
+		return x.RejectionCode
+	}
+	return ""
+}
+
+func (x *CommitResponse) GetRejectionDetail() string {
+	if x != nil {
+		return x.RejectionDetail
+	}
+	return ""
+}
+
+func (x *CommitResponse) GetNotLeader() bool {
+	if x != nil {
+		return x.NotLeader
+	}
+	return false
+}
+
+func (x *CommitResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// FetchImageRequest selects a metadata image.
+type FetchImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// lineage is the epoch in which the caller's metadata was installed.
+	Lineage uint64 `protobuf:"varint,1,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// newer_than is the version of the caller's image.
+	NewerThan     uint64 `protobuf:"varint,2,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchImageRequest) Reset() {
+	*x = FetchImageRequest{}
+	mi := &file_antler_v1_peer_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchImageRequest) ProtoMessage() {}
+
+func (x *FetchImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchImageRequest.ProtoReflect.Descriptor instead.
+func (*FetchImageRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *FetchImageRequest) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *FetchImageRequest) GetNewerThan() uint64 {
+	if x != nil {
+		return x.NewerThan
+	}
+	return 0
+}
+
+// FetchImageResponse is a part of an image.
+type FetchImageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// data continues the stream, which is a header with the version and the checksum, followed by the image.
+	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchImageResponse) Reset() {
+	*x = FetchImageResponse{}
+	mi := &file_antler_v1_peer_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchImageResponse) ProtoMessage() {}
+
+func (x *FetchImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_peer_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchImageResponse.ProtoReflect.Descriptor instead.
+func (*FetchImageResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_peer_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *FetchImageResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 var File_antler_v1_peer_proto protoreflect.FileDescriptor
 
 const file_antler_v1_peer_proto_rawDesc = "" +
@@ -1997,7 +2464,7 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\fHelloRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\tR\vincarnation\"\xbd\x01\n" +
+	"\vincarnation\x18\x02 \x01(\tR\vincarnation\"\x87\x02\n" +
 	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
@@ -2006,13 +2473,23 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"taken_part\x18\x03 \x01(\bR\ttakenPart\x12\x19\n" +
 	"\bknown_as\x18\x04 \x01(\tR\aknownAs\x12\x16\n" +
 	"\x06voters\x18\x05 \x03(\tR\x06voters\x12\x19\n" +
-	"\bgiven_up\x18\x06 \x01(\bR\agivenUp\"\xa9\x01\n" +
+	"\bgiven_up\x18\x06 \x01(\bR\agivenUp\x12\x1a\n" +
+	"\bunusable\x18\a \x01(\tR\bunusable\x12,\n" +
+	"\astandby\x18\x14 \x01(\v2\x12.antler.v1.StandbyR\astandby\"\xa9\x01\n" +
+	"\aStandby\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bfollower\x18\x02 \x01(\bR\bfollower\x123\n" +
+	"\asilence\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\asilence\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\x04 \x01(\x04R\tlastIndex\x12\x1a\n" +
+	"\bunstable\x18\x05 \x01(\bR\bunstable\"\xcc\x01\n" +
 	"\fRenewRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12-\n" +
 	"\x06report\x18\x03 \x01(\v2\x15.antler.v1.NodeReportR\x06report\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\x8f\x02\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\x12!\n" +
+	"\fafter_outage\x18\x06 \x01(\bR\vafterOutage\"\xc7\x02\n" +
 	"\rRenewResponse\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x18\n" +
 	"\arenewed\x18\x02 \x01(\bR\arenewed\x12\x14\n" +
@@ -2021,7 +2498,8 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\amembers\x18\x05 \x03(\v2\x15.antler.v1.MemberViewR\amembers\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12.\n" +
 	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04term\x18\b \x01(\x04R\x04term\"C\n" +
+	"\x04term\x18\b \x01(\x04R\x04term\x126\n" +
+	"\tlease_ttl\x18\t \x01(\v2\x19.google.protobuf.DurationR\bleaseTtl\"C\n" +
 	"\x12RenewStreamRequest\x12-\n" +
 	"\x05renew\x18\x01 \x01(\v2\x17.antler.v1.RenewRequestR\x05renew\"E\n" +
 	"\x13RenewStreamResponse\x12.\n" +
@@ -2035,7 +2513,7 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"not_leader\x18\x03 \x01(\bR\tnotLeader\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12)\n" +
-	"\x06record\x18\x06 \x01(\v2\x11.antler.v1.RecordR\x06record\"\xe5\a\n" +
+	"\x06record\x18\x06 \x01(\v2\x11.antler.v1.RecordR\x06record\"\xa6\b\n" +
 	"\x06Record\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x1d\n" +
 	"\n" +
@@ -2062,7 +2540,9 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\adiscard\x18\x11 \x01(\tR\adiscard\x125\n" +
 	"\x06guards\x18\x12 \x03(\v2\x1d.antler.v1.Record.GuardsEntryR\x06guards\x12;\n" +
 	"\bconsents\x18\x13 \x03(\v2\x1f.antler.v1.Record.ConsentsEntryR\bconsents\x12\x14\n" +
-	"\x05moves\x18\x14 \x01(\rR\x05moves\x1a;\n" +
+	"\x05moves\x18\x14 \x01(\rR\x05moves\x12\x18\n" +
+	"\aprofile\x18\x15 \x01(\tR\aprofile\x12%\n" +
+	"\x0eprofile_change\x18\x16 \x01(\tR\rprofileChange\x1a;\n" +
 	"\rObservedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1aM\n" +
@@ -2096,7 +2576,7 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05alive\x18\x02 \x01(\bR\x05alive\x12+\n" +
 	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12-\n" +
-	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\x94\x05\n" +
+	"\x06report\x18\x04 \x01(\v2\x15.antler.v1.NodeReportR\x06report\"\xeb\x05\n" +
 	"\n" +
 	"NodeReport\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x122\n" +
@@ -2117,10 +2597,14 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"metalogger\x18\f \x01(\v2\x15.antler.v1.MetaloggerR\n" +
 	"metalogger\x12%\n" +
 	"\x0ecluster_digest\x18\r \x01(\tR\rclusterDigest\x12/\n" +
-	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\x1a;\n" +
+	"\bfollower\x18\x0e \x01(\v2\x13.antler.v1.FollowerR\bfollower\x12\x1d\n" +
+	"\n" +
+	"not_voting\x18\x0f \x01(\tR\tnotVoting\x12\x1a\n" +
+	"\bunstable\x18\x10 \x01(\bR\bunstable\x12\x1a\n" +
+	"\bprofiles\x18\x11 \x03(\tR\bprofiles\x1a;\n" +
 	"\rServicesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x02\n" +
 	"\rReplicaReport\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -2138,7 +2622,8 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"comparison\x18\n" +
 	" \x01(\tR\n" +
 	"comparison\x12\x12\n" +
-	"\x04size\x18\v \x01(\x04R\x04size\"\x87\x03\n" +
+	"\x04size\x18\v \x01(\x04R\x04size\x12!\n" +
+	"\fmeta_version\x18\f \x01(\x04R\vmetaVersion\"\x87\x03\n" +
 	"\fMasterReport\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1c\n" +
@@ -2185,7 +2670,23 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\arefused\x18\x03 \x01(\tR\arefused\x12\x12\n" +
 	"\x04join\x18\x04 \x03(\tR\x04join\x12\x14\n" +
 	"\x05leave\x18\x05 \x03(\tR\x05leave\x12\x16\n" +
-	"\x06voters\x18\x06 \x03(\tR\x06voters2\x86\x04\n" +
+	"\x06voters\x18\x06 \x03(\tR\x06voters\"\x13\n" +
+	"\x11ResetStoreRequest\"\x14\n" +
+	"\x12ResetStoreResponse\"'\n" +
+	"\rCommitRequest\x12\x16\n" +
+	"\x06change\x18\x01 \x01(\fR\x06change\"\x97\x01\n" +
+	"\x0eCommitResponse\x12%\n" +
+	"\x0erejection_code\x18\x01 \x01(\tR\rrejectionCode\x12)\n" +
+	"\x10rejection_detail\x18\x02 \x01(\tR\x0frejectionDetail\x12\x1d\n" +
+	"\n" +
+	"not_leader\x18\x03 \x01(\bR\tnotLeader\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"L\n" +
+	"\x11FetchImageRequest\x12\x18\n" +
+	"\alineage\x18\x01 \x01(\x04R\alineage\x12\x1d\n" +
+	"\n" +
+	"newer_than\x18\x02 \x01(\x04R\tnewerThan\"(\n" +
+	"\x12FetchImageResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xdd\x05\n" +
 	"\vPeerService\x12:\n" +
 	"\x05Hello\x12\x17.antler.v1.HelloRequest\x1a\x18.antler.v1.HelloResponse\x12:\n" +
 	"\x05Renew\x12\x17.antler.v1.RenewRequest\x1a\x18.antler.v1.RenewResponse\x12P\n" +
@@ -2193,7 +2694,12 @@ const file_antler_v1_peer_proto_rawDesc = "" +
 	"\aPropose\x12\x19.antler.v1.ProposeRequest\x1a\x1a.antler.v1.ProposeResponse\x12O\n" +
 	"\fReplaceStore\x12\x1e.antler.v1.ReplaceStoreRequest\x1a\x1f.antler.v1.ReplaceStoreResponse\x12L\n" +
 	"\vAcceptStore\x12\x1d.antler.v1.AcceptStoreRequest\x1a\x1e.antler.v1.AcceptStoreResponse\x12L\n" +
-	"\vAlignVoters\x12\x1d.antler.v1.AlignVotersRequest\x1a\x1e.antler.v1.AlignVotersResponseB\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"
+	"\vAlignVoters\x12\x1d.antler.v1.AlignVotersRequest\x1a\x1e.antler.v1.AlignVotersResponse\x12I\n" +
+	"\n" +
+	"ResetStore\x12\x1c.antler.v1.ResetStoreRequest\x1a\x1d.antler.v1.ResetStoreResponse\x12=\n" +
+	"\x06Commit\x12\x18.antler.v1.CommitRequest\x1a\x19.antler.v1.CommitResponse\x12K\n" +
+	"\n" +
+	"FetchImage\x12\x1c.antler.v1.FetchImageRequest\x1a\x1d.antler.v1.FetchImageResponse0\x01B\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"
 
 var (
 	file_antler_v1_peer_proto_rawDescOnce sync.Once
@@ -2207,86 +2713,102 @@ func file_antler_v1_peer_proto_rawDescGZIP() []byte {
 	return file_antler_v1_peer_proto_rawDescData
 }
 
-var file_antler_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_antler_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_antler_v1_peer_proto_goTypes = []any{
 	(*HelloRequest)(nil),          // 0: antler.v1.HelloRequest
 	(*HelloResponse)(nil),         // 1: antler.v1.HelloResponse
-	(*RenewRequest)(nil),          // 2: antler.v1.RenewRequest
-	(*RenewResponse)(nil),         // 3: antler.v1.RenewResponse
-	(*RenewStreamRequest)(nil),    // 4: antler.v1.RenewStreamRequest
-	(*RenewStreamResponse)(nil),   // 5: antler.v1.RenewStreamResponse
-	(*ProposeRequest)(nil),        // 6: antler.v1.ProposeRequest
-	(*ProposeResponse)(nil),       // 7: antler.v1.ProposeResponse
-	(*Record)(nil),                // 8: antler.v1.Record
-	(*Guard)(nil),                 // 9: antler.v1.Guard
-	(*GiveUp)(nil),                // 10: antler.v1.GiveUp
-	(*Audit)(nil),                 // 11: antler.v1.Audit
-	(*MemberView)(nil),            // 12: antler.v1.MemberView
-	(*NodeReport)(nil),            // 13: antler.v1.NodeReport
-	(*ReplicaReport)(nil),         // 14: antler.v1.ReplicaReport
-	(*MasterReport)(nil),          // 15: antler.v1.MasterReport
-	(*ReplaceStoreRequest)(nil),   // 16: antler.v1.ReplaceStoreRequest
-	(*ReplaceStoreResponse)(nil),  // 17: antler.v1.ReplaceStoreResponse
-	(*AcceptStoreRequest)(nil),    // 18: antler.v1.AcceptStoreRequest
-	(*AcceptStoreResponse)(nil),   // 19: antler.v1.AcceptStoreResponse
-	(*AlignVotersRequest)(nil),    // 20: antler.v1.AlignVotersRequest
-	(*AlignVotersResponse)(nil),   // 21: antler.v1.AlignVotersResponse
-	nil,                           // 22: antler.v1.Record.ObservedEntry
-	nil,                           // 23: antler.v1.Record.GiveUpsEntry
-	nil,                           // 24: antler.v1.Record.GuardsEntry
-	nil,                           // 25: antler.v1.Record.ConsentsEntry
-	nil,                           // 26: antler.v1.NodeReport.ServicesEntry
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
-	(*Metalogger)(nil),            // 29: antler.v1.Metalogger
-	(*Follower)(nil),              // 30: antler.v1.Follower
+	(*Standby)(nil),               // 2: antler.v1.Standby
+	(*RenewRequest)(nil),          // 3: antler.v1.RenewRequest
+	(*RenewResponse)(nil),         // 4: antler.v1.RenewResponse
+	(*RenewStreamRequest)(nil),    // 5: antler.v1.RenewStreamRequest
+	(*RenewStreamResponse)(nil),   // 6: antler.v1.RenewStreamResponse
+	(*ProposeRequest)(nil),        // 7: antler.v1.ProposeRequest
+	(*ProposeResponse)(nil),       // 8: antler.v1.ProposeResponse
+	(*Record)(nil),                // 9: antler.v1.Record
+	(*Guard)(nil),                 // 10: antler.v1.Guard
+	(*GiveUp)(nil),                // 11: antler.v1.GiveUp
+	(*Audit)(nil),                 // 12: antler.v1.Audit
+	(*MemberView)(nil),            // 13: antler.v1.MemberView
+	(*NodeReport)(nil),            // 14: antler.v1.NodeReport
+	(*ReplicaReport)(nil),         // 15: antler.v1.ReplicaReport
+	(*MasterReport)(nil),          // 16: antler.v1.MasterReport
+	(*ReplaceStoreRequest)(nil),   // 17: antler.v1.ReplaceStoreRequest
+	(*ReplaceStoreResponse)(nil),  // 18: antler.v1.ReplaceStoreResponse
+	(*AcceptStoreRequest)(nil),    // 19: antler.v1.AcceptStoreRequest
+	(*AcceptStoreResponse)(nil),   // 20: antler.v1.AcceptStoreResponse
+	(*AlignVotersRequest)(nil),    // 21: antler.v1.AlignVotersRequest
+	(*AlignVotersResponse)(nil),   // 22: antler.v1.AlignVotersResponse
+	(*ResetStoreRequest)(nil),     // 23: antler.v1.ResetStoreRequest
+	(*ResetStoreResponse)(nil),    // 24: antler.v1.ResetStoreResponse
+	(*CommitRequest)(nil),         // 25: antler.v1.CommitRequest
+	(*CommitResponse)(nil),        // 26: antler.v1.CommitResponse
+	(*FetchImageRequest)(nil),     // 27: antler.v1.FetchImageRequest
+	(*FetchImageResponse)(nil),    // 28: antler.v1.FetchImageResponse
+	nil,                           // 29: antler.v1.Record.ObservedEntry
+	nil,                           // 30: antler.v1.Record.GiveUpsEntry
+	nil,                           // 31: antler.v1.Record.GuardsEntry
+	nil,                           // 32: antler.v1.Record.ConsentsEntry
+	nil,                           // 33: antler.v1.NodeReport.ServicesEntry
+	(*durationpb.Duration)(nil),   // 34: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 35: google.protobuf.Timestamp
+	(*Metalogger)(nil),            // 36: antler.v1.Metalogger
+	(*Follower)(nil),              // 37: antler.v1.Follower
 }
 var file_antler_v1_peer_proto_depIdxs = []int32{
-	13, // 0: antler.v1.RenewRequest.report:type_name -> antler.v1.NodeReport
-	27, // 1: antler.v1.RenewRequest.time:type_name -> google.protobuf.Timestamp
-	8,  // 2: antler.v1.RenewResponse.record:type_name -> antler.v1.Record
-	12, // 3: antler.v1.RenewResponse.members:type_name -> antler.v1.MemberView
-	27, // 4: antler.v1.RenewResponse.time:type_name -> google.protobuf.Timestamp
-	2,  // 5: antler.v1.RenewStreamRequest.renew:type_name -> antler.v1.RenewRequest
-	3,  // 6: antler.v1.RenewStreamResponse.renew:type_name -> antler.v1.RenewResponse
-	8,  // 7: antler.v1.ProposeResponse.record:type_name -> antler.v1.Record
-	28, // 8: antler.v1.Record.hold:type_name -> google.protobuf.Duration
-	22, // 9: antler.v1.Record.observed:type_name -> antler.v1.Record.ObservedEntry
-	23, // 10: antler.v1.Record.give_ups:type_name -> antler.v1.Record.GiveUpsEntry
-	11, // 11: antler.v1.Record.audit:type_name -> antler.v1.Audit
-	24, // 12: antler.v1.Record.guards:type_name -> antler.v1.Record.GuardsEntry
-	25, // 13: antler.v1.Record.consents:type_name -> antler.v1.Record.ConsentsEntry
-	28, // 14: antler.v1.Guard.ttl:type_name -> google.protobuf.Duration
-	28, // 15: antler.v1.MemberView.age:type_name -> google.protobuf.Duration
-	13, // 16: antler.v1.MemberView.report:type_name -> antler.v1.NodeReport
-	14, // 17: antler.v1.NodeReport.replica:type_name -> antler.v1.ReplicaReport
-	15, // 18: antler.v1.NodeReport.master:type_name -> antler.v1.MasterReport
-	26, // 19: antler.v1.NodeReport.services:type_name -> antler.v1.NodeReport.ServicesEntry
-	9,  // 20: antler.v1.NodeReport.guard:type_name -> antler.v1.Guard
-	28, // 21: antler.v1.NodeReport.clock_ahead:type_name -> google.protobuf.Duration
-	29, // 22: antler.v1.NodeReport.metalogger:type_name -> antler.v1.Metalogger
-	30, // 23: antler.v1.NodeReport.follower:type_name -> antler.v1.Follower
-	10, // 24: antler.v1.Record.GiveUpsEntry.value:type_name -> antler.v1.GiveUp
-	9,  // 25: antler.v1.Record.GuardsEntry.value:type_name -> antler.v1.Guard
-	0,  // 26: antler.v1.PeerService.Hello:input_type -> antler.v1.HelloRequest
-	2,  // 27: antler.v1.PeerService.Renew:input_type -> antler.v1.RenewRequest
-	4,  // 28: antler.v1.PeerService.RenewStream:input_type -> antler.v1.RenewStreamRequest
-	6,  // 29: antler.v1.PeerService.Propose:input_type -> antler.v1.ProposeRequest
-	16, // 30: antler.v1.PeerService.ReplaceStore:input_type -> antler.v1.ReplaceStoreRequest
-	18, // 31: antler.v1.PeerService.AcceptStore:input_type -> antler.v1.AcceptStoreRequest
-	20, // 32: antler.v1.PeerService.AlignVoters:input_type -> antler.v1.AlignVotersRequest
-	1,  // 33: antler.v1.PeerService.Hello:output_type -> antler.v1.HelloResponse
-	3,  // 34: antler.v1.PeerService.Renew:output_type -> antler.v1.RenewResponse
-	5,  // 35: antler.v1.PeerService.RenewStream:output_type -> antler.v1.RenewStreamResponse
-	7,  // 36: antler.v1.PeerService.Propose:output_type -> antler.v1.ProposeResponse
-	17, // 37: antler.v1.PeerService.ReplaceStore:output_type -> antler.v1.ReplaceStoreResponse
-	19, // 38: antler.v1.PeerService.AcceptStore:output_type -> antler.v1.AcceptStoreResponse
-	21, // 39: antler.v1.PeerService.AlignVoters:output_type -> antler.v1.AlignVotersResponse
-	33, // [33:40] is the sub-list for method output_type
-	26, // [26:33] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	2,  // 0: antler.v1.HelloResponse.standby:type_name -> antler.v1.Standby
+	34, // 1: antler.v1.Standby.silence:type_name -> google.protobuf.Duration
+	14, // 2: antler.v1.RenewRequest.report:type_name -> antler.v1.NodeReport
+	35, // 3: antler.v1.RenewRequest.time:type_name -> google.protobuf.Timestamp
+	9,  // 4: antler.v1.RenewResponse.record:type_name -> antler.v1.Record
+	13, // 5: antler.v1.RenewResponse.members:type_name -> antler.v1.MemberView
+	35, // 6: antler.v1.RenewResponse.time:type_name -> google.protobuf.Timestamp
+	34, // 7: antler.v1.RenewResponse.lease_ttl:type_name -> google.protobuf.Duration
+	3,  // 8: antler.v1.RenewStreamRequest.renew:type_name -> antler.v1.RenewRequest
+	4,  // 9: antler.v1.RenewStreamResponse.renew:type_name -> antler.v1.RenewResponse
+	9,  // 10: antler.v1.ProposeResponse.record:type_name -> antler.v1.Record
+	34, // 11: antler.v1.Record.hold:type_name -> google.protobuf.Duration
+	29, // 12: antler.v1.Record.observed:type_name -> antler.v1.Record.ObservedEntry
+	30, // 13: antler.v1.Record.give_ups:type_name -> antler.v1.Record.GiveUpsEntry
+	12, // 14: antler.v1.Record.audit:type_name -> antler.v1.Audit
+	31, // 15: antler.v1.Record.guards:type_name -> antler.v1.Record.GuardsEntry
+	32, // 16: antler.v1.Record.consents:type_name -> antler.v1.Record.ConsentsEntry
+	34, // 17: antler.v1.Guard.ttl:type_name -> google.protobuf.Duration
+	34, // 18: antler.v1.MemberView.age:type_name -> google.protobuf.Duration
+	14, // 19: antler.v1.MemberView.report:type_name -> antler.v1.NodeReport
+	15, // 20: antler.v1.NodeReport.replica:type_name -> antler.v1.ReplicaReport
+	16, // 21: antler.v1.NodeReport.master:type_name -> antler.v1.MasterReport
+	33, // 22: antler.v1.NodeReport.services:type_name -> antler.v1.NodeReport.ServicesEntry
+	10, // 23: antler.v1.NodeReport.guard:type_name -> antler.v1.Guard
+	34, // 24: antler.v1.NodeReport.clock_ahead:type_name -> google.protobuf.Duration
+	36, // 25: antler.v1.NodeReport.metalogger:type_name -> antler.v1.Metalogger
+	37, // 26: antler.v1.NodeReport.follower:type_name -> antler.v1.Follower
+	11, // 27: antler.v1.Record.GiveUpsEntry.value:type_name -> antler.v1.GiveUp
+	10, // 28: antler.v1.Record.GuardsEntry.value:type_name -> antler.v1.Guard
+	0,  // 29: antler.v1.PeerService.Hello:input_type -> antler.v1.HelloRequest
+	3,  // 30: antler.v1.PeerService.Renew:input_type -> antler.v1.RenewRequest
+	5,  // 31: antler.v1.PeerService.RenewStream:input_type -> antler.v1.RenewStreamRequest
+	7,  // 32: antler.v1.PeerService.Propose:input_type -> antler.v1.ProposeRequest
+	17, // 33: antler.v1.PeerService.ReplaceStore:input_type -> antler.v1.ReplaceStoreRequest
+	19, // 34: antler.v1.PeerService.AcceptStore:input_type -> antler.v1.AcceptStoreRequest
+	21, // 35: antler.v1.PeerService.AlignVoters:input_type -> antler.v1.AlignVotersRequest
+	23, // 36: antler.v1.PeerService.ResetStore:input_type -> antler.v1.ResetStoreRequest
+	25, // 37: antler.v1.PeerService.Commit:input_type -> antler.v1.CommitRequest
+	27, // 38: antler.v1.PeerService.FetchImage:input_type -> antler.v1.FetchImageRequest
+	1,  // 39: antler.v1.PeerService.Hello:output_type -> antler.v1.HelloResponse
+	4,  // 40: antler.v1.PeerService.Renew:output_type -> antler.v1.RenewResponse
+	6,  // 41: antler.v1.PeerService.RenewStream:output_type -> antler.v1.RenewStreamResponse
+	8,  // 42: antler.v1.PeerService.Propose:output_type -> antler.v1.ProposeResponse
+	18, // 43: antler.v1.PeerService.ReplaceStore:output_type -> antler.v1.ReplaceStoreResponse
+	20, // 44: antler.v1.PeerService.AcceptStore:output_type -> antler.v1.AcceptStoreResponse
+	22, // 45: antler.v1.PeerService.AlignVoters:output_type -> antler.v1.AlignVotersResponse
+	24, // 46: antler.v1.PeerService.ResetStore:output_type -> antler.v1.ResetStoreResponse
+	26, // 47: antler.v1.PeerService.Commit:output_type -> antler.v1.CommitResponse
+	28, // 48: antler.v1.PeerService.FetchImage:output_type -> antler.v1.FetchImageResponse
+	39, // [39:49] is the sub-list for method output_type
+	29, // [29:39] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_peer_proto_init() }
@@ -2301,7 +2823,7 @@ func file_antler_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_peer_proto_rawDesc), len(file_antler_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,9 @@ const (
 	PeerService_ReplaceStore_FullMethodName = "/antler.v1.PeerService/ReplaceStore"
 	PeerService_AcceptStore_FullMethodName  = "/antler.v1.PeerService/AcceptStore"
 	PeerService_AlignVoters_FullMethodName  = "/antler.v1.PeerService/AlignVoters"
+	PeerService_ResetStore_FullMethodName   = "/antler.v1.PeerService/ResetStore"
+	PeerService_Commit_FullMethodName       = "/antler.v1.PeerService/Commit"
+	PeerService_FetchImage_FullMethodName   = "/antler.v1.PeerService/FetchImage"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -58,6 +61,13 @@ type PeerServiceClient interface {
 	// AlignVoters makes the leader change the Raft voters to those in its configuration, on the operator's
 	// request.
 	AlignVoters(ctx context.Context, in *AlignVotersRequest, opts ...grpc.CallOption) (*AlignVotersResponse, error)
+	// ResetStore makes a voter move its unusable store aside and create an empty one. The leader calls it for
+	// ReplaceStore.
+	ResetStore(ctx context.Context, in *ResetStoreRequest, opts ...grpc.CallOption) (*ResetStoreResponse, error)
+	// Commit makes the leader append a metadata change of the raft engine to the log.
+	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
+	// FetchImage streams the callee's metadata image of the raft engine. The stream is empty if there is no newer one.
+	FetchImage(ctx context.Context, in *FetchImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchImageResponse], error)
 }
 
 type peerServiceClient struct {
@@ -141,6 +151,45 @@ func (c *peerServiceClient) AlignVoters(ctx context.Context, in *AlignVotersRequ
 	return out, nil
 }
 
+func (c *peerServiceClient) ResetStore(ctx context.Context, in *ResetStoreRequest, opts ...grpc.CallOption) (*ResetStoreResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResetStoreResponse)
+	err := c.cc.Invoke(ctx, PeerService_ResetStore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerServiceClient) Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CommitResponse)
+	err := c.cc.Invoke(ctx, PeerService_Commit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerServiceClient) FetchImage(ctx context.Context, in *FetchImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchImageResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &PeerService_ServiceDesc.Streams[1], PeerService_FetchImage_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[FetchImageRequest, FetchImageResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type PeerService_FetchImageClient = grpc.ServerStreamingClient[FetchImageResponse]
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -171,6 +220,13 @@ type PeerServiceServer interface {
 	// AlignVoters makes the leader change the Raft voters to those in its configuration, on the operator's
 	// request.
 	AlignVoters(context.Context, *AlignVotersRequest) (*AlignVotersResponse, error)
+	// ResetStore makes a voter move its unusable store aside and create an empty one. The leader calls it for
+	// ReplaceStore.
+	ResetStore(context.Context, *ResetStoreRequest) (*ResetStoreResponse, error)
+	// Commit makes the leader append a metadata change of the raft engine to the log.
+	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
+	// FetchImage streams the callee's metadata image of the raft engine. The stream is empty if there is no newer one.
+	FetchImage(*FetchImageRequest, grpc.ServerStreamingServer[FetchImageResponse]) error
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -201,6 +257,15 @@ func (UnimplementedPeerServiceServer) AcceptStore(context.Context, *AcceptStoreR
 }
 func (UnimplementedPeerServiceServer) AlignVoters(context.Context, *AlignVotersRequest) (*AlignVotersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AlignVoters not implemented")
+}
+func (UnimplementedPeerServiceServer) ResetStore(context.Context, *ResetStoreRequest) (*ResetStoreResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResetStore not implemented")
+}
+func (UnimplementedPeerServiceServer) Commit(context.Context, *CommitRequest) (*CommitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Commit not implemented")
+}
+func (UnimplementedPeerServiceServer) FetchImage(*FetchImageRequest, grpc.ServerStreamingServer[FetchImageResponse]) error {
+	return status.Error(codes.Unimplemented, "method FetchImage not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -338,6 +403,53 @@ func _PeerService_AlignVoters_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_ResetStore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResetStoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ResetStore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ResetStore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ResetStore(ctx, req.(*ResetStoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PeerService_Commit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CommitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).Commit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_Commit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).Commit(ctx, req.(*CommitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PeerService_FetchImage_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(FetchImageRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(PeerServiceServer).FetchImage(m, &grpc.GenericServerStream[FetchImageRequest, FetchImageResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type PeerService_FetchImageServer = grpc.ServerStreamingServer[FetchImageResponse]
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -369,6 +481,14 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "AlignVoters",
 			Handler:    _PeerService_AlignVoters_Handler,
 		},
+		{
+			MethodName: "ResetStore",
+			Handler:    _PeerService_ResetStore_Handler,
+		},
+		{
+			MethodName: "Commit",
+			Handler:    _PeerService_Commit_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -376,6 +496,11 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _PeerService_RenewStream_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "FetchImage",
+			Handler:       _PeerService_FetchImage_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "antler/v1/peer.proto",
