@@ -41,8 +41,6 @@ type Config struct {
 	Members   []Member
 	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
-	// Lossy is true if a failover can lose acknowledged changes, because mfsmaster does not flush them first.
-	Lossy bool
 	// Lossy is true if mfsmaster acknowledges changes before they are replicated.
 	Lossy bool
 	// Dir is the directory of a voter's store. It is created if it does not exist.

@@ -58,7 +58,7 @@ func (l *leadership) inputLocked(c Config, now time.Time, state fsm.State) lease
 
 	return lease.Input{
 		Now: now, Self: c.Self, Timing: l.timing.WithProfile(state.Profile), Members: l.members(c.Members), AwaitRestore: c.AwaitRestore,
-		Lossy: c.Lossy, Lossy: c.Lossy, State: state, Nodes: l.nodes,
+		Lossy: c.Lossy, State: state, Nodes: l.nodes,
 		GrantAt: l.lease.GrantAt(state), Renewed: l.lease.Renewed(), MaySettle: l.lease.MaySettle(now, state),
 		LeaderSince: l.since, LastTransfer: l.lastTransfer, Transfers: l.transfers,
 		EpochSince: l.seen.epoch, ReleasedSince: l.seen.released, TargetSince: l.seen.target, FailedAt: l.seen.failed,

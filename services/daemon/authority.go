@@ -44,7 +44,6 @@ func newAuthority(ctx context.Context, cfg *config.Config, raft *raftengine.Engi
 
 	parts := authority.Config{
 		Members: authority.MembersOf(cfg.Cluster), AwaitRestore: cfg.Cluster.Metadata.AwaitRestore,
-		Lossy: !times.SharedLog && cfg.Cluster.Storage.Durability == config.DurabilityLoseSecondsOnPowerCut,
 		Lossy: !metadata.CommitsChanges(cfg.Cluster),
 		Self:  cfg.Node.Name, ClusterID: cfg.Cluster.ID, Dir: filepath.Join(constants.StateDir, "raft"),
 		Timing: times, ServerTLS: serverTLS, ClientTLS: clientTLS, Now: time.Now, Logger: logger,

@@ -20,8 +20,6 @@ type Input struct {
 	Members []Member
 	// AwaitRestore is the configuration key metadata.awaitRestore.
 	AwaitRestore bool
-	// Lossy is true if a failover can lose acknowledged changes, because mfsmaster does not flush them first.
-	Lossy bool
 	// Lossy is true if mfsmaster acknowledges changes before they are replicated.
 	Lossy bool
 	// State is the last applied state.

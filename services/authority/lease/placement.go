@@ -54,11 +54,6 @@ func (s Input) leaderOffHolder() string {
 			continue
 		}
 
-		// A node of the first release would return the leadership to an unstable witness.
-		if s.Nodes[s.Self].Report.Unstable && !s.Nodes[m.Name].reportsOutages() {
-			continue
-		}
-
 		if m.Name != s.Nodes[s.State.Holder].Report.Unheard && s.mayLead(m.Name) && s.followsSteadily(m.Name) {
 			nodes = append(nodes, m.Name)
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 // A holder whose link keeps failing for less than GrantWait would keep its epoch, and serve only between the outages.
-// So the leader stops renewing its lease if a stable node can take over. To the holder that is the same as a longer
-// outage, so it is as safe as any failover.
+// So the leader stops renewing its lease if a stable node can take over. That is always safe: to the holder it is the
+// same as a longer outage.
 
 // Stability is a node's record of its outages. Each node keeps its own, so that it outlasts a change of leader. It is
 // not safe for concurrent use.
@@ -76,8 +76,7 @@ func (n NodeView) inOutage(t timing.Timing, now time.Time) bool {
 	return !n.LastSeen.IsZero() && now.Sub(n.LastSeen) > t.OutageMin
 }
 
-// Evicts reports whether the leader refuses to renew the holder's lease. It does so after repeated outages,
-// unless mfsmaster is loading its metadata, which may be their cause and would begin again on the next holder. If an
+// Evicts reports whether the leader refuses to renew the holder's lease. It does so after repeated outages. If an
 // outage has frozen the holder's replica, one is enough: the holder would outdate its peer, and no failover would be
 // possible until a resync completes between two outages.
 func (s Input) Evicts() bool {
@@ -99,20 +98,17 @@ func (s Input) DefersOutdate() bool {
 	return returning && s.hasStableSuccessor() || s.Evicts()
 }
 
-// hasStableSuccessor reports whether a node that has had no recent outage can take over soon and without loss. An
-// outage that all nodes share says nothing about the holder.
+// hasStableSuccessor reports whether a node that has had no recent outage can be granted the next epoch. An outage
+// that all nodes share says nothing about the holder, and a node of the first release does not report its outages.
 func (s Input) hasStableSuccessor() bool {
+	// An eviction would lose the changes that are not flushed, or leave clients waiting for the end of the hold.
 	if s.Lossy || s.State.HoldMS > 0 {
 		return false
 	}
 
 	return slices.ContainsFunc(s.candidates(), func(n string) bool {
 		view := s.Nodes[n]
-		stable := view.reportsOutages() && !view.Report.Unstable && s.Now.Sub(view.ReturnedAt) >= s.Timing.StableAfter
 
-		return stable && s.whyIneligible(n) == ""
+		return s.whyIneligible(n) == "" && view.reportsStability() && !view.Report.Unstable && !view.inOutage(s.Timing, s.Now) && s.Now.Sub(view.ReturnedAt) >= s.Timing.StableAfter
 	})
 }
-
-// reportsOutages is false for a node of the first release, which also supports no timing profile.
-func (n NodeView) reportsOutages() bool { return len(n.Report.Profiles) > 0 }
