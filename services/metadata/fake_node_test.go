@@ -47,6 +47,10 @@ type fakeNode struct {
 	unresponsive bool
 	// noCopy means that no restore is staged on this node.
 	noCopy bool
+	// crashed means that the process has exited, and the container status does not show it yet.
+	crashed bool
+	// committing means that the master waits for the quorum.
+	committing bool
 	// alive means that an mfsmaster process exists.
 	alive bool
 	// countPath is the controller's ChunkserverCountPath.
@@ -310,6 +314,10 @@ func (m *fakeNode) activity(int) process.Activity {
 	m.samples++
 
 	a := process.Activity{At: time.Now(), State: "S"}
+	if m.crashed {
+		a.State = ""
+	}
+
 	if m.slow {
 		a.Timeslices, a.Waited = m.samples, time.Duration(m.samples)*time.Hour
 	}
@@ -407,8 +415,7 @@ func start(t *testing.T, m *fakeNode) {
 	require.NoError(t, m.state.Create(ctx, inventory))
 
 	require.NoError(t, r.RegisterController(&metadata.MasterController{
-		HandoverTime: 2 * time.Second,
-		Disk:         m, Prober: m, Killer: m, Events: m, Timing: timing, Now: m.now, Activity: m.activity, ObserveTime: m.observeTime,
+		Disk: m, Prober: m, Killer: m, Events: m, Timing: timing, Now: m.now, Activity: m.activity, ObserveTime: m.observeTime,
 		SelfFence: func(reason string) error { m.record("self-fence: " + reason); return nil },
 		Reachable: func() bool {
 			m.mu.Lock()
@@ -416,7 +423,13 @@ func start(t *testing.T, m *fakeNode) {
 
 			return m.reachable
 		},
-		Follower: m, Peer: m.peerReport,
+		Committing: func() bool {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+
+			return m.committing
+		},
+		Follower: m, Peer: m.peerReport, HandoverTime: 2 * time.Second,
 		Gate: m, ChunkserverCountPath: m.countPath, FastShutdown: m.fastShutdown, FastShutdownSaveTimeout: time.Millisecond,
 	}))
 

@@ -187,3 +187,23 @@ func TestSlowMasterIsNotKilled(t *testing.T) {
 	m.set(func() { m.unresponsive = false })
 	m.awaitStatus(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.True(s.Answering) })
 }
+
+func TestMasterThatWaitsForTheQuorumIsNotKilled(t *testing.T) {
+	m := formattedNode()
+	serve(t, m, runSpec)
+
+	m.set(func() { m.unresponsive, m.committing = true, true })
+	m.awaitSamples(t, 6)
+	require.False(t, m.called("kill"))
+
+	m.set(func() { m.committing = false })
+	require.Eventually(t, func() bool { return m.called("kill") }, 10*time.Second, time.Millisecond)
+}
+
+func TestExitIsNoticedBeforeTheContainerStatus(t *testing.T) {
+	m := formattedNode()
+	serve(t, m, runSpec)
+
+	m.set(func() { m.unresponsive, m.crashed, m.exitUnreported = true, true, true })
+	m.awaitStatus(t, func(s *resources.MasterStatusSpec, a *assert.Assertions) { a.Equal("mfsmaster exited", s.Error) })
+}

@@ -140,8 +140,11 @@ func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, err
 		return m.awaitStartup(ctx)
 	}
 
+	before := m.lastActivity
+	m.lastActivity = m.Activity(m.container.PID)
+
 	// The container status is late while containerd creates the spare.
-	if alive, aliveErr := m.Killer.Alive(Container); aliveErr == nil && !alive {
+	if m.lastActivity.Exited() {
 		return m.replaceExited(ctx)
 	}
 
@@ -153,9 +156,6 @@ func (m *master) probeFailed(ctx context.Context, err error) (time.Duration, err
 
 	m.failures++
 	m.status.Answering = false
-
-	before := m.lastActivity
-	m.lastActivity = m.Activity(m.container.PID)
 
 	if m.failures == 1 {
 		m.unresponsiveSince, m.firstActivity = m.Now(), m.lastActivity

@@ -93,6 +93,9 @@ func ActivityOf(pid int) Activity {
 	return a
 }
 
+// Exited reports whether the process is gone or a zombie.
+func (a Activity) Exited() bool { return a.State == "" || a.State == "Z" }
+
 // spinningShare is the CPU share above which a process is considered to be in a busy loop.
 const spinningShare = 0.8
 

@@ -52,7 +52,7 @@ func (n *node) config() *raft.Config {
 func (n *node) start() {
 	require.NoError(n.t, n.open())
 
-	_, n.transport = raft.NewInmemTransportWithTimeout(raft.ServerAddress(n.name), time.Minute)
+	_, n.transport = raft.NewInmemTransportWithTimeout(raft.ServerAddress(n.name), 2*time.Second)
 
 	var err error
 
