@@ -7,6 +7,7 @@ import (
 
 	"antler/api/config"
 	"antler/api/reasons"
+	"antler/api/resources"
 	"antler/services/health"
 	"antler/services/operations/apierror"
 )
@@ -27,13 +28,10 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 		return err
 	}
 
-	// Even with force, the other nodes must be able to rebuild the replica.
-	if err := checkKeepsReplicaLocation(r.options.Config, next); err != nil {
-		if !force || len(next.Cluster.Voters()) == 1 {
-			return err
-		}
-
-		return r.CheckRestart(ctx, "")
+	// Even with force, the other nodes must be able to rebuild the replica. This node need not be healthy: the usual
+	// reason for a new location is a failed disk.
+	if err := checkKeepsReplicaLocation(r.options.Config, next); err != nil && (!force || !othersCanRebuild(view)) {
+		return err
 	}
 
 	if force || !r.options.Config.NeedsReboot(next) {
@@ -84,6 +82,17 @@ func switchoverHint(next config.Cluster) string {
 		joinNames(names(next.WithRole(config.RoleMetadata))))
 }
 
+// othersCanRebuild reports whether there are other replicas, and all of them vote and are up to date.
+func othersCanRebuild(view health.View) bool {
+	others := slices.DeleteFunc(view.ReplicaNodes(), func(m config.Member) bool { return m.Name == view.Self })
+
+	return view.Authority.HaveQuorum && len(others) > 0 && !slices.ContainsFunc(others, func(m config.Member) bool {
+		report := view.Reports[m.Name].Report
+
+		return !view.Votes(m) || report.Leaving || report.Replica.Disk != resources.DiskUpToDate
+	})
+}
+
 // checkKeepsReplicaLocation rejects a configuration with which the node would look for its replica elsewhere. That is
 // easy to miss, because the default location follows from the list of chunk stores.
 func checkKeepsReplicaLocation(running, next *config.Config) error {
@@ -94,7 +103,7 @@ func checkKeepsReplicaLocation(running, next *config.Config) error {
 
 	return apierror.Precondition(reasons.ReplicaThere,
 		fmt.Sprintf("the replica of %s is on %s, but this configuration puts it on %s, and nothing copies it there", next.Node.Name, from, to),
-		"keep the first chunk device and replica.path; or, if the other metadata nodes are healthy, add --force and then rebuild the replica with "+
+		"keep the first chunk device and replica.path; or, only while all other metadata nodes are healthy, use --force and then rebuild the replica with "+
 			"`antlerctl node replace "+next.Node.Name+"`; nothing was changed")
 }
 

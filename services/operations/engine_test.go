@@ -129,7 +129,15 @@ func TestMovingReplicaDirectoryNeedsForce(t *testing.T) {
 
 	slices.Reverse(next.Node.Chunks)
 	require.Equal(t, "REPLICA_THERE", reasonOf(runner.CheckConfigChange(t.Context(), &next, false)))
-	require.NoError(t, runner.CheckConfigChange(t.Context(), &next, true))
+
+	for want, failed := range map[string]string{"": "n1", "REPLICA_THERE": "n2"} {
+		view := healthtest.RaftView(3)
+		healthtest.Edit(&view, failed, func(r *resources.NodeReportSpec) { r.Report.Replica = resources.ReplicaReport{Phase: "missing"} })
+		runner.options.Cluster = fixedView{view: view}
+		require.Equal(t, want, reasonOf(runner.CheckConfigChange(t.Context(), &next, true)), "the disk of %s has failed", failed)
+	}
+
+	require.False(t, othersCanRebuild(healthtest.RaftView(1)))
 }
 
 // shrinking is a quorum that n1 and n2 are to leave.

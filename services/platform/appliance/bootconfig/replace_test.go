@@ -67,6 +67,28 @@ func TestEngineCannotChangeEvenWithForce(t *testing.T) {
 
 	d.put(bootconfig.File, string(raw))
 	d.put(bootconfig.ForceFile, "")
-	require.ErrorIs(t, d.start().Rejected, config.ErrOtherEngine)
+	require.ErrorContains(t, d.start().Rejected, config.ErrOtherEngine.Error())
 	require.Equal(t, cfg, d.config())
+}
+
+func TestCardMovesReplicaDirectoryOnlyWithForce(t *testing.T) {
+	d := newDevice(t)
+	_, cfg := generated(t)
+	cfg.Cluster.Metadata.Replication = config.ReplicationRaft
+
+	start := func(dir string) error {
+		cfg.Node.Replica = config.Replica{Path: dir}
+
+		raw, err := yaml.Marshal(cfg)
+		require.NoError(t, err)
+		d.put(bootconfig.File, string(raw))
+
+		return d.start().Rejected
+	}
+
+	require.NoError(t, start(""))
+	require.ErrorContains(t, start("/var/meta"), "the replica would move from /var/lib/antler/metadata to /var/meta")
+
+	d.put(bootconfig.ForceFile, "")
+	require.NoError(t, start("/var/meta"))
 }
