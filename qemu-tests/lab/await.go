@@ -71,9 +71,17 @@ func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	})
 }
 
-// unexpected reports whether the problem is more than the warning that a single metadata node always has.
+// unexpected reports whether a problem makes the cluster unhealthy. A single metadata node always has the first warning.
+// The second lasts for half a minute after two faults of a node, which is longer than a native test.
 func (c *Cluster) unexpected(p *antlerv1.Problem) bool {
-	return p.GetReason() != "ONE_REPLICA" || len(c.MetadataNodes()) > 1
+	switch p.GetReason() {
+	case "ONE_REPLICA":
+		return len(c.MetadataNodes()) > 1
+	case "NODE_UNSTABLE":
+		return !c.Image.Native()
+	}
+
+	return true
 }
 
 // Reasons of two problems that MooseFS resolves by itself. A chunk that was allocated to a client and never created counts

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"regexp"
@@ -22,6 +23,8 @@ type Console struct {
 	// read is closed when conn has been read to its end.
 	read   chan struct{}
 	serial int
+	// terminals receive the output as it arrives.
+	terminals map[chan string]bool
 	// hostClock is set if the machine reads the host's clock.
 	hostClock bool
 }
@@ -32,7 +35,9 @@ type ConsoleLine struct {
 	Text string
 }
 
-func newConsole() *Console { return &Console{changed: make(chan struct{})} }
+func newConsole() *Console {
+	return &Console{changed: make(chan struct{}), terminals: map[chan string]bool{}}
+}
 
 func (c *Console) attach(conn net.Conn) {
 	read := make(chan struct{})
@@ -72,6 +77,13 @@ func (c *Console) drain() {
 func (c *Console) add(text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	for terminal := range c.terminals {
+		select {
+		case terminal <- text:
+		default:
+		}
+	}
 
 	parts := strings.Split(c.partial+strings.ReplaceAll(text, "\r", ""), "\n")
 	for _, line := range parts[:len(parts)-1] {
@@ -145,6 +157,36 @@ func (c *Console) key(key rune) error {
 	c.mu.Unlock()
 
 	_, err := fmt.Fprint(conn, string(key))
+
+	return err
+}
+
+// Interact connects a terminal to the console until the terminal's input ends.
+func (c *Console) Interact(terminal io.ReadWriter) error {
+	// A terminal that falls this far behind loses output.
+	output := make(chan string, 1024)
+
+	c.mu.Lock()
+	conn := c.conn
+	c.terminals[output] = true
+	c.mu.Unlock()
+
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+
+		delete(c.terminals, output)
+		close(output)
+	}()
+
+	go func() {
+		for text := range output {
+			_, _ = io.WriteString(terminal, text)
+		}
+	}()
+
+	// Run has turned the echo off.
+	_, err := io.Copy(conn, io.MultiReader(strings.NewReader("stty echo\n"), terminal))
 
 	return err
 }

@@ -7,27 +7,27 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
-// AwaitFollower waits until the standby node has a follower that receives changes and keeps up.
+// AwaitFollower waits until every powered-on standby node has a follower that receives changes and keeps up.
 func (c *Cluster) AwaitFollower(ctx context.Context) error {
 	return c.await(ctx, "a follower", func(status *antlerv1.ClusterStatus) string {
-		if slices.ContainsFunc(status.GetNodes(), hasFollower) {
-			return ""
-		}
-
-		for _, node := range status.GetNodes() {
-			if node.GetFollower() != nil && !node.GetServing() {
-				return node.GetName() + ": " + node.GetFollower().String()
+		for _, m := range c.MetadataNodes() {
+			if node := NodeStatus(status, m.Name); m.On() && !node.GetServing() && !hasFollower(node) {
+				return m.Name + ": " + node.GetFollower().String()
 			}
 		}
 
-		return "no node reports one"
+		if !slices.ContainsFunc(status.GetNodes(), hasFollower) {
+			return "no node reports one"
+		}
+
+		return ""
 	})
 }
 
-// AwaitNoFollower waits until no node has such a follower.
-func (c *Cluster) AwaitNoFollower(ctx context.Context) error {
+// AwaitNoFollower waits until the machine has no such follower.
+func (c *Cluster) AwaitNoFollower(ctx context.Context, m *Machine) error {
 	return c.await(ctx, "the follower to disappear", func(status *antlerv1.ClusterStatus) string {
-		if slices.ContainsFunc(status.GetNodes(), hasFollower) {
+		if hasFollower(NodeStatus(status, m.Name)) {
 			return "it is still ready"
 		}
 

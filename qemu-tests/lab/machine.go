@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"antler/qemu-tests/lab/native"
 )
 
 // Machine is a node's computer, emulated or native, with the state that outlives a power cut.
@@ -122,6 +124,15 @@ func (m *Machine) PowerCut() time.Time {
 
 // PID returns the host's process ID of the machine's QEMU, or of a native machine's init.
 func (m *Machine) PID() int { return m.hardware.pid() }
+
+// Interface returns the name of the machine's interface on the cluster network.
+func (m *Machine) Interface() string {
+	if m.image.Native() {
+		return native.InterfaceName
+	}
+
+	return "enp0s1"
+}
 
 // Console returns the machine's console.
 func (m *Machine) Console() *Console { return m.console }

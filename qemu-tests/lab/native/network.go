@@ -66,6 +66,9 @@ func NewNetwork() (*Network, error) {
 // Close releases the namespace. The kernel removes it once the last machine is off.
 func (n *Network) Close() error { return errors.Join(n.filter.CloseLasting(), n.namespace.Close()) }
 
+// filterPriority is NF_BR_PRI_FILTER_BRIDGED, which comes before br_netfilter takes the IP frames.
+const filterPriority = -200
+
 // Link is one direction between two ports.
 type Link struct{ From, To int }
 
@@ -73,7 +76,7 @@ type Link struct{ From, To int }
 func (n *Network) Block(links []Link) error {
 	table := n.filter.AddTable(&nftables.Table{Name: "lab", Family: nftables.TableFamilyBridge})
 	chain := n.filter.AddChain(&nftables.Chain{
-		Name: "forward", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter,
+		Name: "forward", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityRef(filterPriority),
 	})
 	n.filter.FlushChain(chain)
 

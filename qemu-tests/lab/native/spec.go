@@ -17,6 +17,9 @@ const (
 	ProgramDir = "/run/lab"
 )
 
+// InterfaceName is a machine's network interface.
+const InterfaceName = "eth0"
+
 // DevicePath returns the stable path of the disk with the serial in a machine.
 func DevicePath(serial string) string { return "/dev/disk/by-id/lab-" + serial }
 

@@ -117,7 +117,7 @@ func (b *boot) plug() error {
 
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.Index = b.spec.Name, native.PortIndex(b.spec.Port)
-	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = interfaceName, mac, netlink.NsPid(b.init.Process.Pid)
+	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = native.InterfaceName, mac, netlink.NsPid(b.init.Process.Pid)
 
 	if err = netlink.LinkAdd(pair); err != nil {
 		return err

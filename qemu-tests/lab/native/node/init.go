@@ -13,9 +13,6 @@ import (
 	"antler/qemu-tests/lab/native"
 )
 
-// interfaceName is the machine's network interface.
-const interfaceName = "eth0"
-
 // rebootCode is the exit code with which the init asks the board for another boot.
 const rebootCode = 10
 
@@ -65,9 +62,9 @@ func configureNetwork(spec native.Spec) error {
 		return err
 	}
 
-	link, err := netlink.LinkByName(interfaceName)
+	link, err := netlink.LinkByName(native.InterfaceName)
 	if err != nil {
-		return fmt.Errorf("find %s: %w", interfaceName, err)
+		return fmt.Errorf("find %s: %w", native.InterfaceName, err)
 	}
 
 	err = errors.Join(netlink.LinkSetUp(loopback), netlink.LinkSetUp(link))
@@ -78,7 +75,7 @@ func configureNetwork(spec native.Spec) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("configure %s: %w", interfaceName, err)
+		return fmt.Errorf("configure %s: %w", native.InterfaceName, err)
 	}
 
 	return nil

@@ -76,6 +76,8 @@ func supervise(units []native.Unit) error {
 
 	go s.reap(children)
 
+	s.rebootOnSignal()
+
 	s.log("init", "booting")
 	s.spawn(shell, true)
 
@@ -99,6 +101,17 @@ func supervise(units []native.Unit) error {
 	os.Exit(code)
 
 	return nil
+}
+
+// rebootOnSignal makes SIGRTMIN+5 reboot the machine, as with systemd. antlerd sends it.
+func (s *system) rebootOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.Signal(34+5))
+
+	go func() {
+		<-signals
+		s.halt <- rebootCode
+	}()
 }
 
 // log prints a line on the console in the journal's format. The lab detects a reset by the time since boot.
