@@ -14,7 +14,7 @@ import (
 )
 
 // up starts `demo serve` in the background and shows its log until the demo has finished. Ctrl-C stops both processes.
-func up(ctx context.Context) error {
+func up(ctx context.Context, bootOnly bool) error {
 	if pid := runningPID(); pid != 0 {
 		return fmt.Errorf("a demo is already running (process %d): stop it with `make demo-stop`", pid)
 	}
@@ -37,7 +37,7 @@ func up(ctx context.Context) error {
 		return err
 	}
 
-	background := exec.Command(self, "serve")
+	background := exec.Command(self, "serve", "--boot-only="+strconv.FormatBool(bootOnly))
 	background.Stdout, background.Stderr = log, log
 	background.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 
@@ -104,7 +104,7 @@ func runningPID() int {
 	}
 
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil || !strings.HasSuffix(string(cmdline), "demo\x00serve\x00") {
+	if err != nil || !strings.Contains(string(cmdline), "demo\x00serve\x00") {
 		return 0
 	}
 

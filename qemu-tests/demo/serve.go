@@ -8,20 +8,21 @@ import (
 	"os"
 	"time"
 
+	"antler/api/config"
 	"antler/api/config/gen"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
 )
 
 // serve boots the cluster, runs the demo, and keeps the cluster running until ctx is done.
-func serve(ctx context.Context) error {
+func serve(ctx context.Context, bootOnly bool) error {
 	err := os.WriteFile(path("pid"), fmt.Appendf(nil, "%d\n", os.Getpid()), 0o644)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(path("pid"))
 
-	image, err := lab.OpenImage(build + "/image")
+	image, err := lab.SelectedImage(build)
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func serve(ctx context.Context) error {
 		return err
 	}
 
-	d := &demo{cluster: cluster, seed: seed, figures: map[string]any{}}
+	d := &demo{cluster: cluster, seed: seed, bootOnly: bootOnly, figures: map[string]any{}}
 
 	err = d.run(ctx)
 	if err != nil {
@@ -49,6 +50,12 @@ func serve(ctx context.Context) error {
 
 		return err
 	}
+
+	stop, err := serveControl(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	defer stop()
 
 	err = os.WriteFile(path("done"), nil, 0o644)
 	if err != nil {
@@ -65,14 +72,16 @@ type demo struct {
 	cluster *lab.Cluster
 	seed    uint64
 	figures map[string]any
+	// bootOnly skips the power cut.
+	bootOnly bool
 
-	active   *lab.Machine
-	cutAt    time.Time
-	workload *lab.Workload
+	active, client *lab.Machine
+	cutAt          time.Time
+	workload       *lab.Workload
 }
 
 func (d *demo) run(ctx context.Context) error {
-	for _, step := range []struct {
+	steps := []struct {
 		timeout time.Duration
 		do      func(context.Context) error
 	}{
@@ -81,7 +90,13 @@ func (d *demo) run(ctx context.Context) error {
 		{5 * time.Minute, d.cutPower},
 		{15 * time.Minute, d.recover},
 		{5 * time.Minute, d.check},
-	} {
+	}
+
+	if d.bootOnly {
+		steps = steps[:1]
+	}
+
+	for _, step := range steps {
 		stepCtx, cancel := context.WithTimeout(ctx, step.timeout)
 		err := step.do(stepCtx)
 
@@ -92,18 +107,23 @@ func (d *demo) run(ctx context.Context) error {
 		}
 	}
 
-	err := d.report(nil)
-	if err != nil {
-		return err
+	if !d.bootOnly {
+		if err := d.report(nil); err != nil {
+			return err
+		}
+
+		d.cluster.Logf("the cluster keeps running; the figures are in %s/reports/demo.json", build)
 	}
 
-	d.cluster.Logf("the cluster keeps running; the figures are in %s/reports/demo.json", build)
 	fmt.Printf(`
   export ANTLERCONFIG=%s
   build/bin/antlerctl status
   build/bin/antlerctl switchover
+  build/bin/demo shell n1      # a root shell; MooseFS is mounted at %s
+  build/bin/demo power off n1  # and: power on
+  build/bin/demo link cut n2   # and: link restore
   make demo-stop               # stops the cluster
-`, path("admin.yaml"))
+`, path("admin.yaml"), lab.MountPath)
 
 	return nil
 }
@@ -132,14 +152,28 @@ func (d *demo) logProgress(what func() string) (stop func()) {
 	return cancel
 }
 
+// speed describes the lab.
+func (d *demo) speed() string {
+	if d.cluster.Image.Native() {
+		return "in namespaces"
+	}
+
+	return "emulating arm64"
+}
+
 func (d *demo) boot(ctx context.Context) error {
 	c := d.cluster
 	begin := time.Now()
 
-	stop := d.logProgress(func() string { return "waiting for an active master, which takes a few minutes" })
+	stop := d.logProgress(func() string { return "waiting for an active master, which takes a few minutes under emulation" })
 	defer stop()
 
-	c.Logf("booting n1 and n2 (replicas) and n3 (witness) with blank disks, emulating arm64")
+	nodes := "n1 and n2 (DRBD replicas) and n3 (witness)"
+	if c.Engine == config.ReplicationRaft {
+		nodes = "n1, n2 and n3 (Raft replicas)"
+	}
+
+	c.Logf("booting %s with blank disks, %s", nodes, d.speed())
 
 	err := c.PowerOn(ctx, c.Machines...)
 	if err != nil {
@@ -155,14 +189,14 @@ func (d *demo) boot(ctx context.Context) error {
 	stop()
 	c.Logf("%s is active; the cluster formed automatically", d.active.Name)
 
-	defer d.logProgress(func() string { return "waiting for both replicas and all three chunkservers" })()
+	defer d.logProgress(func() string { return "waiting for all replicas and all three chunkservers" })()
 
 	err = c.AwaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
 
-	c.Logf("both replicas are up to date, three chunkservers are connected")
+	c.Logf("all replicas are up to date, three chunkservers are connected")
 
 	return nil
 }
@@ -175,9 +209,10 @@ func (d *demo) write(ctx context.Context) error {
 		return err
 	}
 
-	c.Logf("created the volume demo (1 GiB); n3 writes files to it with fsync; the power is cut after 100 operations")
+	d.client = c.Machine(c.Others(d.active)[1])
+	c.Logf("created the volume demo (1 GiB); %s writes files to it with fsync; the power is cut after 100 operations", d.client.Name)
 
-	d.workload, err = c.Machine("n3").StartWorkload(ctx, dir+"/files", d.seed, lab.LightLoad())
+	d.workload, err = d.client.StartWorkload(ctx, dir+"/files", d.seed, lab.LightLoad())
 	if err != nil {
 		return err
 	}
@@ -214,12 +249,12 @@ func (d *demo) cutPower(ctx context.Context) error {
 	ops := d.workload.Ops()
 	gap, _ := history.LongestGap(ops)
 	first := history.FirstAcknowledged(ops, at)
-	events := append(c.EventsSince(marks, at), lab.Event{Time: first, Node: "n3", Kind: "client: first acknowledged write"})
+	events := append(c.EventsSince(marks, at), lab.Event{Time: first, Node: d.client.Name, Kind: "client: first acknowledged write"})
 	timeline := lab.Timeline(at, events)
 
 	c.Logf("%s is now active; timeline since the power cut:", serving.Name)
 	lab.PrintTimeline(os.Stdout, timeline)
-	c.Logf("the client's longest gap: %.1f s (on this machine, under emulation)", gap.Seconds())
+	c.Logf("the client's longest gap: %.1f s (on this machine, %s)", gap.Seconds(), d.speed())
 
 	d.figures["gap_ms"] = gap.Milliseconds()
 	d.figures["timeline"] = timeline
@@ -244,7 +279,7 @@ func (d *demo) recover(ctx context.Context) error {
 		return err
 	}
 
-	c.Logf("%s has resynced: both replicas are up to date again", d.active.Name)
+	c.Logf("%s has resynced: all replicas are up to date again", d.active.Name)
 
 	return nil
 }
@@ -259,8 +294,8 @@ func (d *demo) check(ctx context.Context) error {
 
 	c.Logf("reading everything back")
 
-	// Not n3, which has cached the data that it wrote.
-	reader := c.Machine("n1")
+	// Not the client, which has cached the data that it wrote.
+	reader := c.Machine(c.Others(d.client)[0])
 
 	err = reader.MountAgent(ctx)
 	if err != nil {
