@@ -273,7 +273,7 @@ test-smoke: $(LAB_IMAGE) ## First boot and five failovers
 
 .PHONY: test-failover
 test-failover: $(LAB_IMAGE) ## First boot and the common failovers; with LAB=native also rebuilds, growth and restore
-	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
+	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) PROFILE=$(or $(PROFILE),$(if $(NATIVE),$(if $(PATIENCE),,standard))) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
 		-run '$(ONLY)' -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
 
 .PHONY: test-lab

@@ -15,7 +15,7 @@ import (
 
 func TestPlannedBackupsIntoAVolume(t *testing.T) {
 	s := begin(t, "scheduled backups are exported to a volume, and a backup copied from it to another node is a restore source")
-	witness := s.cluster.Machine("n3")
+	witness := s.third
 
 	s.must(s.cluster.ScheduleBackups(config.Backup{Every: time.Minute, Keep: 1, Volume: "backups"}))
 	s.applyConfig(s.cluster.Machines...)
@@ -35,7 +35,7 @@ func TestPlannedBackupsIntoAVolume(t *testing.T) {
 	s.runJSON(&sources, "metadata", "sources")
 
 	if !slices.ContainsFunc(sources.GetSources(), func(source *antlerv1.MetadataSource) bool {
-		return source.GetName() == "n3/backup-carried" && source.GetVersion() > 0
+		return source.GetName() == witness.Name+"/backup-carried" && source.GetVersion() > 0
 	}) {
 		s.Errorf("the backup copied out of the volume is not a usable source: %v", &sources)
 	}

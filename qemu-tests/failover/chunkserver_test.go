@@ -14,7 +14,7 @@ func TestChunkserverMemoryWithFewChunks(t *testing.T) {
 	s := newScenario(t, "a chunkserver with few chunks uses less memory than the size of its chunk hash table")
 	s.must(s.cluster.AwaitSettled(s.ctx))
 
-	resident, err := strconv.Atoi(s.run(s.cluster.Machine("n3"), "awk '/^VmRSS/ {print $2}' /proc/$(pidof mfschunkserver)/status"))
+	resident, err := strconv.Atoi(s.run(s.third, "awk '/^VmRSS/ {print $2}' /proc/$(pidof mfschunkserver)/status"))
 	s.must(err)
 
 	s.result.Figures["resident_kib"] = resident

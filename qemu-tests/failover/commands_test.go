@@ -65,14 +65,16 @@ func TestPlannedCommands(t *testing.T) {
 	}
 
 	s.expectOutput("", "switchover")
-	s.expectActive(s.otherReplica())
+	s.awaitSuccessor()
 
 	var status map[string]any
 	if err := json.Unmarshal([]byte(s.expectOutput("", "status", "-o", "json")), &status); err != nil {
 		s.Errorf("status -o json: %v", err)
 	}
 
-	s.checkVsock(s.clientNode)
+	if !lab.Native() {
+		s.checkVsock(s.clientNode)
+	}
 
 	s.awaitHealthy()
 	s.checkNoLoss()
@@ -120,7 +122,7 @@ func (s *scenario) runJSON(result any, args ...string) {
 	s.must(s.cli().RunJSON(s.ctx, result, args...))
 }
 
-// eventually retries check every second until it succeeds.
+// eventually retries check until it succeeds.
 func (s *scenario) eventually(check func() error) {
 	s.Helper()
 
@@ -128,7 +130,7 @@ func (s *scenario) eventually(check func() error) {
 		select {
 		case <-s.ctx.Done():
 			s.must(err)
-		case <-time.After(time.Second):
+		case <-time.After(scaled(time.Second)):
 		}
 	}
 }

@@ -90,6 +90,8 @@ const plantEmergencyFiles = "cp metadata.mfs.back.1 /run/planted; printf x | dd 
 	"for d in '' /tmp /var /usr /usr/share /usr/local /usr/local/var /usr/local/share; do cp /run/planted $d/metadata.mfs.emergency; done; test -e /tmp/metadata.mfs.emergency"
 
 func TestPlannedCrashStates(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "after any crash state of the metadata, the cluster serves all its data or reports why it cannot")
 
 	s.saveMetadata()
@@ -99,7 +101,7 @@ func TestPlannedCrashStates(t *testing.T) {
 	// (docs/limits.md).
 	s.stopWorkload()
 
-	dir := fmt.Sprintf("%s/states-%d", suite.volume, time.Now().UnixNano())
+	dir := fmt.Sprintf("%s/states-%d", s.volume, time.Now().UnixNano())
 	s.run(s.clientNode, "mkdir "+dir+" && echo made")
 
 	restores := 0

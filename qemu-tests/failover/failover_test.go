@@ -55,10 +55,12 @@ func TestAntlerdKilled(t *testing.T) {
 
 // antlerd is stopped until mfsmaster logs that it pauses.
 func TestShortStallPausesMaster(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a stall of antlerd that just outlasts the lease pauses mfsmaster, and restarts nothing")
 
 	// The holder's own election would add to the stall.
-	s.awaitLeader(s.cluster.Machine("n3"))
+	s.awaitLeader(s.third)
 
 	const count = "$(grep -c '%s' /run/antler/log/mfsmaster.log)"
 
@@ -90,10 +92,12 @@ func TestSwitchoverAndBack(t *testing.T) {
 	s := begin(t, "a switchover moves the master to the standby and back")
 	from, to := s.active, s.otherReplica()
 
-	// A follower that crashes is replaced.
-	s.must(s.cluster.AwaitFollower(s.ctx))
-	s.inject(to, "kill -KILL $("+lab.StandbyPIDs+")")
-	s.must(s.cluster.AwaitNoFollower(s.ctx))
+	// A follower that crashes is replaced. At native speed, that can happen between two reports of the node.
+	if !lab.Native() {
+		s.must(s.cluster.AwaitFollower(s.ctx))
+		s.inject(to, "kill -KILL $("+lab.StandbyPIDs+")")
+		s.must(s.cluster.AwaitNoFollower(s.ctx, to))
+	}
 
 	for _, step := range []struct{ from, to *lab.Machine }{{from, to}, {to, from}} {
 		s.must(s.cluster.AwaitFollower(s.ctx))
@@ -115,10 +119,9 @@ func TestActiveNodeIsolated(t *testing.T) {
 	s := begin(t, "an isolated active node stops serving before the standby starts")
 	old := s.active
 
-	cut := s.cut(old, s.cluster.Machine("n3"), s.otherReplica())
+	cut := s.cut(old, s.third, s.otherReplica())
 	s.awaitService(cut, gapPowerCut)
-	s.expectActive(s.otherReplica())
-	s.checkNoOverlap(old, s.otherReplica())
+	s.checkNoOverlap(old, s.awaitSuccessor())
 
 	s.cluster.Switch.Heal(old.Name, s.cluster.Others(old)...)
 	s.awaitHealthy()
@@ -126,10 +129,10 @@ func TestActiveNodeIsolated(t *testing.T) {
 }
 
 func TestWitnessDown(t *testing.T) {
-	s := begin(t, "service continues without the witness")
-	witness := s.cluster.Machine("n3")
+	s := begin(t, "service continues without the witness, or with raft without a standby")
+	witness := s.third
 	s.moveWorkload(s.otherReplica())
-	s.awaitLeader(witness) // the harder case: no lease is renewed until a new leader is elected
+	s.awaitUsualLeader() // the harder case with DRBD: no lease is renewed until a new leader is elected
 
 	cut := s.powerCut(witness)
 	s.awaitService(cut, gapPowerCut)
@@ -139,17 +142,19 @@ func TestWitnessDown(t *testing.T) {
 
 	s.powerOn(witness)
 	s.awaitHealthy()
-	// A replica node was the leader in the meantime. See TestReplicationLinkCut.
-	s.awaitLeader(witness)
+	// With DRBD, a replica node was the leader in the meantime. See TestReplicationLinkCut.
+	s.awaitUsualLeader()
 	s.checkNoLoss()
 }
 
 func TestReplicationLinkCut(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "with the replication link cut, the active node continues and the standby cannot take over")
 	peer := s.otherReplica()
 
 	// The standby may have been the leader. The cut link must not be the holder's path to the leader.
-	s.awaitLeader(s.cluster.Machine("n3"))
+	s.awaitLeader(s.third)
 
 	cut := s.cut(s.active, peer)
 	s.awaitService(cut, gapPowerCut)
@@ -163,12 +168,12 @@ func TestReplicationLinkCut(t *testing.T) {
 }
 
 func TestBothReplicasDown(t *testing.T) {
-	s := begin(t, "with both replica nodes down, service stops, nothing is lost, and the cluster recovers automatically")
+	s := begin(t, "with the active node and a standby down, service stops, nothing is lost, and the cluster recovers automatically")
 	peer := s.otherReplica()
 
 	s.powerCut(s.active)
 	s.powerCut(peer)
-	s.expectOutage(10 * time.Second)
+	s.expectOutage(scaled(10 * time.Second))
 
 	back := time.Now()
 	s.powerOn(s.active, peer)
@@ -179,13 +184,13 @@ func TestBothReplicasDown(t *testing.T) {
 
 // The active node remains, with an up-to-date replica but without a quorum to renew its lease.
 func TestStandbyAndWitnessDown(t *testing.T) {
-	s := begin(t, "with the witness and the standby down, service stops, nothing is lost, and the cluster recovers automatically")
-	peer, witness := s.otherReplica(), s.cluster.Machine("n3")
+	s := begin(t, "with all but the active node down, service stops, nothing is lost, and the cluster recovers automatically")
+	peer, witness := s.otherReplica(), s.third
 	s.moveWorkload(s.active)
 
 	s.powerCut(witness)
 	s.powerCut(peer)
-	s.expectOutage(10 * time.Second)
+	s.expectOutage(scaled(10 * time.Second))
 
 	back := time.Now()
 	s.powerOn(peer, witness)
@@ -200,9 +205,9 @@ func TestAllNodesIsolated(t *testing.T) {
 	s := begin(t, "with all nodes isolated, service stops, nothing is lost, and the cluster recovers automatically")
 	s.moveWorkload(s.active) // a client on another node could not reach the master anyway
 
-	s.cut(s.active, s.otherReplica(), s.cluster.Machine("n3"))
-	s.cut(s.otherReplica(), s.cluster.Machine("n3"))
-	s.expectOutage(20 * time.Second)
+	s.cut(s.active, s.otherReplica(), s.third)
+	s.cut(s.otherReplica(), s.third)
+	s.expectOutage(scaled(20 * time.Second))
 
 	back := time.Now()
 	s.cluster.Switch.HealAll()
@@ -211,11 +216,20 @@ func TestAllNodesIsolated(t *testing.T) {
 	s.checkNoLoss()
 }
 
+func TestAllNodesLosePower(t *testing.T) {
+	s := begin(t, "after a power cut of all nodes under load, the cluster starts by itself and nothing is lost")
+
+	s.cutAllPower()
+	s.powerOn(s.cluster.Machines...)
+	s.awaitHealthy()
+	s.checkNoLoss()
+}
+
 // The locks must also hold against clients on other nodes, because the program that owns them relies on that.
 func TestLocksSurvivePowerCut(t *testing.T) {
 	s := begin(t, "a client keeps its locks across a power cut of the active node, and they are free once it releases them")
-	holder, peer := s.cluster.Machine("n3"), s.otherReplica()
-	file := fmt.Sprintf("%s/locked-%d", suite.volume, time.Now().UnixNano())
+	holder, peer := s.third, s.otherReplica()
+	file := fmt.Sprintf("%s/locked-%d", s.volume, time.Now().UnixNano())
 
 	s.acquireLocks(holder, peer, file)
 

@@ -56,7 +56,7 @@ func (s *scenario) requestShutdown(m *lab.Machine) time.Time {
 	at := time.Now()
 
 	// If the shutdown hangs, the lab lists the blocked tasks with a SysRq key that Debian disables by default.
-	_, err := m.Console().Run(s.ctx, "echo 1 > /proc/sys/kernel/sysrq; (sleep 1; systemctl poweroff) >/dev/null 2>&1 &")
+	_, err := m.Console().Run(s.ctx, "{ echo 1 > /proc/sys/kernel/sysrq; } 2>/dev/null; (sleep 1; systemctl poweroff) >/dev/null 2>&1 &")
 	s.must(err)
 
 	return at
@@ -79,11 +79,16 @@ func (s *scenario) awaitOff(m *lab.Machine) time.Time {
 	return off
 }
 
-func (s *scenario) powerCut(m *lab.Machine) time.Time {
-	at := s.cluster.PowerCut(m)
+func (s *scenario) powerCut(machines ...*lab.Machine) time.Time {
+	at := s.cluster.PowerCut(machines...)
 	s.faults = append(s.faults, history.Window{From: at, To: time.Now()})
 
 	return at
+}
+
+// cutAllPower cuts the power of every machine, which also ends the workload.
+func (s *scenario) cutAllPower() {
+	s.faultAt, s.stopped = s.powerCut(s.cluster.Machines...), true
 }
 
 // cut cuts the links between the machine and the others, and returns the time of the fault.

@@ -43,6 +43,10 @@ const ticksPerSecond = 100
 
 // BenchmarkIdle measures antlerd's resource usage in an idle cluster, and the CPU usage of all other processes.
 func BenchmarkIdle(b *testing.B) {
+	if lab.Native() {
+		b.Skip("measures the image's processes and partitions")
+	}
+
 	binary, err := os.Stat(root + "bin/arm64/antlerd")
 	if err != nil {
 		b.Fatal(err)

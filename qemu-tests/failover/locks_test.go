@@ -17,8 +17,8 @@ const lockReleaseTimeout = 2 * time.Minute
 // client for a day, because the client may only be partitioned.
 func TestPlannedLocksEndWithTheirMachine(t *testing.T) {
 	s := begin(t, "the locks of a client that lost power are released soon after it reboots")
-	holder, peer := s.cluster.Machine("n3"), s.otherReplica()
-	file := fmt.Sprintf("%s/locked-%d", suite.volume, time.Now().UnixNano())
+	holder, peer := s.third, s.otherReplica()
+	file := fmt.Sprintf("%s/locked-%d", s.volume, time.Now().UnixNano())
 
 	s.moveWorkload(peer)
 	s.acquireLocks(holder, peer, file)

@@ -51,7 +51,7 @@ func TestPlannedShutdownOfTheServingNode(t *testing.T) {
 	s := begin(t, "an active node that shuts down gracefully hands over first")
 
 	asked, off := s.shutDown(s.active)
-	s.expectActive(s.otherReplica())
+	s.awaitSuccessor()
 	s.awaitService(asked, gapShutdown)
 	s.checkDemotedBefore(s.active, off)
 	s.checkNoLeftoverProcesses(s.active)
@@ -63,6 +63,8 @@ func TestPlannedShutdownOfTheServingNode(t *testing.T) {
 
 // mfsmaster ignores errors when it writes its changelog, and would keep acknowledging operations.
 func TestPlannedErrorOfTheReplicasFileSystem(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a file system error on the replica stops the master before anything is lost, and the standby takes over")
 	other := s.otherReplica()
 
@@ -152,6 +154,8 @@ func TestPlannedColdStarts(t *testing.T) {
 
 // The replica's own disk does not record that it missed writes. Only the quorum does.
 func TestPlannedReturnOfAnOutdatedReplica(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a replica that lacks acknowledged writes does not become active, even as the only one available")
 	peer := s.otherReplica()
 
@@ -177,10 +181,12 @@ func TestPlannedReturnOfAnOutdatedReplica(t *testing.T) {
 
 // The cut prevents lease renewal, while the third node can still reach both.
 func TestPlannedLinkToTheLeaderCut(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "an active node that cannot reach the Raft leader becomes the leader and keeps serving")
 	s.moveWorkload(s.otherReplica())
 
-	leader := s.cluster.Machine("n3")
+	leader := s.third
 	s.awaitLeader(leader)
 
 	cut := s.cut(s.active, leader)
@@ -202,9 +208,9 @@ func TestPlannedAddressOnTwoNodes(t *testing.T) {
 	peer := s.otherReplica()
 
 	from := s.active.Console().Len()
-	claimed := s.inject(peer, "ip address add "+lab.FloatingAddress+"/24 dev enp0s1")
+	claimed := s.inject(peer, "ip address add "+lab.FloatingAddress+"/24 dev "+peer.Interface())
 	s.must(lab.AwaitEvent(s.ctx, s.active, from, "address.conflict"))
-	s.inject(peer, "ip address del "+lab.FloatingAddress+"/24 dev enp0s1")
+	s.inject(peer, "ip address del "+lab.FloatingAddress+"/24 dev "+peer.Interface())
 
 	for _, event := range s.events("address.conflict") {
 		// The event names a cluster node by its IP address, and any other machine by its MAC address.
@@ -220,6 +226,8 @@ func TestPlannedAddressOnTwoNodes(t *testing.T) {
 
 // The replica's disk may have lost writes that it acknowledged. Only an online verify detects that.
 func TestPlannedSwitchoverToAReplicaThatHasReturned(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a switchover to a replica that lost power waits for the online verify")
 	from, to := s.active, s.otherReplica()
 	before := len(s.events(verifyPassed))
@@ -259,12 +267,16 @@ func TestPlannedRestartOfContainerd(t *testing.T) {
 }
 
 func TestPlannedLossOfADisk(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "an active node that loses its replica disk steps down, and rejoins with the disk after a reboot")
 	s.testDiskLoss("drbdsetup detach 0 --force")
 }
 
 // The restarted antlerd finds a diskless primary, and a master that serves from the peer's disk.
 func TestPlannedLossOfADiskMeanwhile(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "an active node that loses its replica disk while antlerd restarts also steps down")
 	s.testDiskLoss("kill -STOP $(pidof antlerd); drbdsetup detach 0 --force; kill -KILL $(pidof antlerd)")
 }
@@ -332,6 +344,8 @@ func TestPlannedGoodbye(t *testing.T) {
 
 // The status of the affected node names the disk and the reason.
 func TestPlannedUsedDisk(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a used disk that replaces a replica disk is refused and left unmodified")
 	peer := s.otherReplica()
 	path := usedDisk(s, 256<<20)

@@ -28,6 +28,8 @@ var replicaStates = []struct {
 }
 
 func TestPlannedReplicaStates(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "the replicas reconnect from any state that an operator leaves DRBD in, and nothing is lost")
 
 	for _, state := range replicaStates {
@@ -73,6 +75,8 @@ func TestPlannedReplicaStates(t *testing.T) {
 
 // Both sides become Primary/Unknown, and then StandAlone when they reconnect.
 func TestPlannedForcedPromotion(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a manually promoted standby never serves, and stays disconnected until the operator resolves the split brain")
 	other := s.otherReplica()
 
@@ -101,9 +105,11 @@ func TestPlannedForcedPromotion(t *testing.T) {
 // An isolated active node suspends I/O, loses its lease, and detaches its disk to leave the primary role. The peer may
 // reconnect at that moment.
 func TestPlannedPeerIsBackWhileTheDiskIsLetGo(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a peer that reconnects while the active node detaches its disk causes no split brain")
 
-	witness := s.cluster.Machine("n3")
+	witness := s.third
 	at := s.cut(s.active, s.otherReplica(), witness)
 	s.cut(s.otherReplica(), witness)
 

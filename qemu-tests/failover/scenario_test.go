@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
 )
@@ -19,9 +20,12 @@ import (
 type scenario struct {
 	testing.TB
 
-	ctx        context.Context
-	cluster    *lab.Cluster
-	active     *lab.Machine
+	ctx     context.Context
+	cluster *lab.Cluster
+	volume  string
+	active  *lab.Machine
+	// third is the witness or, with the raft engine, a node that was a standby when the scenario began.
+	third      *lab.Machine
 	workload   *lab.Workload
 	stopped    bool
 	clientNode *lab.Machine
@@ -34,20 +38,20 @@ type scenario struct {
 	result  lab.Case
 }
 
-// begin starts a scenario with a workload on the witness, and waits until the workload has made progress.
+// begin starts a scenario with a workload on the third node, and waits until the workload has made progress.
 func begin(t testing.TB, promise string) *scenario {
 	t.Helper()
 
-	return beginWhen(t, suite.cluster.AwaitCopies, promise)
+	return beginWhen(t, func(ctx context.Context) error { return awaitRecovered(ctx, suite.cluster) }, promise)
 }
 
 // newScenario starts a scenario without a workload.
 func newScenario(t testing.TB, promise string) *scenario {
 	t.Helper()
 
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout())
 	s := &scenario{
-		TB: t, ctx: ctx, cluster: suite.cluster, began: time.Now(),
+		TB: t, ctx: ctx, cluster: suite.cluster, volume: suite.volume, third: suite.cluster.Machine("n3"), began: time.Now(),
 		result: lab.Case{Name: strings.TrimPrefix(t.Name(), "Test"), Promise: promise, Figures: map[string]any{}},
 	}
 
@@ -72,7 +76,12 @@ func beginWhen(t testing.TB, ready func(context.Context) error, promise string) 
 	s.must(ready(s.ctx))
 
 	s.marks = s.cluster.Marks()
-	s.startWorkload(s.cluster.Machine("n3"))
+
+	if s.cluster.Engine == config.ReplicationRaft && s.awaitActive() == s.third {
+		s.third = s.cluster.Machine("n2")
+	}
+
+	s.startWorkload(s.third)
 
 	// Look up the active node last: the fault must hit the node that is active when it is injected.
 	s.must(ready(s.ctx))
@@ -105,7 +114,7 @@ func (s *scenario) Errorf(format string, args ...any) {
 const minOps = 20
 
 func (s *scenario) startWorkload(on *lab.Machine) {
-	dir := fmt.Sprintf("%s/%s-%d", suite.volume, s.Name(), time.Now().UnixNano())
+	dir := fmt.Sprintf("%s/%s-%d", s.volume, s.Name(), time.Now().UnixNano())
 
 	workload, err := on.StartWorkload(s.ctx, dir, suite.seed, lab.LightLoad())
 	s.must(err)
@@ -129,14 +138,9 @@ func (s *scenario) moveWorkload(on *lab.Machine) {
 	s.startWorkload(on)
 }
 
+// otherReplica returns the standby that is not the third node.
 func (s *scenario) otherReplica() *lab.Machine {
-	for _, name := range []string{"n1", "n2"} {
-		if name != s.active.Name {
-			return s.cluster.Machine(name)
-		}
-	}
-
-	return nil
+	return s.cluster.Machines[slices.IndexFunc(s.cluster.Machines, func(m *lab.Machine) bool { return m != s.active && m != s.third })]
 }
 
 // checkNoLeftoverProcesses checks that antlerd stopped all its processes during shutdown. A leftover process keeps
@@ -172,7 +176,7 @@ func (s *scenario) awaitService(fault time.Time, limit time.Duration) {
 	s.faultAt = fault
 
 	// Count completed calls only: a call that was in flight throughout would hide the gap.
-	since := fault.Add(limit)
+	since := fault.Add(scaled(limit))
 	if now := time.Now(); now.After(since) {
 		since = now
 	}
@@ -216,40 +220,27 @@ func (s *scenario) printTimeline(ops []history.Op) {
 	lab.PrintTimeline(os.Stdout, lab.Timeline(s.faultAt, events))
 }
 
-// expectEvent checks that a node emitted an event of that kind during the scenario.
-func (s *scenario) expectEvent(kind string) {
-	s.Helper()
-
-	if len(s.events(kind)) == 0 {
-		s.Errorf("no node emitted %s", kind)
-	}
-}
-
-// expectNoEvent checks that no node emitted an event of that kind during the scenario.
-func (s *scenario) expectNoEvent(kind string) {
-	s.Helper()
-
-	for _, event := range s.events(kind) {
-		s.Errorf("%s emitted %s: %s", event.Node, kind, event.Message)
-	}
-}
-
-// expectLeaseKept checks that no lease expired during the scenario, even briefly.
-func (s *scenario) expectLeaseKept() {
-	s.Helper()
-	s.expectNoEvent("authority.paused")
-	s.expectNoEvent("authority.lease-lost")
-}
-
-func (s *scenario) events(kind string) []lab.Event {
-	return slices.DeleteFunc(s.cluster.EventsSince(s.marks, s.began), func(e lab.Event) bool { return e.Kind != kind })
-}
-
 // awaitActive waits for an active node and returns it.
 func (s *scenario) awaitActive() *lab.Machine {
 	s.Helper()
 
 	serving, err := s.cluster.AwaitServing(s.ctx, "")
+	s.must(err)
+
+	return serving
+}
+
+// awaitSuccessor checks that a standby has replaced the scenario's active node, and returns it.
+func (s *scenario) awaitSuccessor() *lab.Machine {
+	s.Helper()
+
+	if s.cluster.Engine == config.ReplicationDRBD {
+		s.expectActive(s.otherReplica())
+
+		return s.otherReplica()
+	}
+
+	serving, err := s.cluster.AwaitServing(s.ctx, s.active.Name)
 	s.must(err)
 
 	return serving
@@ -279,6 +270,17 @@ func (s *scenario) checkNoOverlap(first, second *lab.Machine) {
 func (s *scenario) awaitLeader(m *lab.Machine) {
 	s.Helper()
 	s.must(s.cluster.AwaitLeader(s.ctx, m.Name))
+}
+
+// awaitUsualLeader waits until the Raft leader is where the engine keeps it.
+func (s *scenario) awaitUsualLeader() {
+	s.Helper()
+
+	if s.cluster.Engine == config.ReplicationRaft {
+		s.awaitLeader(s.active)
+	} else {
+		s.awaitLeader(s.third)
+	}
 }
 
 // expectOutdated checks that the quorum records the machine's replica as outdated, so that it cannot become active.
@@ -319,7 +321,7 @@ func (s *scenario) powerOn(machines ...*lab.Machine) {
 }
 
 func (s *scenario) awaitHealthy() {
-	s.must(s.cluster.AwaitCopies(s.ctx))
+	s.must(awaitRecovered(s.ctx, s.cluster))
 	s.cluster.Logf("the cluster is healthy again")
 }
 
@@ -397,67 +399,4 @@ func (s *scenario) reader() *lab.Machine {
 // offset formats a timestamp of the history relative to the fault, as in the timeline.
 func (s *scenario) offset(at int64) string {
 	return fmt.Sprintf("%+.3f s", time.Unix(0, at).Sub(s.faultAt).Seconds())
-}
-
-// end adds the case to the report. After a failure, it prints diagnostics and recovers the cluster.
-func (s *scenario) end() {
-	s.result.Passed = !s.Failed() && len(s.result.Failures) == 0
-	suite.report.Add(s.result)
-
-	if !s.Failed() || suite.broken != "" {
-		return
-	}
-
-	fmt.Printf("%s failed: seed %d\n", s.Name(), suite.seed)
-	s.printFailures()
-
-	if s.workload != nil {
-		if s.faultAt.IsZero() {
-			s.faultAt = s.began
-		}
-
-		s.printTimeline(s.workload.Ops())
-		s.workload.Kill()
-	}
-
-	fmt.Print(s.cluster.ConsoleTails(), s.cluster.Logs(context.Background()))
-	s.recoverCluster()
-
-	// Repeat the failures at the end of the log, where they are easy to find.
-	s.printFailures()
-}
-
-func (s *scenario) printFailures() {
-	for _, failure := range s.result.Failures {
-		fmt.Printf("%s: %s\n", s.Name(), failure)
-	}
-}
-
-// recoverCluster heals all faults, so that the next test is independent of this failure. If the cluster does not
-// recover, the remaining tests fail immediately.
-func (s *scenario) recoverCluster() {
-	ctx, cancel := context.WithTimeout(context.Background(), recoverTimeout)
-	defer cancel()
-
-	s.cluster.Switch.HealAll()
-
-	for _, m := range s.cluster.Machines {
-		if m.On() {
-			continue
-		}
-
-		if err := s.cluster.PowerOn(ctx, m); err != nil {
-			s.cluster.Logf("%v", err)
-		}
-	}
-
-	err := s.cluster.AwaitCopies(ctx)
-	if err == nil && s.workload != nil {
-		err = s.workload.AwaitExit(ctx)
-	}
-
-	if err != nil {
-		suite.broken = s.Name()
-		s.cluster.Logf("%v", err)
-	}
 }

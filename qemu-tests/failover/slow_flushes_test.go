@@ -18,6 +18,8 @@ var flushTimes = []time.Duration{
 // When DRBD continues without its peer, it starts a new data generation and writes that to its disk. Resuming I/O
 // during that write starts a second generation, which causes a split brain although the peer has written nothing.
 func TestSlowFlushes(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "the replicas reconnect after a link cut, however slow the disk was during the cut")
 	peer := s.otherReplica()
 
@@ -26,7 +28,7 @@ func TestSlowFlushes(t *testing.T) {
 	}
 
 	for _, delay := range flushTimes {
-		s.awaitLeader(s.cluster.Machine("n3"))
+		s.awaitLeader(s.third)
 
 		from := s.active.Console().Len()
 		cut := s.cut(s.active, peer)

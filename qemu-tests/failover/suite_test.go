@@ -1,7 +1,7 @@
 //go:build vm
 
-// Package failover tests the failover guarantees, each in one short test. All tests share one cluster, and each must
-// leave it healthy.
+// Package failover tests the failover guarantees, each in one short test. The tests run in both labs and with both
+// engines, unless they say otherwise. Most share one cluster, and must leave it healthy.
 package failover
 
 import (
@@ -112,7 +112,7 @@ func runSuite(ctx context.Context, m *testing.M) int {
 }
 
 func boot(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, scenarioTimeout())
 	defer cancel()
 
 	image, err := lab.SelectedImage(root)
@@ -122,6 +122,7 @@ func boot(ctx context.Context) error {
 
 	options := lab.Options{
 		Dir: root + "lab/failover", Image: image, Agent: root + "lab/agent", Seed: suite.seed, Progress: os.Stdout,
+		DiskFaults: !benchmarking(),
 	}
 	options.SizeForFiles(maxFileCount())
 
@@ -132,6 +133,10 @@ func boot(ctx context.Context) error {
 
 	suite.cluster, suite.volume = booted.Cluster, booted.Volume
 	if err != nil {
+		return err
+	}
+
+	if err = setProfile(ctx, suite.cluster); err != nil {
 		return err
 	}
 

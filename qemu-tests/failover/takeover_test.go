@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"antler/api/config"
 	"antler/qemu-tests/lab"
 	"antler/qemu-tests/lab/history"
 	"antler/services/metadata"
@@ -25,8 +26,10 @@ type takeover struct {
 	name, promise string
 	// target is the goal for the median of the longest client gap. No round may exceed limit.
 	target, limit time.Duration
-	fault         func(*scenario) time.Time
-	steps         []lab.Step
+	// nativeTarget replaces target in the native lab, where the limit is twice as much.
+	nativeTarget time.Duration
+	fault        func(*scenario) time.Time
+	steps        []lab.Step
 	// heal ends the fault.
 	heal func(*scenario)
 	// inPlace is set if mfsmaster restarts on the same node, unless its metadata takes long to load.
@@ -62,30 +65,30 @@ const (
 // takeovers are measured in this order. ONLY= selects them by name, and the names key the report.
 var takeovers = []takeover{
 	{
-		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, limit: gapSwitchover,
+		name: "Switchover", promise: "a planned switchover", target: 1500 * time.Millisecond, limit: gapSwitchover, nativeTarget: 375 * time.Millisecond,
 		fault: (*scenario).switchover,
 		steps: slices.Concat([]lab.Step{{Name: "saved", Kinds: []string{"metadata.saved"}, Optional: true}, {Name: "released", Kinds: []string{"authority.released"}}, granted},
 			onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 	},
 	{
-		name: "PowerCut", promise: "a power cut of the active node", target: 4 * time.Second, limit: gapPowerCut,
+		name: "PowerCut", promise: "a power cut of the active node", target: 4 * time.Second, limit: gapPowerCut, nativeTarget: 1500 * time.Millisecond,
 		fault: func(s *scenario) time.Time { return s.powerCut(s.active) },
 		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 		heal:  func(s *scenario) { s.powerOn(s.active) },
 	},
 	{
-		name: "CutOff", promise: "isolation of the active node", target: 4 * time.Second, limit: gapPowerCut,
-		fault: func(s *scenario) time.Time { return s.cut(s.active, s.otherReplica(), s.cluster.Machine("n3")) },
+		name: "CutOff", promise: "isolation of the active node", target: 4 * time.Second, limit: gapPowerCut, nativeTarget: 1500 * time.Millisecond,
+		fault: func(s *scenario) time.Time { return s.cut(s.active, s.otherReplica(), s.third) },
 		steps: slices.Concat([]lab.Step{granted}, onDisk, []lab.Step{started, answering, announced, admitted, clientStep}),
 		heal:  func(s *scenario) { s.cluster.Switch.HealAll() },
 	},
 	{
-		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, limit: gapKill, inPlace: true,
+		name: "MasterKilled", promise: "a killed mfsmaster", target: 1500 * time.Millisecond, limit: gapKill, nativeTarget: 750 * time.Millisecond, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("KILL") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-stopped"}}, started, answering, admitted, clientStep},
 	},
 	{
-		name: "MasterSilent", promise: "an unresponsive mfsmaster", target: 4 * time.Second, limit: gapPowerCut, inPlace: true,
+		name: "MasterSilent", promise: "an unresponsive mfsmaster", target: 4 * time.Second, limit: gapPowerCut, nativeTarget: 4 * time.Second, inPlace: true,
 		fault: func(s *scenario) time.Time { return s.signalMaster("STOP") },
 		steps: []lab.Step{{Name: "noticed", Kinds: []string{"metadata.master-killed"}}, started, answering, admitted, clientStep},
 	},
@@ -126,11 +129,15 @@ func BenchmarkTakeover(b *testing.B) {
 func (k takeover) measure(b *testing.B, files, rounds int) []string {
 	b.Helper()
 
+	if lab.Native() {
+		k.target, k.limit = k.nativeTarget, 2*k.nativeTarget
+	}
+
 	s := beginWhen(b, suite.cluster.AwaitSettled, k.promise+" loses nothing, and the client gap meets its target")
 
 	// An online verify runs once per DRBD connection, loads both machines for minutes, and is unrelated to the
 	// measurement. It does not run while the peer is lost, so kinds that lose a node do not wait for it.
-	if k.heal == nil {
+	if k.heal == nil && s.cluster.Engine == config.ReplicationDRBD {
 		s.awaitVerified()
 	}
 
@@ -142,7 +149,7 @@ func (k takeover) measure(b *testing.B, files, rounds int) []string {
 		r := k.round(s)
 		all = append(all, r)
 
-		s.cluster.Logf("%s, round %d of %d: longest client gap %.1f s, longest operation %.1f s",
+		s.cluster.Logf("%s, round %d of %d: longest client gap %.2f s, longest operation %.2f s",
 			k.name, i+1, rounds, r.gap.Seconds(), r.longest.Seconds())
 	}
 
@@ -226,6 +233,12 @@ func (k takeover) round(s *scenario) roundResult {
 
 	if k.inPlace {
 		s.ensureRestartBudget()
+	}
+
+	// With the raft engine, the last round may have made the workload's node active.
+	if s.active = s.awaitActive(); s.active == s.clientNode {
+		s.switchover()
+		s.awaitQuiet()
 	}
 
 	s.active, s.began = s.awaitActive(), time.Now()

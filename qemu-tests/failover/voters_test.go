@@ -19,6 +19,8 @@ import (
 // machines. go test runs files in the order of their names.
 
 func TestPlannedVotersMore(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "three voters become five without an outage, and any two of them may then fail")
 	defer s.doubleTimeout()()
 
@@ -37,6 +39,8 @@ func TestPlannedVotersMore(t *testing.T) {
 }
 
 func TestPlannedVotersFewer(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "five voters become three without an outage, and one of them may then fail along with both former voters")
 	defer s.doubleTimeout()()
 
@@ -62,6 +66,8 @@ func TestPlannedVotersFewer(t *testing.T) {
 }
 
 func TestPlannedAddressChanges(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a node changes its address without an outage, and can become active at the new address")
 	defer s.doubleTimeout()()
 
@@ -80,6 +86,8 @@ func TestPlannedAddressChanges(t *testing.T) {
 }
 
 func TestPlannedReplicaDiskReplaced(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a replica disk is replaced by one with a different device name without an outage, and the node can serve from it")
 	defer s.doubleTimeout()()
 
@@ -95,6 +103,8 @@ func TestPlannedReplicaDiskReplaced(t *testing.T) {
 }
 
 func TestPlannedReplicaMoves(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "a replica moves to another node, which takes over when its peer loses power")
 	defer s.doubleTimeout()()
 
@@ -136,6 +146,8 @@ func TestPlannedReplicaMoves(t *testing.T) {
 
 // This test must run last, because it does not restore the original address.
 func TestPlannedFloatingAddressChanges(t *testing.T) {
+	onlyDRBD(t)
+
 	s := begin(t, "changing the floating address requires --force and loses nothing, and the new address follows the master")
 	defer s.doubleTimeout()()
 
