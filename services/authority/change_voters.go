@@ -34,7 +34,7 @@ func (a *Authority) checkVotersAgree(ctx context.Context, l *leadership, change 
 	stores = map[string]string{}
 
 	for _, m := range a.otherVoters() {
-		answer, err := a.hello(ctx, m, waitForReady)
+		answer, err := a.helloPatiently(ctx, m)
 		if err != nil {
 			return nil, fsm.Reject(fsm.ErrCannotChangeVoters, "%s is required but unreachable (%v): every voter must know the others", m.Name, err)
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/services/authority/consensus"
@@ -105,8 +107,16 @@ func (a *Authority) serveReplace(ctx context.Context, request *antlerv1.ReplaceS
 	return answer, err
 }
 
-// waitForReady makes a call for an operator's request wait for a reconnect, in case the node has just started.
-var waitForReady = grpc.WaitForReady(true)
+// helloPatiently is hello for an operator's request, which often follows a start of the node. It waits for a reconnect,
+// and retries once, because only a call reveals that a connection from before a power cut is dead.
+func (a *Authority) helloPatiently(ctx context.Context, m Member) (*antlerv1.HelloResponse, error) {
+	answer, err := a.hello(ctx, m, grpc.WaitForReady(true))
+	if status.Code(err) == codes.Unavailable {
+		return a.hello(ctx, m, grpc.WaitForReady(true))
+	}
+
+	return answer, err
+}
 
 // replaceHardwareAdvice describes the steps that must precede a replacement.
 const replaceHardwareAdvice = "to replace the machine, power it off permanently, and start the new one with the same configuration file, a blank disk for its replica, and the old chunk disks"
@@ -129,7 +139,7 @@ func (a *Authority) checkReplaceable(ctx context.Context, l *leadership, node st
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is the Raft leader, so it has lost nothing: %s", node, replaceHardwareAdvice)
 	}
 
-	answer, err := a.hello(ctx, voters[i], waitForReady)
+	answer, err := a.helloPatiently(ctx, voters[i])
 	if err != nil {
 		return found, fsm.Reject(fsm.ErrCannotReplace, "replace %s: it is unreachable (%v): start it with the configuration of the node that it replaces", node, err)
 	}
@@ -169,7 +179,7 @@ func (a *Authority) checkOtherVoters(ctx context.Context, l *leadership, node st
 			continue
 		}
 
-		answer, err := a.hello(ctx, m, waitForReady)
+		answer, err := a.helloPatiently(ctx, m)
 		if err == nil && !answer.GetTakenPart() {
 			err = errors.New("it does not vote")
 		}
