@@ -3,6 +3,8 @@ package lab
 import (
 	"fmt"
 	"slices"
+
+	"antler/api/config"
 )
 
 // MasterOverlaps returns the violations of "never two masters at a time" in the cluster's lifetime.
@@ -27,7 +29,10 @@ func (c *Cluster) LastServed(m *Machine) (Interval, bool) {
 func (c *Cluster) OwnerOverlaps() []string {
 	var events [][]Event
 	for _, m := range c.Machines {
-		events = append(events, c.eventsOf(m))
+		// With the raft engine each node mounts a directory of its own, so only the address is exclusive.
+		events = append(events, slices.DeleteFunc(c.eventsOf(m), func(e Event) bool {
+			return c.Engine == config.ReplicationRaft && e.Kind == "metadata.mounted"
+		}))
 	}
 
 	return OwnerOverlaps(events...)

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"antler/api/constants"
@@ -195,6 +198,12 @@ func (w *Workload) Check(ctx context.Context, on *Machine, faults ...history.Win
 		return history.Result{}, fmt.Errorf("read back on %s: %w", on.Name, err)
 	}
 
+	// A mount that has not reached a master since it started answers EIO instead of waiting.
+	_, err = on.console.Run(ctx, "for i in $(seq 100); do stat "+path.Dir(w.dir)+" >/dev/null 2>&1 && break; sleep 0.2; done")
+	if err != nil {
+		return history.Result{}, fmt.Errorf("read back on %s: %w", on.Name, err)
+	}
+
 	first := on.records.count()
 
 	_, err = on.console.Run(ctx, fmt.Sprintf("%s walk %s $(cat %s)", Agent, w.dir, headsFile))
@@ -210,8 +219,12 @@ func (w *Workload) Check(ctx context.Context, on *Machine, faults ...history.Win
 	var found []history.Entry
 
 	for _, message := range messages {
-		if message.Entry != nil && message.Entry.Path != "." {
-			found = append(found, *message.Entry)
+		switch entry := message.Entry; {
+		case entry == nil:
+		case entry.Path != ".":
+			found = append(found, *entry)
+		case entry.Err != "" && !strings.HasSuffix(entry.Err, syscall.ENOENT.Error()):
+			return history.Result{}, fmt.Errorf("read back on %s: %s", on.Name, entry.Err)
 		}
 	}
 
