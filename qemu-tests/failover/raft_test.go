@@ -75,6 +75,7 @@ const keptEntries, snapshotEntries = 16500, 4200
 
 func TestSnapshotTransfer(t *testing.T) {
 	onlyNative(t)
+	t.Parallel() // the other parallel tests have clusters of their own
 
 	s := begin(t, "a node that was away for longer than the Raft log reaches receives a snapshot, and can then serve")
 	away, dir := s.otherReplica(), s.volume+"/many"

@@ -379,8 +379,7 @@ func (s *scenario) checkNoLoss() {
 func (s *scenario) failOnce(failure string) {
 	s.Helper()
 
-	if !slices.Contains(suite.reported, failure) {
-		suite.reported = append(suite.reported, failure)
+	if _, known := suite.reported.LoadOrStore(failure, true); !known {
 		s.Errorf("%s", failure)
 	}
 }

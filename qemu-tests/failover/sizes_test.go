@@ -17,6 +17,7 @@ import (
 
 func TestOneNode(t *testing.T) {
 	onlyNative(t)
+	t.Parallel()
 
 	s := beginAlone(t, lab.Options{Nodes: 1}, "a single node serves, and loses nothing when its master is killed or its power is cut")
 
@@ -30,6 +31,7 @@ func TestOneNode(t *testing.T) {
 
 func TestGrowthAndShrinkage(t *testing.T) {
 	onlyNative(t)
+	t.Parallel()
 
 	// The new nodes have no chunks, so the number of copies stays the same, and their metadata is on the state disk.
 	withoutChunks := func(file *gen.ClusterFile) {
@@ -103,6 +105,7 @@ func (s *scenario) shrink() {
 
 func TestBackupAndRestore(t *testing.T) {
 	onlyNative(t)
+	t.Parallel()
 
 	s := beginAlone(t, lab.Options{}, "a backup and the chunk disks restore every file onto a reinstalled cluster")
 	backup, n1 := filepath.Join(t.TempDir(), "kept"), s.cluster.Machine("n1")

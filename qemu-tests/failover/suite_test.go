@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ var suite struct {
 	// broken is the name of the test after which the cluster did not recover, or "".
 	broken string
 	// reported are the failures found on the consoles, which persist for the cluster's lifetime. Each fails one test.
-	reported []string
+	reported sync.Map
 }
 
 const (

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config/gen"
 	"antler/services/health"
 )
 
@@ -71,12 +72,14 @@ func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	})
 }
 
-// unexpected reports whether a problem makes the cluster unhealthy. A single metadata node always has the first warning.
-// The second lasts for half a minute after two faults of a node, which is longer than a native test.
+// unexpected reports whether a problem makes the cluster unhealthy. A single metadata node or chunkserver always causes
+// a warning. NODE_UNSTABLE lasts for half a minute after two faults of a node, which is longer than a native test.
 func (c *Cluster) unexpected(p *antlerv1.Problem) bool {
 	switch p.GetReason() {
 	case "ONE_REPLICA":
 		return len(c.MetadataNodes()) > 1
+	case "ONE_COPY":
+		return slices.ContainsFunc(c.file.Nodes[1:], func(n gen.Node) bool { return len(n.Chunks) > 0 })
 	case "NODE_UNSTABLE":
 		return !c.Image.Native()
 	}

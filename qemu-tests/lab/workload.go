@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -54,6 +53,10 @@ func LightLoad() Load { return Load{Workers: 2, Think: time.Second, MinThink: 10
 func (m *Machine) StartWorkload(ctx context.Context, dir string, seed uint64, load Load) (*Workload, error) {
 	// The machine may have rebooted.
 	err := m.MountAgent(ctx)
+	if err == nil {
+		err = m.awaitMount(ctx, dir)
+	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +74,18 @@ func (m *Machine) StartWorkload(ctx context.Context, dir string, seed uint64, lo
 	}
 
 	return w, nil
+}
+
+// awaitMount waits until the node-wide mount works, if dir is in it. A mount that has not reached a master since it
+// started answers EIO instead of waiting.
+func (m *Machine) awaitMount(ctx context.Context, dir string) error {
+	if !strings.HasPrefix(dir, MountPath+"/") || m.image.plain {
+		return nil
+	}
+
+	_, err := m.console.Run(ctx, "until stat "+MountPath+"/volumes >/dev/null 2>&1; do sleep 0.2; done")
+
+	return err
 }
 
 // FollowWorkload records a workload that the caller starts on the machine with "agent work", and whose files are in
@@ -198,8 +213,7 @@ func (w *Workload) Check(ctx context.Context, on *Machine, faults ...history.Win
 		return history.Result{}, fmt.Errorf("read back on %s: %w", on.Name, err)
 	}
 
-	// A mount that has not reached a master since it started answers EIO instead of waiting.
-	_, err = on.console.Run(ctx, "for i in $(seq 100); do stat "+path.Dir(w.dir)+" >/dev/null 2>&1 && break; sleep 0.2; done")
+	err = on.awaitMount(ctx, w.dir)
 	if err != nil {
 		return history.Result{}, fmt.Errorf("read back on %s: %w", on.Name, err)
 	}
