@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -144,9 +145,10 @@ func (a *Authority) catchUp(ctx context.Context, l *leadership, name string, ind
 	}
 
 	for {
+		// If the term has ended, the request is repeated on the next leader.
 		err := l.checkCaughtUp(learner, index)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, consensus.ErrTermEnded) {
+			return err
 		}
 
 		select {
