@@ -114,6 +114,7 @@ func TestHolderDeposesUnreachableLeader(t *testing.T) {
 		timing := &n.config.Timing
 		timing.RaftHeartbeat, timing.RaftElection, timing.LeaderSilence = 1900*time.Millisecond, 1900*time.Millisecond, 1500*time.Millisecond
 		timing.LeaseTTL, timing.GrantWait = 4500*time.Millisecond, 5500*time.Millisecond
+		timing.RaftLeaderLease = timing.RaftHeartbeat
 		timing.GuardMin += timing.GrantWait
 		timing.DeposedLeaderBackoff = 3 * timing.TransferDelay
 	}

@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -158,7 +159,7 @@ func (a *Authority) campaign(raftNode *consensus.Node) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.deposedLeader, a.deposedProbedAt = leader, a.config.Now()
+	a.deposedLeader, a.deposedProbedAt = cmp.Or(leader, a.deposedLeader), a.config.Now()
 
 	return true
 }

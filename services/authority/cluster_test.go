@@ -58,7 +58,7 @@ func testTiming() timing.Timing {
 	for _, d := range []*time.Duration{
 		&timing.RenewInterval, &timing.ReportInterval, &timing.RenewTimeout, &timing.AliveWithin, &timing.LeaseTTL, &timing.AddressDeadline, &timing.FenceDeadline,
 		&timing.ClockMargin, &timing.GrantWait, &timing.RaftHeartbeat, &timing.RaftElection, &timing.LeaderSilence, &timing.HeartbeatInterval, &timing.RaftLeaderLease,
-		&timing.RaftCommit, &timing.RaftTakeover, &timing.TransferDelay,
+		&timing.RaftCommit, &timing.RaftTakeover, &timing.TransferDelay, &timing.OutageMin,
 		&timing.ReplicaPingInterval, &timing.ReplicaPingTimeout,
 	} {
 		*d /= 2

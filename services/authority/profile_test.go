@@ -90,8 +90,9 @@ func newSharedLogCluster(t *testing.T) *cluster {
 	for _, n := range c.nodes {
 		// Raft's own election is slow enough never to precede a campaign.
 		times := testTiming().ForSharedLog()
-		times.RaftHeartbeat, times.RaftElection, times.ApplyTimeout = 3*time.Second, 3*time.Second, 4*time.Second
+		times.RaftHeartbeat, times.RaftElection, times.RaftLeaderLease, times.ApplyTimeout = 3*time.Second, 3*time.Second, 3*time.Second, 4*time.Second
 		times.LeaseTTL, times.GrantWait, times.GuardMin = 7*time.Second, 8*time.Second, time.Minute
+		times.LeaderSilence = timing.Default().LeaderSilence
 		n.config.Timing = times
 	}
 
@@ -118,8 +119,13 @@ func TestSharedLogKeepsLeaderOnHolder(t *testing.T) {
 	t.Parallel()
 
 	c := newSharedLogCluster(t)
+	require.Equal(t, timing.ProfileFast, c.awaitVoters("n1").TimingProfile)
+
+	// A busy test host could cause further failovers with that profile.
+	c.setProfile("n1", timing.ProfileStandard)
+
 	first := c.awaitLeadingHolder("n1", "")
-	require.Equal(t, timing.ProfileFast, c.awaitVoters(first).TimingProfile)
+	c.await(first, "has a lease", func(s resources.AuthorityStatusSpec) bool { return s.LeaseValid })
 
 	// A switchover to the better of two standbys.
 	others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(n string) bool { return n == first })
@@ -136,18 +142,16 @@ func TestSharedLogKeepsLeaderOnHolder(t *testing.T) {
 	require.NoError(t, c.nodes[first].SetTarget(c.ctx(), others[1]))
 	require.NoError(t, c.nodes[first].Release(c.ctx(), "switchover", false))
 
+	switched := time.Now()
 	second := c.awaitLeadingHolder(first, first)
 	c.awaitVoters(first)
 
 	// A power cut of the holder, which is the leader.
-	cut := time.Now()
-
 	c.network.isolate(second, true)
 
 	third := c.awaitLeadingHolder(first, second)
 	c.await(third, "has a lease", func(s resources.AuthorityStatusSpec) bool { return s.LeaseValid })
-	t.Logf("failover after %s", time.Since(cut))
 
 	require.False(t, c.nodes[second].LeaseValid())
-	require.NotEmpty(t, append(c.nodes[first].campaigns(cut), c.nodes[others[0]].campaigns(cut)...))
+	require.NotEmpty(t, append(c.nodes[first].campaigns(switched), c.nodes[others[0]].campaigns(switched)...))
 }

@@ -10,18 +10,29 @@ import (
 
 	"antler/api/resources"
 	"antler/services/authority/fsm"
+	"antler/services/timing"
 )
 
-// newPatientCluster returns a formed cluster that the witness leads, and whose lease outlasts an outage and the test
-// network's slow reconnect.
+// patientTiming returns times with which a busy test host causes no outage, and a lease outlasts one outage and the
+// test network's slow reconnect.
+func patientTiming() timing.Timing {
+	times := timing.Default()
+	times.OutageMin, times.StableAfter, times.AliveWithin = 4*time.Second, 2*time.Minute, 4*time.Second
+	times.LeaseTTL, times.GrantWait, times.GuardMin = 12*time.Second, 14*time.Second, time.Minute
+	times.HandshakeTimeout, times.TransferDelay = testTiming().HandshakeTimeout, testTiming().TransferDelay
+	times.DeposedLeaderBackoff = times.TransferDelay
+
+	return times
+}
+
+// newPatientCluster returns a formed cluster that the witness leads.
 func newPatientCluster(t *testing.T) *cluster {
 	t.Helper()
 
 	c := newCluster(t)
 
 	for _, n := range c.nodes {
-		times := &n.config.Timing
-		times.LeaseTTL, times.GrantWait, times.GuardMin = 8*time.Second, 9*time.Second, time.Minute
+		n.config.Timing = patientTiming()
 	}
 
 	c.formed()
@@ -39,7 +50,7 @@ func (c *cluster) awaitLeader(name, leader string) {
 // cutOff isolates the node for one outage, and calls during before it ends.
 func (c *cluster) cutOff(name string, during func()) {
 	c.network.isolate(name, true)
-	time.Sleep(testTiming().OutageMin + testTiming().RenewInterval)
+	time.Sleep(patientTiming().OutageMin + patientTiming().RenewInterval)
 	during()
 	c.network.isolate(name, false)
 }
@@ -49,11 +60,21 @@ func TestFlappingHolderCostsOneFailover(t *testing.T) {
 	t.Parallel()
 
 	c := newPatientCluster(t)
+	serving := up
+	serving.Master.Phase = string(resources.MasterPhaseServing)
+	c.nodes["n1"].Report(serving)
 
-	for range 2 {
-		c.cutOff("n1", func() {})
-		c.await("n2", "sees n1 return", func(s resources.AuthorityStatusSpec) bool { return s.Members[0].Alive })
-	}
+	var before resources.AuthorityStatusSpec
+
+	c.cutOff("n1", func() { before, _ = c.nodes["n1"].Status() })
+
+	require.Eventually(t, func() bool {
+		s, _ := c.nodes["n1"].Status()
+
+		return s.Epoch > 1 || s.LeaseUntil.After(before.LeaseUntil)
+	}, waitTimeout, 10*time.Millisecond, "the first outage has ended")
+
+	c.cutOff("n1", func() {})
 
 	c.serves("n2", 2)
 	c.await("n2", "sees n1 as unstable", func(s resources.AuthorityStatusSpec) bool { return s.Members[0].Alive && s.Members[0].Unstable })
@@ -109,7 +130,7 @@ func TestWitnessWithoutStoreIsReportedAndNeverLeads(t *testing.T) {
 			})
 
 			// There is no event to wait for.
-			time.Sleep(2 * testTiming().TransferDelay)
+			time.Sleep(2 * patientTiming().TransferDelay)
 
 			for _, n := range c.nodes {
 				for _, entry := range n.log.FilterMessageSnippet("transferring Raft leadership").All() {

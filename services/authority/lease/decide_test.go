@@ -253,7 +253,7 @@ func TestDecide(t *testing.T) {
 
 var (
 	blank = resources.Report{Replica: resources.ReplicaReport{Phase: "blank"}}
-	up    = resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "UpToDate"}}
+	up    = resources.Report{Replica: resources.ReplicaReport{Phase: "up", Disk: "UpToDate"}, Profiles: timing.ProfileNames()}
 )
 
 // formed returns a state in which n1 holds epoch 1, with replicas on n1 and n2.

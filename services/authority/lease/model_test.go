@@ -85,7 +85,7 @@ func TestLeasesOfTwoHoldersNeverOverlap(t *testing.T) {
 			w.setProfile, w.settleProfile, w.settleProfile,
 		}
 
-		for range 150 {
+		for range 2000 {
 			rapid.SampledFrom(actions).Draw(t, "action")(t)
 			w.check(t)
 		}

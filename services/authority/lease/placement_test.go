@@ -29,6 +29,10 @@ func unreachable(n string) change {
 	return view(n, func(v *lease.NodeView) { v.LastSeen = now.Add(-time.Minute) })
 }
 
+func firstRelease(n string) change {
+	return view(n, func(v *lease.NodeView) { v.Report.Profiles = nil })
+}
+
 func followsSince(n string, since time.Time) change {
 	return view(n, func(v *lease.NodeView) { v.FollowsSince = since })
 }
@@ -75,6 +79,7 @@ func TestLeaderPlacement(t *testing.T) {
 		"the witness is shutting down":     {[]change{leader("n2"), view("n3", func(v *lease.NodeView) { v.Report.Leaving = true })}, ""},
 		"the witness is unstable":          {[]change{leader("n1"), unstable("n3")}, "n2"},
 		"the unstable witness leads":       {[]change{unstable("n3")}, "n2"},
+		"only old nodes are stable":        {[]change{unstable("n3"), firstRelease("n1"), firstRelease("n2")}, ""},
 		"all are unstable":                 {[]change{leader("n1"), unstable("n1"), unstable("n2"), unstable("n3")}, ""},
 		"within the backoff":               {[]change{leader("n2"), failedTransfers(3, 8*delay-1)}, ""},
 		"after the backoff":                {[]change{leader("n2"), failedTransfers(3, 8*delay)}, "n3"},
@@ -123,11 +128,11 @@ func TestProfileNeedsEveryVoter(t *testing.T) {
 	recorded := func(s *lease.Input) { s.State = apply(t, s.State, setProfile(timing.ProfileSlow, "a")) }
 	check := func(changes ...change) error { return inputWith(t, changes...).CheckProfileSupport(timing.ProfileSlow) }
 
-	require.NoError(t, check(supports("n1"), supports("n2"), supports("n3")))
-	require.ErrorContains(t, check(supports("n1"), supports("n3")), "antlerd on n2 is too old")
-	require.ErrorContains(t, check(supports("n1"), supports("n2"), unreachable("n2")), "n2 is unreachable")
+	require.NoError(t, check(supports("n3")))
+	require.ErrorContains(t, check(firstRelease("n2"), supports("n3")), "antlerd on n2 is too old")
+	require.ErrorContains(t, check(supports("n3"), unreachable("n2")), "n2 is unreachable")
 
-	s := inputWith(t, renewed, recorded, supports("n1"), supports("n3"))
+	s := inputWith(t, renewed, recorded, firstRelease("n2"), supports("n3"))
 	require.Equal(t, lease.Action{Kind: lease.ActClearProfile, Node: "n2"}, lease.Decide(s), "n2 was rolled back")
 
 	unreachable("n2")(&s)

@@ -26,16 +26,16 @@ func TestRepeatedOutagesMakeNodeUnstable(t *testing.T) {
 
 	require.False(t, s.InOutage(table, at), "it has just started")
 	up(time.Second)
-	down(2 * time.Second)
+	down(3 * time.Second)
 	require.True(t, s.InOutage(table, at))
 	require.False(t, s.Unstable(table, at), "one outage")
 
 	up(table.StableAfter)
-	down(2 * time.Second)
+	down(3 * time.Second)
 	require.False(t, s.Unstable(table, at), "two outages far apart")
 
 	up(2 * time.Second)
-	down(2 * time.Second)
+	down(3 * time.Second)
 	require.True(t, s.Unstable(table, at), "already in the first renewal after the outage")
 
 	up(table.StableAfter - time.Second)
@@ -65,6 +65,7 @@ func TestEviction(t *testing.T) {
 	flapping := func(s *lease.Input) {
 		returned("n1", 2*time.Second)(s)
 		unstable("n1")(s)
+		view("n1", func(v *lease.NodeView) { v.Report.Master.Phase = "serving" })(s)
 	}
 
 	for name, tc := range map[string]struct {
@@ -82,6 +83,10 @@ func TestEviction(t *testing.T) {
 		"the peer is outdated":             {[]change{flapping, func(s *lease.Input) { s.State.UpToDate = []string{"n1"} }}, false, false},
 		"the peer is unstable":             {[]change{flapping, unstable("n2")}, false, false},
 		"the peer had an outage too":       {[]change{flapping, returned("n2", 3*time.Second)}, false, false},
+		"the peer reports no outages":      {[]change{flapping, firstRelease("n2")}, false, false},
+		"a failover would lose changes":    {[]change{flapping, frozen, func(s *lease.Input) { s.Lossy = true }}, false, false},
+		"a hold delays the next grant":     {[]change{flapping, frozen, func(s *lease.Input) { s.State.HoldMS = 1 }}, false, false},
+		"loading the metadata":             {[]change{flapping, view("n1", func(v *lease.NodeView) { v.Report.Master.Phase = "starting" })}, false, false},
 		"granted although unstable":        {[]change{flapping, func(s *lease.Input) { s.EpochSince = now }}, false, false},
 		"shared log: one of two is stable": {[]change{sharedLog, flapping, unstable("n2")}, true, true},
 	} {
