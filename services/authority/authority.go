@@ -116,6 +116,8 @@ type Authority struct {
 	// state is the latest state known to this node, from its own log or from the leader, and index is its log index.
 	state fsm.State
 	index uint64
+	// failedAt is when this node first saw the last release of each node that had failed.
+	failedAt map[string]time.Time
 	// lastContact is the send time of the last renewal that a leader answered.
 	lastContact time.Time
 	leader      string
@@ -264,6 +266,7 @@ func (a *Authority) adoptStateLocked(s fsm.State, index uint64) {
 
 	newEpoch := s.Epoch > a.state.Epoch
 	newProfile := s.Profile != a.state.Profile
+	a.noteFailuresLocked(s)
 	a.state, a.index = s, index
 	a.lease.ObserveEpoch(s.Epoch)
 	a.notifyLocked()

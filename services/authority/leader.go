@@ -141,7 +141,7 @@ func (a *Authority) establishLeadership(ctx context.Context, raftNode *consensus
 		event: make(chan struct{}, 1),
 		lease: lease.NewLeaderLease(a.config.Timing, since, state.Epoch),
 		nodes: map[string]lease.NodeView{},
-		seen:  firstSeen{epoch: since, released: since, target: since, state: state, failed: map[string]time.Time{}},
+		seen:  firstSeen{epoch: since, released: since, target: since, state: state, failed: a.knownFailures(state)},
 	}, nil
 }
 
