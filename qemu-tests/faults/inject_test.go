@@ -17,6 +17,10 @@ import (
 // commandTimeout limits a console command. A machine that is off or hung never responds.
 const commandTimeout = 20 * time.Second
 
+// findFollower saves the process ID of the follower, which changes its name if it is promoted. A cluster is healthy
+// before a follower has restarted, so the command waits for one.
+const findFollower = "for i in $(seq 90); do (" + lab.StandbyPIDs + ") > /run/follower.pid && break; sleep 0.2; done; "
+
 // needsRunningNode reports whether the fault affects only machines that are powered on. The other kinds end a fault,
 // wait, or apply to a link.
 func (f Fault) needsRunningNode() bool {
@@ -75,6 +79,10 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 	case ChunkserverStopped:
 		return r.stopProcess(on[0], "mfschunkserver")
 	case AntlerdStopped:
+		if r.setup.Raft {
+			return r.stopRaftVoter(on[0])
+		}
+
 		heal = r.stopProcess(on[0], "antlerd")
 		r.awaitSelfFence(on[0])
 
@@ -82,12 +90,11 @@ func (r *run) inject(f Fault, roles map[Role]*lab.Machine) (heal func()) {
 	case ContainerdStopped:
 		return r.stopProcess(on[0], "containerd")
 	case FollowerKilled:
-		r.runFault(on[0], "kill -KILL $("+lab.StandbyPIDs+")")
+		r.runFault(on[0], findFollower+"kill -KILL $(cat /run/follower.pid)")
 	case FollowerStopped:
-		// By its ID, because the process changes its name if it is promoted.
-		r.runFault(on[0], "("+lab.StandbyPIDs+") > /run/stopped.pid && kill -STOP $(cat /run/stopped.pid)")
+		r.runFault(on[0], findFollower+"kill -STOP $(cat /run/follower.pid)")
 
-		return func() { r.runFault(on[0], "kill -CONT $(cat /run/stopped.pid) || true") }
+		return func() { r.runFault(on[0], "kill -CONT $(cat /run/follower.pid) || true") }
 	case MetaloggerKilled:
 		r.runFault(on[0], "kill -KILL $(pidof mfsmetalogger)")
 	case MetaloggerStopped:
@@ -304,22 +311,6 @@ func (r *run) stopProcess(m *lab.Machine, program string) (heal func()) {
 	r.runFault(m, "kill -STOP $(pidof "+program+")")
 
 	return func() { r.runFault(m, "kill -CONT $(pidof "+program+") || true") }
-}
-
-// awaitSelfFence waits until the floating address is gone from a machine whose antlerd is stopped. It must expire without
-// antlerd's help before another node takes over. mfsmaster must have paused by then.
-func (r *run) awaitSelfFence(m *lab.Machine) {
-	r.cluster.MarkAntlerdStopped(m)
-	r.runFault(m, "while ip -4 -o address | grep -F ' "+lab.FloatingAddress+"/'; do sleep 0.1; done > /dev/null")
-	r.cluster.MarkSuspended(m)
-
-	// The watchdog may reset the machine meanwhile, so only a response counts.
-	ctx, cancel := context.WithTimeout(r.ctx, commandTimeout)
-	defer cancel()
-
-	if version, err := m.Console().Run(ctx, lab.Agent+" probe 127.0.0.1"); err == nil {
-		r.Errorf("%s: mfsmaster still responds without a lease, at metadata version %s", m.Name, version)
-	}
 }
 
 func (r *run) pause(m *lab.Machine, d time.Duration) {

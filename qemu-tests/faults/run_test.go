@@ -291,6 +291,11 @@ func (r *run) settle(after string) {
 	}
 
 	r.awaitClients(after)
+
+	// The status looks healthy until a hung master is detected, so the clients may have waited for a failover.
+	if status, err = r.cluster.Status(r.ctx); err == nil && status.GetAuthority().GetEpoch() > r.epoch {
+		r.settle(after)
+	}
 }
 
 // awaitClients waits until every client is served again.

@@ -4,12 +4,17 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/services/host/wait"
 )
 
 // replaceCommand gives a voter a new Raft store.
 const replaceCommand = "antlerctl node replace"
+
+// previewAttempts is how often ReplaceNode tries its dry run.
+const previewAttempts = 3
 
 // NeedsReplacement reports whether a problem of the node advises `antlerctl node replace`.
 func NeedsReplacement(status *antlerv1.ClusterStatus, node string) bool {
@@ -28,7 +33,7 @@ func (c *Cluster) AwaitSettledReplacing(ctx context.Context, m *Machine) (replac
 		needed = serving && NeedsReplacement(status, m.Name)
 
 		return needed || serving && !slices.ContainsFunc(status.GetProblems(), func(p *antlerv1.Problem) bool {
-			return p.GetReason() != chunksWithoutCopy && p.GetReason() != chunksEndangered
+			return c.unexpected(p) && p.GetReason() != chunksWithoutCopy && p.GetReason() != chunksEndangered
 		})
 	})
 	if err != nil || !needed {
@@ -52,9 +57,18 @@ func (c *Cluster) ReplaceNode(ctx context.Context, m *Machine) error {
 	}
 	defer conn.Close()
 
-	plan, err := antlerv1.NewClusterServiceClient(conn).ReplaceNode(ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name})
-	if err != nil {
-		return fmt.Errorf("preview the replacement of %s: %w", m.Name, err)
+	// Retry, because the leader may still have a connection to the machine's previous boot.
+	var plan *antlerv1.ReplaceNodeResponse
+
+	for attempt := 1; ; attempt++ {
+		plan, err = antlerv1.NewClusterServiceClient(conn).ReplaceNode(ctx, &antlerv1.ReplaceNodeRequest{Node: m.Name})
+		if err == nil {
+			break
+		}
+
+		if attempt == previewAttempts || wait.Sleep(ctx, time.Second) != nil {
+			return fmt.Errorf("preview the replacement of %s: %w", m.Name, err)
+		}
 	}
 
 	c.Logf("%s: replacing its Raft store %s", m.Name, plan.GetOldStore())
