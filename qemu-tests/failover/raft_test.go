@@ -90,7 +90,7 @@ func TestSnapshotTransfer(t *testing.T) {
 	const snapshots = "echo $(ls " + constants.MetadataPath + "/raft-*/snapshots | grep -v tmp)"
 
 	// The log is removed in whole segments of 8 MiB. Links with long targets fill the one that the node needs next.
-	s.run(s.active, fmt.Sprintf(`mkdir %s-links && seq -f "$(printf %%03900d 0)/%%g" 2300 | xargs ln -s -t %[1]s-links && echo made`, dir))
+	s.run(s.active, fmt.Sprintf(`mkdir %s-links && seq -f "$(printf %%03900d 0)/%%g" 2300 | xargs /usr/bin/ln -s -t %[1]s-links && echo made`, dir))
 
 	commit(1, keptEntries)
 	before := s.run(s.active, snapshots)

@@ -99,6 +99,19 @@ func (s *scenario) shrink() {
 	s.must(s.cluster.RemoveMetadataRole(leaving...))
 	s.applyConfig(staying...)
 	s.changeVoters(nil, []string{leaving[0].Name, leaving[1].Name})
+
+	// A node keeps its configuration until it has learned that it holds no replica.
+	for _, m := range leaving {
+		s.eventually(func() error {
+			known, err := lab.Resources[struct{ Replicas []string }](s.ctx, s.cluster, m, "authority")
+			if err == nil && (len(known) != 1 || len(known[0].Replicas) != len(staying)) {
+				err = fmt.Errorf("%s knows of the replicas %v", m.Name, known)
+			}
+
+			return err
+		})
+	}
+
 	s.applyConfig(s.cluster.Machines[len(staying):]...)
 	s.awaitHealthy()
 }
