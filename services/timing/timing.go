@@ -252,10 +252,9 @@ func (t Timing) multiplied(n int) Timing {
 // A switchover waits less, because the next master has the metadata in memory. Self-fencing waits longer: with a short
 // lease, a node that was merely slow can find that it has been replaced, and its mfsmaster has paused by itself.
 func (t Timing) ForSharedLog() Timing {
-	n := time.Duration(t.Multiplier)
-
 	t.SharedLog = true
-	t.SettleTime, t.DrainTime = n*200*time.Millisecond, n*20*time.Millisecond
+	t.SettleTime = time.Duration(t.Multiplier) * 200 * time.Millisecond
+	t.DrainTime = time.Duration(t.Multiplier) * 20 * time.Millisecond
 	t.FenceDeadline = max(t.FenceDeadline, 3*time.Second)
 
 	return t

@@ -60,7 +60,7 @@ type storedReader struct {
 func (s *storedReader) Read(p []byte) (int, error) {
 	n, err := s.checkedReader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrClosed) {
-		s.replica.fail(err)
+		return n, s.replica.fail(err)
 	}
 
 	return n, err
