@@ -339,7 +339,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos and test-drbd9
+test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos, test-talos-raft, test-drbd9 and bench-peers
 
 ##@ Benchmarks
 

@@ -10,6 +10,12 @@ import (
 	"antler/qemu-tests/lab"
 )
 
+// flapPeriod is how long a flapping link stays down, and then up. It does so flaps times.
+const (
+	flapPeriod = 2 * time.Second
+	flaps      = 4
+)
+
 // flap isolates the machine and reconnects it, flaps times. The number of failovers is certain only if no earlier fault
 // still marks a node as unstable.
 func (r *run) flap(m *lab.Machine) {

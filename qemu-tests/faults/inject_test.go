@@ -17,6 +17,9 @@ import (
 // commandTimeout limits a console command. A machine that is off or hung never responds.
 const commandTimeout = 20 * time.Second
 
+// slowFlush is the duration of each flush of a slow disk, as of a worn SD card.
+const slowFlush = 200 * time.Millisecond
+
 // findFollower saves the process ID of the follower, which changes its name if it is promoted. A cluster is healthy
 // before a follower has restarted, so the command waits for one.
 const findFollower = "for i in $(seq 90); do (" + lab.StandbyPIDs + ") > /run/follower.pid && break; sleep 0.2; done; "

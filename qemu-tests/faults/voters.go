@@ -4,15 +4,6 @@ import "time"
 
 // These rounds test what a Raft voter depends on: a stable link, its disk, and intact files.
 
-// flapPeriod is how long a flapping link stays down, and then up. It does so flaps times.
-const (
-	flapPeriod = 2 * time.Second
-	flaps      = 4
-)
-
-// slowFlush is the duration of each flush of a slow disk, as of a worn SD card.
-const slowFlush = 200 * time.Millisecond
-
 // Voters returns the rounds with slow or full disks, damaged files, and flapping links.
 func Voters() []Round {
 	rounds := []Round{

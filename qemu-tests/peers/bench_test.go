@@ -119,10 +119,10 @@ func (b *bench) powerCut(v *Verdict) {
 	ours := b.baseline()
 	v.Safe("antler", ours)
 
-	shipped := b.repeat(b.rounds, b.saunafs(asShipped, 0), (*bench).cutActive)
+	shipped := b.repeat(b.rounds, b.saunafs(asShipped), (*bench).cutActive)
 	v.Set("saunafs", shipped.Figures())
 
-	tuned := b.repeat(b.rounds, b.saunafs(withShortTimers, 0), (*bench).cutActive)
+	tuned := b.repeat(b.rounds, b.saunafs(withShortTimers), (*bench).cutActive)
 	v.Set("saunafs_tuned", tuned.Figures())
 	v.Set("saunafs_version", b.version(saunafsPeer))
 
@@ -134,7 +134,6 @@ func (b *bench) powerCut(v *Verdict) {
 func (b *bench) manyFiles(v *Verdict) {
 	v.Set("files", b.files)
 	b.compareWithBaseline(v, b.repeat(b.rounds, b.antler(b.files), (*bench).cutActive), 1.2)
-	v.Set("saunafs", b.repeat(min(b.rounds, slowRounds), b.saunafs(asShipped, b.files), (*bench).cutActive).Figures())
 }
 
 func (b *bench) switchover(v *Verdict) {
@@ -153,5 +152,5 @@ func (b *bench) compareWithBaseline(v *Verdict, series Series, limit float64) {
 
 func (b *bench) allNodes(v *Verdict) {
 	v.Safe("antler", b.repeat(b.rounds, b.antler(0), (*bench).cutAll))
-	v.Set("saunafs", b.repeat(min(b.rounds, slowRounds), b.saunafs(asShipped, 0), (*bench).cutAll).Figures())
+	v.Set("saunafs", b.repeat(min(b.rounds, slowRounds), b.saunafs(asShipped), (*bench).cutAll).Figures())
 }

@@ -45,8 +45,8 @@ type saunafs struct {
 // saunafsMount is the mount point on each node.
 const saunafsMount = "/run/saunafs"
 
-// saunafs returns a function that boots SaunaFS with that many files.
-func (b *bench) saunafs(timers string, files int) func() system {
+// saunafs returns a function that boots SaunaFS.
+func (b *bench) saunafs(timers string) func() system {
 	return func() system {
 		ctx, cancel := context.WithTimeout(b.ctx, timeout)
 		defer cancel()
@@ -61,21 +61,9 @@ func (b *bench) saunafs(timers string, files int) func() system {
 		require.NoError(b, err)
 		b.mustRun(m, "saunafs setgoal 2 "+saunafsMount)
 
-		if files > 0 {
-			b.mustRun(m, fmt.Sprintf(fillSaunafs, files))
-			require.NoError(b, s.awaitReady(ctx))
-		}
-
 		return s
 	}
 }
-
-// fillSaunafs makes the same files as lab.Cluster.Fill: snapshots of 100 small ones. It then saves the metadata.
-const fillSaunafs = `cd ` + saunafsMount + `; mkdir many; cd many; mkdir seed copy
-for i in $(seq 100); do echo $i > seed/$i; done
-for i in $(seq 100); do saunafs makesnapshot seed copy/$i; done
-for i in $(seq 10000 10000 $((%d - 1))); do saunafs makesnapshot -l copy $i; done
-printf lab | saunafs-admin save-metadata ` + lab.FloatingAddress + ` 9421`
 
 func (s saunafs) nodes() *lab.Cluster { return s.Cluster }
 
