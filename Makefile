@@ -23,6 +23,8 @@ $(if $(filter-out drbd raft,$(ENGINE)),$(error ENGINE=$(ENGINE): use ENGINE=drbd
 $(if $(filter nativedrbd,$(LAB)$(ENGINE)),$(error the native lab cannot load the DRBD module: use ENGINE=raft or LAB=qemu))
 NATIVE      := $(filter native,$(LAB))
 LAB_IMAGE   := $(or $(NATIVE),build $(IMAGE))
+# The timing profile of the failover tests. The default one would take a busy host for a failed node.
+TEST_PROFILE = $(or $(PROFILE),$(if $(NATIVE),$(if $(PATIENCE),,standard)))
 
 # $(call REPORTED,NAME) goes before a `go test -v` command that writes no report itself.
 REPORTED     = $(abspath $(BUILD))/bin/report $(abspath $(BUILD))/reports/$(1).json
@@ -272,8 +274,8 @@ test-smoke: $(LAB_IMAGE) ## First boot and five failovers
 		-run '^Test(ChunkserverMemory|PowerCutOf|MasterKilled|AntlerdKilled|ActiveNodeIsolated|ReplicationLinkCut)' ./qemu-tests/failover/...
 
 .PHONY: test-failover
-test-failover: $(LAB_IMAGE) ## First boot and the common failovers; with LAB=native also rebuilds, growth and restore
-	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) PROFILE=$(or $(PROFILE),$(if $(NATIVE),$(if $(PATIENCE),,standard))) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
+test-failover: $(LAB_IMAGE) ## First boot and the common failovers; with LAB=native also rebuilds and restore
+	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) PROFILE=$(TEST_PROFILE) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
 		-run '$(ONLY)' -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
 
 .PHONY: test-lab
@@ -282,7 +284,7 @@ test-lab: native ## The native lab itself: isolation from the host, faults and c
 
 .PHONY: test-planned
 test-planned: $(LAB_IMAGE) ## Restarts, cold starts, lost disks and antlerctl commands
-	ONLY='$(ONLY)' REPORT=planned $(GO) test -tags vm -count=1 -v -timeout 80m -run '^TestPlanned.*($(ONLY))' ./qemu-tests/failover/...
+	ONLY='$(ONLY)' REPORT=planned$(if $(NATIVE),-native) PROFILE=$(TEST_PROFILE) $(GO) test -tags vm -count=1 -v -timeout 80m -run '^TestPlanned.*($(ONLY))' ./qemu-tests/failover/...
 ifeq ($(ONLY)$(NATIVE),)
 	CACHES=1 REPORT=slow-flushes $(GO) test -tags vm -count=1 -v -timeout 20m -run '^TestSlowFlushes' ./qemu-tests/failover/...
 endif

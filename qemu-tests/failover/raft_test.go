@@ -73,7 +73,7 @@ func (s *scenario) switchTo(m *lab.Machine) {
 // docs/design/raft-engine.md. Both numbers here are a little higher.
 const keptEntries, snapshotEntries = 16500, 4200
 
-func TestSnapshotTransfer(t *testing.T) {
+func TestPlannedSnapshotTransfer(t *testing.T) {
 	onlyNative(t)
 	t.Parallel() // the other parallel tests have clusters of their own
 

@@ -29,7 +29,7 @@ func TestOneNode(t *testing.T) {
 	s.checkNoLoss()
 }
 
-func TestGrowthAndShrinkage(t *testing.T) {
+func TestPlannedGrowthAndShrinkage(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
 
