@@ -34,7 +34,7 @@ const (
 type request struct {
 	Op    operation
 	Nodes []string
-	// Command is the command of opShell. Without one, the connection to an emulated node goes on as its console.
+	// Command is the command of opShell. If it is empty, the connection is attached to an emulated node's console.
 	Command string
 }
 

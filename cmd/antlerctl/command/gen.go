@@ -58,7 +58,7 @@ An example cluster file:
     chunks: [{device: /dev/disk/by-id/...}]
   storage: {copies: 2}            # copies of each chunk, on different nodes
 
-The metadata goes on each node's first chunk device, or in replica: {path}. With
+Metadata is stored on each node's first chunk device, or in replica: {path}. With
 replication: drbd, the default, two nodes have the role metadata and replica: {device}, and
 a third has the role witness. docs/install/engines.md compares the engines.
 

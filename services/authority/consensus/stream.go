@@ -93,14 +93,9 @@ func (s *stream) accept(ctx context.Context, config *tls.Config) {
 			return
 		}
 
+		// SharedListener retries temporary errors, so the listener is closed.
 		if err != nil {
-			// Most likely the process is out of file descriptors, which is temporary. Retry.
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(100 * time.Millisecond):
-				continue
-			}
+			return
 		}
 
 		s.wg.Go(func() { s.handshake(ctx, tls.Server(conn, config)) })
