@@ -276,7 +276,7 @@ test-smoke: $(LAB_IMAGE) ## First boot and five failovers
 .PHONY: test-failover
 test-failover: $(LAB_IMAGE) ## First boot and the common failovers; with LAB=native also rebuilds and restore
 	ONLY='$(ONLY)' REPORT=$(if $(NATIVE),native,promises) PROFILE=$(TEST_PROFILE) $(GO) test -tags vm -count=1 -v -timeout $(if $(NATIVE),20m,$(if $(filter raft,$(ENGINE)),0,55m)) \
-		-run '$(ONLY)' -skip '^Test(Planned|SlowFlushes)' ./qemu-tests/failover/...
+		-run '$(ONLY)' -skip '^Test(Planned|SlowFlushes|Operations)' ./qemu-tests/failover/...
 
 .PHONY: test-lab
 test-lab: native ## The native lab itself: isolation from the host, faults and cleanup
@@ -288,6 +288,14 @@ test-planned: $(LAB_IMAGE) ## Restarts, cold starts, lost disks and antlerctl co
 ifeq ($(ONLY)$(NATIVE),)
 	CACHES=1 REPORT=slow-flushes $(GO) test -tags vm -count=1 -v -timeout 20m -run '^TestSlowFlushes' ./qemu-tests/failover/...
 endif
+
+.PHONY: test-operations
+test-operations: ## Disks, trash, snapshots, import, exports, nodes and mounts, under load (native unless LAB=qemu)
+	$(MAKE) run-operations LAB=$(or $(LAB),native)
+
+.PHONY: run-operations
+run-operations: $(LAB_IMAGE)
+	ONLY='$(ONLY)' REPORT=operations$(if $(NATIVE),,-qemu) PROFILE=$(TEST_PROFILE) $(GO) test -tags vm -count=1 -v -timeout 40m -run '^TestOperations.*($(ONLY))' ./qemu-tests/failover/...
 
 .PHONY: test-faults
 test-faults: $(LAB_IMAGE) ## Every fault on every node, under load
@@ -341,7 +349,7 @@ test-kubernetes-external: build image csi-sanity ## Kubernetes's external storag
 		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
-test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos, test-talos-raft, test-drbd9 and bench-peers
+test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-operations test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos, test-talos-raft, test-drbd9 and bench-peers
 
 ##@ Benchmarks
 
