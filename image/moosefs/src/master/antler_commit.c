@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "cfg.h"
+#include "clocks.h"
 #include "main.h"
 #include "metadata.h"
 
@@ -25,6 +26,13 @@ static uint64_t first_version;
 
 // held is set while packets wait for a commit. deferred is set if that commit has already waited for one iteration.
 static bool held, deferred;
+
+static uint64_t average_microseconds;
+
+uint64_t antler_commit_microseconds(void)
+{
+	return average_microseconds;
+}
 
 bool antler_commit_enabled(void)
 {
@@ -59,7 +67,7 @@ bool antler_commit_line(uint64_t version, const char *change)
 	return true;
 }
 
-static bool uncommitted(void)
+bool antler_commit_due(void)
 {
 	return lines.count || antler_notes_changed;
 }
@@ -72,13 +80,17 @@ static uint64_t committed_version(void)
 
 void antler_commit(void)
 {
-	if (!store || !uncommitted())
+	if (!store || !antler_commit_due())
 		return;
+
+	uint64_t began = monotonic_useconds();
+
 	store->commit(&(struct antler_batch){
 		.first_version = committed_version(),
 		.lines = {lines.items, lines.count},
 		.notes = antler_notes_encode(),
 	});
+	average_microseconds = (3 * average_microseconds + monotonic_useconds() - began) / 4;
 	lines.count = 0;
 	antler_notes_changed = deferred = false;
 }
@@ -91,7 +103,7 @@ bool antler_commit_rotate(void)
 
 bool antler_commit_may_send(void)
 {
-	if (uncommitted()) {
+	if (antler_commit_due()) {
 		held = true;
 		return false;
 	}
@@ -117,7 +129,7 @@ static void commit_and_send(void)
 static void end_iteration(void)
 {
 	antler_notes_maintain();
-	if (uncommitted() && !deferred)
+	if (antler_commit_due() && !deferred)
 		deferred = true;
 	else
 		commit_and_send();

@@ -28,6 +28,12 @@ bool antler_commit_line(uint64_t version, const char *change);
 // It blocks while the lease is expired.
 bool antler_commit_may_send(void);
 
+// antler_commit_due reports whether a line or a note is uncommitted.
+bool antler_commit_due(void);
+
+// antler_commit_microseconds returns the moving average of the time that a commit takes.
+uint64_t antler_commit_microseconds(void);
+
 // antler_commit commits all lines and notes.
 void antler_commit(void);
 
