@@ -51,7 +51,7 @@ func (c Config) Start(s Store) (n *Node, err error) {
 	transport := NewCoalescingTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Logger:                NewLogger(c.Logger),
 		Stream:                stream,
-		MaxPool:               3,
+		MaxPool:               poolSize,
 		Timeout:               c.Timing.RaftIO,
 		ServerAddressProvider: c,
 	}), c.Timing.HeartbeatInterval, stream.dialing.Done())
