@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -15,10 +16,10 @@ func (c *Config) Equal(other *Config) bool {
 }
 
 // NeedsReboot reports whether applying next requires a reboot. Restarting antlerd is enough for changes to the other
-// members, node addresses, this node's certificates, and the backup and follower settings. All other settings are in
-// use, or are also read by other programs.
+// members, node addresses, this node's certificates, its chunk stores and chunkserver role, and the backup and follower
+// settings. All other settings are in use, or are also read by other programs.
 func (c *Config) NeedsReboot(next *Config) bool {
-	return !c.withoutReloadable().Equal(next.withoutReloadable())
+	return c.ReplicaLocation() != next.ReplicaLocation() || !c.withoutReloadable().Equal(next.withoutReloadable())
 }
 
 // withoutReloadable returns a copy without the settings that a restart of antlerd applies.
@@ -28,7 +29,11 @@ func (c *Config) withoutReloadable() *Config {
 	rest.Cluster.Metadata.Replication = c.Cluster.Replication()
 	rest.Cluster.Metadata.Backup = Backup{}
 	rest.Cluster.Metadata.DisableFollowers = false
-	rest.Cluster.Nodes = []Member{{Name: c.Node.Name, Roles: c.Self().Roles}}
+	rest.Node.Chunks = nil
+
+	// kubelet reserves memory for each role.
+	roles := slices.DeleteFunc(slices.Clone(c.Self().Roles), func(r Role) bool { return r == RoleChunkserver && !c.Node.K3s.Enabled() })
+	rest.Cluster.Nodes = []Member{{Name: c.Node.Name, Roles: roles}}
 
 	return &rest
 }

@@ -25,6 +25,8 @@ func TestNeedsReboot(t *testing.T) {
 		{"new member", func(c *Config) { c.Cluster.Nodes = append(c.Cluster.Nodes, Member{Name: "n3"}) }, false},
 		{"certificate", func(c *Config) { c.PKI.Cert = "new" }, false},
 		{"followers", func(c *Config) { c.Cluster.Metadata.DisableFollowers = true }, false},
+		{"chunk store", func(c *Config) { c.Node.Chunks = []ChunkStore{{Device: "/dev/vdc"}} }, false},
+		{"chunkserver role", func(c *Config) { c.Cluster.Nodes[0].Roles = []Role{RoleMetadata, RoleChunkserver} }, false},
 		{"this node's roles", func(c *Config) { c.Cluster.Nodes[0].Roles = []Role{RoleWitness} }, true},
 		{"replica device", func(c *Config) { c.Node.Replica.Device = "/dev/vdc" }, true},
 		{"network", func(c *Config) { c.Node.Network.MAC = "52:54:00:00:00:01" }, true},

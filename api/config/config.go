@@ -232,6 +232,9 @@ type ChunkStore struct {
 	Device string `yaml:"device,omitempty" form:"device"`
 }
 
+// Location returns the store's device or path.
+func (s ChunkStore) Location() string { return s.Device + s.Path }
+
 // Network configures one interface, statically or with DHCP. If it is empty, the system's own configuration applies.
 type Network struct {
 	// MAC selects the interface by its MAC address. It excludes `interface`. Default: the wired port; set one of the

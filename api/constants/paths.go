@@ -6,6 +6,8 @@ const (
 	StateDir = "/var/lib/antler"
 	// ChunksDir is the only part of StateDir that chunk stores may use.
 	ChunksDir = StateDir + "/chunks"
+	// DrainsPath records the chunk stores that are being drained.
+	DrainsPath = StateDir + "/drains.json"
 	// ReplicaDir is the raft engine's replica on a node that has neither a chunk device nor replica.path.
 	ReplicaDir = StateDir + "/" + ReplicaSubdir
 	// ReplicaSubdir is the name of the raft engine's replica at the root of a chunk device.

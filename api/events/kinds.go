@@ -79,6 +79,11 @@ const (
 	SessionsEnded            Kind = "sessions.ended"
 	StorageDefaults          Kind = "storage.defaults"
 	ChunkstoreRefused        Kind = "chunkstore.refused"
+	ChunkstoreFailed         Kind = "chunkstore.failed"
+	ChunkstoreRecovered      Kind = "chunkstore.recovered"
+	ChunkserverRemoved       Kind = "chunkserver.removed"
+	DiskDraining             Kind = "disk.draining"
+	DiskDrainCancelled       Kind = "disk.drain-cancelled"
 
 	VolumeCreated         Kind = "volume.created"
 	VolumeExpanded        Kind = "volume.expanded"
@@ -174,6 +179,11 @@ func Kinds() []Info {
 		{SessionsEnded, "the sessions of departed clients were removed, which releases their file locks"},
 		{StorageDefaults, "the default copies and trash time for new data were applied"},
 		{ChunkstoreRefused, "a chunk store was rejected and is not used"},
+		{ChunkstoreFailed, "a chunk store that was in use has failed"},
+		{ChunkstoreRecovered, "a chunk store that had failed or was rejected is in use"},
+		{ChunkserverRemoved, "the master has forgotten the chunkserver of a node that lost the role"},
+		{DiskDraining, "an operator started to drain chunk stores of the node"},
+		{DiskDrainCancelled, "an operator cancelled a drain"},
 
 		{VolumeCreated, "a volume was created"},
 		{VolumeExpanded, "a volume was resized"},

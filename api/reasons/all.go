@@ -39,6 +39,7 @@ func All() []Info {
 		{ChunkserversMissing, InStatus, "chunkservers on reachable nodes are not connected to the master"},
 		{ChunkserversReturning, InStatus, "chunkservers are reconnecting after a failover or switchover"},
 		{ChunkStoreFailed, InStatus, "a chunk store cannot be used"},
+		{DiskDraining, InStatus, "a chunk store is being drained, or is drained and still configured"},
 		{ChunksAway, InStatus, "chunks have no available copy while chunkservers are disconnected"},
 		{ChunksWithoutCopy, InStatus, "chunks have no copy although all chunkservers are connected"},
 		{ChunksEndangered, InStatus, "chunks that should have several copies have only one, although all chunkservers are connected"},
@@ -99,6 +100,8 @@ func All() []Info {
 		{KubeconfigRefused, InAPIError, "the node did not accept the kubeconfig"},
 		{NoKubeconfig, InAPIError, "the node has no kubeconfig from a k3s server"},
 		{DiskInUse, InAPIError, "the device to be wiped is in use, or belongs to the system"},
+		{NotDrained, InAPIError, "the configuration removes a chunk store or a chunkserver whose copies are still needed"},
+		{NoRoomToDrain, InAPIError, "the remaining disks or chunkservers cannot hold all copies"},
 		{DiskChanged, InAPIError, "the device to be wiped does not have the content that the request confirms"},
 		{LastReplica, InAPIError, "the device to be wiped may hold the only current copy of the metadata"},
 

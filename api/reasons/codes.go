@@ -47,6 +47,7 @@ const (
 	ChunkserversMissing   Reason = "CHUNKSERVERS_MISSING"
 	ChunkserversReturning Reason = "CHUNKSERVERS_RETURNING"
 	ChunkStoreFailed      Reason = "CHUNK_STORE_FAILED"
+	DiskDraining          Reason = "DISK_DRAINING"
 	ChunksAway            Reason = "CHUNKS_AWAY"
 	ChunksWithoutCopy     Reason = "CHUNKS_WITHOUT_COPY"
 	ChunksEndangered      Reason = "CHUNKS_ENDANGERED"
@@ -122,6 +123,8 @@ const (
 	KubeconfigRefused      Reason = "KUBECONFIG_REFUSED"
 	NoKubeconfig           Reason = "NO_KUBECONFIG"
 	DiskInUse              Reason = "DISK_IN_USE"
+	NotDrained             Reason = "NOT_DRAINED"
+	NoRoomToDrain          Reason = "NO_ROOM_TO_DRAIN"
 	DiskChanged            Reason = "DISK_CHANGED"
 	LastReplica            Reason = "LAST_REPLICA"
 )

@@ -9,6 +9,7 @@ package antlerv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -23,7 +24,9 @@ const (
 
 // ListDisksRequest requests the node's disks and partitions.
 type ListDisksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// all_nodes also requests `nodes`.
+	AllNodes      bool `protobuf:"varint,1,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -58,13 +61,26 @@ func (*ListDisksRequest) Descriptor() ([]byte, []int) {
 	return file_antler_v1_disk_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *ListDisksRequest) GetAllNodes() bool {
+	if x != nil {
+		return x.AllNodes
+	}
+	return false
+}
+
 // ListDisksResponse lists the node's disks and partitions.
 type ListDisksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// node is the node that the response describes.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// disks is sorted by device.
-	Disks         []*Disk `protobuf:"bytes,2,rep,name=disks,proto3" json:"disks,omitempty"`
+	Disks []*Disk `protobuf:"bytes,2,rep,name=disks,proto3" json:"disks,omitempty"`
+	// stores are the node's chunk stores, including directories and missing disks.
+	Stores []*ChunkStore `protobuf:"bytes,3,rep,name=stores,proto3" json:"stores,omitempty"`
+	// nodes has the response of each node of the cluster, if `all_nodes` was set.
+	Nodes []*ListDisksResponse `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// error explains, in an entry of `nodes`, why that node's disks are unknown.
+	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +129,403 @@ func (x *ListDisksResponse) GetDisks() []*Disk {
 	return nil
 }
 
+func (x *ListDisksResponse) GetStores() []*ChunkStore {
+	if x != nil {
+		return x.Stores
+	}
+	return nil
+}
+
+func (x *ListDisksResponse) GetNodes() []*ListDisksResponse {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ListDisksResponse) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// ChunkStore is a device or a directory that stores chunks.
+type ChunkStore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the device or path in the node's configuration.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// device is the kernel's path of the device. It is empty for a directory, and for a missing disk.
+	Device string `protobuf:"bytes,2,opt,name=device,proto3" json:"device,omitempty"`
+	// state is "starting", "active", "draining", "verifying" (a drain whose progress is unknown at the moment),
+	// "drained" or "failed".
+	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// error describes the store's current problem, and the next step.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// last_error_time is the time of the last I/O or checksum error since the chunkserver started.
+	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
+	// size_bytes is the size of the store's file system.
+	SizeBytes uint64 `protobuf:"varint,6,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// used_bytes is the space that chunks and other data take on it.
+	UsedBytes uint64 `protobuf:"varint,7,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	// free_bytes is its free space beyond the reserve.
+	FreeBytes uint64 `protobuf:"varint,8,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// reserve_bytes is the free space that new chunks do not use.
+	ReserveBytes uint64 `protobuf:"varint,9,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
+	// chunks is the number of chunks in the store, including those that a drain has copied elsewhere.
+	Chunks uint64 `protobuf:"varint,10,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	// drain_to is "node" if the chunks go to the node's other stores, "cluster" if they go to other chunkservers, and
+	// empty without a drain.
+	DrainTo string `protobuf:"bytes,11,opt,name=drain_to,json=drainTo,proto3" json:"drain_to,omitempty"`
+	// remaining_chunks is an upper bound of the chunks that are still needed, in the state "draining".
+	RemainingChunks uint64 `protobuf:"varint,12,opt,name=remaining_chunks,json=remainingChunks,proto3" json:"remaining_chunks,omitempty"`
+	// holds_replica is true if the device also holds the node's metadata replica, which a drain does not move.
+	HoldsReplica  bool `protobuf:"varint,13,opt,name=holds_replica,json=holdsReplica,proto3" json:"holds_replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChunkStore) Reset() {
+	*x = ChunkStore{}
+	mi := &file_antler_v1_disk_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChunkStore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChunkStore) ProtoMessage() {}
+
+func (x *ChunkStore) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_disk_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChunkStore.ProtoReflect.Descriptor instead.
+func (*ChunkStore) Descriptor() ([]byte, []int) {
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ChunkStore) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChunkStore) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *ChunkStore) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ChunkStore) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ChunkStore) GetLastErrorTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastErrorTime
+	}
+	return nil
+}
+
+func (x *ChunkStore) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetReserveBytes() uint64 {
+	if x != nil {
+		return x.ReserveBytes
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetChunks() uint64 {
+	if x != nil {
+		return x.Chunks
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetDrainTo() string {
+	if x != nil {
+		return x.DrainTo
+	}
+	return ""
+}
+
+func (x *ChunkStore) GetRemainingChunks() uint64 {
+	if x != nil {
+		return x.RemainingChunks
+	}
+	return 0
+}
+
+func (x *ChunkStore) GetHoldsReplica() bool {
+	if x != nil {
+		return x.HoldsReplica
+	}
+	return false
+}
+
+// ListChunkStoresRequest requests the node's chunk stores.
+type ListChunkStoresRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChunkStoresRequest) Reset() {
+	*x = ListChunkStoresRequest{}
+	mi := &file_antler_v1_disk_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChunkStoresRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChunkStoresRequest) ProtoMessage() {}
+
+func (x *ListChunkStoresRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_disk_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChunkStoresRequest.ProtoReflect.Descriptor instead.
+func (*ListChunkStoresRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{3}
+}
+
+// ListChunkStoresResponse lists the node's chunk stores.
+type ListChunkStoresResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// stores is in the order of the configuration.
+	Stores        []*ChunkStore `protobuf:"bytes,2,rep,name=stores,proto3" json:"stores,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChunkStoresResponse) Reset() {
+	*x = ListChunkStoresResponse{}
+	mi := &file_antler_v1_disk_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChunkStoresResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChunkStoresResponse) ProtoMessage() {}
+
+func (x *ListChunkStoresResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_disk_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChunkStoresResponse.ProtoReflect.Descriptor instead.
+func (*ListChunkStoresResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListChunkStoresResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListChunkStoresResponse) GetStores() []*ChunkStore {
+	if x != nil {
+		return x.Stores
+	}
+	return nil
+}
+
+// DrainDiskRequest selects the chunk stores to drain.
+type DrainDiskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// stores are paths of directories or devices. Any name of a device is accepted.
+	Stores []string `protobuf:"bytes,1,rep,name=stores,proto3" json:"stores,omitempty"`
+	// all selects the whole chunkserver, instead of `stores`.
+	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
+	// cancel returns the stores to service.
+	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainDiskRequest) Reset() {
+	*x = DrainDiskRequest{}
+	mi := &file_antler_v1_disk_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainDiskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainDiskRequest) ProtoMessage() {}
+
+func (x *DrainDiskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_disk_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainDiskRequest.ProtoReflect.Descriptor instead.
+func (*DrainDiskRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DrainDiskRequest) GetStores() []string {
+	if x != nil {
+		return x.Stores
+	}
+	return nil
+}
+
+func (x *DrainDiskRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *DrainDiskRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+// DrainDiskResponse describes the selected chunk stores.
+type DrainDiskResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the node that has the stores.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// stores is in the order of the configuration.
+	Stores []*ChunkStore `protobuf:"bytes,2,rep,name=stores,proto3" json:"stores,omitempty"`
+	// changed is false if the request was already in force.
+	Changed       bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainDiskResponse) Reset() {
+	*x = DrainDiskResponse{}
+	mi := &file_antler_v1_disk_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainDiskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainDiskResponse) ProtoMessage() {}
+
+func (x *DrainDiskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_disk_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainDiskResponse.ProtoReflect.Descriptor instead.
+func (*DrainDiskResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DrainDiskResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DrainDiskResponse) GetStores() []*ChunkStore {
+	if x != nil {
+		return x.Stores
+	}
+	return nil
+}
+
+func (x *DrainDiskResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // Disk is a disk or a partition.
 type Disk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -138,7 +551,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_antler_v1_disk_proto_msgTypes[2]
+	mi := &file_antler_v1_disk_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -150,7 +563,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_disk_proto_msgTypes[2]
+	mi := &file_antler_v1_disk_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -163,7 +576,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_antler_v1_disk_proto_rawDescGZIP(), []int{2}
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Disk) GetDevice() string {
@@ -232,7 +645,7 @@ type DiskSignature struct {
 
 func (x *DiskSignature) Reset() {
 	*x = DiskSignature{}
-	mi := &file_antler_v1_disk_proto_msgTypes[3]
+	mi := &file_antler_v1_disk_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +657,7 @@ func (x *DiskSignature) String() string {
 func (*DiskSignature) ProtoMessage() {}
 
 func (x *DiskSignature) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_disk_proto_msgTypes[3]
+	mi := &file_antler_v1_disk_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +670,7 @@ func (x *DiskSignature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskSignature.ProtoReflect.Descriptor instead.
 func (*DiskSignature) Descriptor() ([]byte, []int) {
-	return file_antler_v1_disk_proto_rawDescGZIP(), []int{3}
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DiskSignature) GetDevice() string {
@@ -305,7 +718,7 @@ type WipeDiskRequest struct {
 
 func (x *WipeDiskRequest) Reset() {
 	*x = WipeDiskRequest{}
-	mi := &file_antler_v1_disk_proto_msgTypes[4]
+	mi := &file_antler_v1_disk_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -317,7 +730,7 @@ func (x *WipeDiskRequest) String() string {
 func (*WipeDiskRequest) ProtoMessage() {}
 
 func (x *WipeDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_disk_proto_msgTypes[4]
+	mi := &file_antler_v1_disk_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -330,7 +743,7 @@ func (x *WipeDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WipeDiskRequest.ProtoReflect.Descriptor instead.
 func (*WipeDiskRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_disk_proto_rawDescGZIP(), []int{4}
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WipeDiskRequest) GetDevice() string {
@@ -382,7 +795,7 @@ type WipeDiskResponse struct {
 
 func (x *WipeDiskResponse) Reset() {
 	*x = WipeDiskResponse{}
-	mi := &file_antler_v1_disk_proto_msgTypes[5]
+	mi := &file_antler_v1_disk_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -394,7 +807,7 @@ func (x *WipeDiskResponse) String() string {
 func (*WipeDiskResponse) ProtoMessage() {}
 
 func (x *WipeDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_disk_proto_msgTypes[5]
+	mi := &file_antler_v1_disk_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -407,7 +820,7 @@ func (x *WipeDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WipeDiskResponse.ProtoReflect.Descriptor instead.
 func (*WipeDiskResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_disk_proto_rawDescGZIP(), []int{5}
+	return file_antler_v1_disk_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WipeDiskResponse) GetNode() string {
@@ -456,11 +869,46 @@ var File_antler_v1_disk_proto protoreflect.FileDescriptor
 
 const file_antler_v1_disk_proto_rawDesc = "" +
 	"\n" +
-	"\x14antler/v1/disk.proto\x12\tantler.v1\"\x12\n" +
-	"\x10ListDisksRequest\"N\n" +
+	"\x14antler/v1/disk.proto\x12\tantler.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
+	"\x10ListDisksRequest\x12\x1b\n" +
+	"\tall_nodes\x18\x01 \x01(\bR\ballNodes\"\xc7\x01\n" +
 	"\x11ListDisksResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
-	"\x05disks\x18\x02 \x03(\v2\x0f.antler.v1.DiskR\x05disks\"\xea\x01\n" +
+	"\x05disks\x18\x02 \x03(\v2\x0f.antler.v1.DiskR\x05disks\x12-\n" +
+	"\x06stores\x18\x03 \x03(\v2\x15.antler.v1.ChunkStoreR\x06stores\x122\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x1c.antler.v1.ListDisksResponseR\x05nodes\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\xad\x03\n" +
+	"\n" +
+	"ChunkStore\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06device\x18\x02 \x01(\tR\x06device\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12B\n" +
+	"\x0flast_error_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x06 \x01(\x04R\tsizeBytes\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\a \x01(\x04R\tusedBytes\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\b \x01(\x04R\tfreeBytes\x12#\n" +
+	"\rreserve_bytes\x18\t \x01(\x04R\freserveBytes\x12\x16\n" +
+	"\x06chunks\x18\n" +
+	" \x01(\x04R\x06chunks\x12\x19\n" +
+	"\bdrain_to\x18\v \x01(\tR\adrainTo\x12)\n" +
+	"\x10remaining_chunks\x18\f \x01(\x04R\x0fremainingChunks\x12#\n" +
+	"\rholds_replica\x18\r \x01(\bR\fholdsReplica\"\x18\n" +
+	"\x16ListChunkStoresRequest\"\\\n" +
+	"\x17ListChunkStoresResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.antler.v1.ChunkStoreR\x06stores\"T\n" +
+	"\x10DrainDiskRequest\x12\x16\n" +
+	"\x06stores\x18\x01 \x03(\tR\x06stores\x12\x10\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\x12\x16\n" +
+	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"p\n" +
+	"\x11DrainDiskResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.antler.v1.ChunkStoreR\x06stores\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xea\x01\n" +
 	"\x04Disk\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
@@ -489,9 +937,11 @@ const file_antler_v1_disk_proto_rawDesc = "" +
 	"content_id\x18\x03 \x01(\tR\tcontentId\x12\x1c\n" +
 	"\tdestroyed\x18\x04 \x03(\tR\tdestroyed\x12\x12\n" +
 	"\x04done\x18\x05 \x01(\bR\x04done\x12!\n" +
-	"\flast_replica\x18\x06 \x01(\bR\vlastReplica2\x9a\x01\n" +
+	"\flast_replica\x18\x06 \x01(\bR\vlastReplica2\xbc\x02\n" +
 	"\vDiskService\x12F\n" +
-	"\tListDisks\x12\x1b.antler.v1.ListDisksRequest\x1a\x1c.antler.v1.ListDisksResponse\x12C\n" +
+	"\tListDisks\x12\x1b.antler.v1.ListDisksRequest\x1a\x1c.antler.v1.ListDisksResponse\x12X\n" +
+	"\x0fListChunkStores\x12!.antler.v1.ListChunkStoresRequest\x1a\".antler.v1.ListChunkStoresResponse\x12F\n" +
+	"\tDrainDisk\x12\x1b.antler.v1.DrainDiskRequest\x1a\x1c.antler.v1.DrainDiskResponse\x12C\n" +
 	"\bWipeDisk\x12\x1a.antler.v1.WipeDiskRequest\x1a\x1b.antler.v1.WipeDiskResponseB\x1fZ\x1dantler/api/antler/v1;antlerv1b\x06proto3"
 
 var (
@@ -506,28 +956,43 @@ func file_antler_v1_disk_proto_rawDescGZIP() []byte {
 	return file_antler_v1_disk_proto_rawDescData
 }
 
-var file_antler_v1_disk_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_antler_v1_disk_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_antler_v1_disk_proto_goTypes = []any{
-	(*ListDisksRequest)(nil),  // 0: antler.v1.ListDisksRequest
-	(*ListDisksResponse)(nil), // 1: antler.v1.ListDisksResponse
-	(*Disk)(nil),              // 2: antler.v1.Disk
-	(*DiskSignature)(nil),     // 3: antler.v1.DiskSignature
-	(*WipeDiskRequest)(nil),   // 4: antler.v1.WipeDiskRequest
-	(*WipeDiskResponse)(nil),  // 5: antler.v1.WipeDiskResponse
+	(*ListDisksRequest)(nil),        // 0: antler.v1.ListDisksRequest
+	(*ListDisksResponse)(nil),       // 1: antler.v1.ListDisksResponse
+	(*ChunkStore)(nil),              // 2: antler.v1.ChunkStore
+	(*ListChunkStoresRequest)(nil),  // 3: antler.v1.ListChunkStoresRequest
+	(*ListChunkStoresResponse)(nil), // 4: antler.v1.ListChunkStoresResponse
+	(*DrainDiskRequest)(nil),        // 5: antler.v1.DrainDiskRequest
+	(*DrainDiskResponse)(nil),       // 6: antler.v1.DrainDiskResponse
+	(*Disk)(nil),                    // 7: antler.v1.Disk
+	(*DiskSignature)(nil),           // 8: antler.v1.DiskSignature
+	(*WipeDiskRequest)(nil),         // 9: antler.v1.WipeDiskRequest
+	(*WipeDiskResponse)(nil),        // 10: antler.v1.WipeDiskResponse
+	(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
 }
 var file_antler_v1_disk_proto_depIdxs = []int32{
-	2, // 0: antler.v1.ListDisksResponse.disks:type_name -> antler.v1.Disk
-	3, // 1: antler.v1.Disk.signatures:type_name -> antler.v1.DiskSignature
-	2, // 2: antler.v1.WipeDiskResponse.disk:type_name -> antler.v1.Disk
-	0, // 3: antler.v1.DiskService.ListDisks:input_type -> antler.v1.ListDisksRequest
-	4, // 4: antler.v1.DiskService.WipeDisk:input_type -> antler.v1.WipeDiskRequest
-	1, // 5: antler.v1.DiskService.ListDisks:output_type -> antler.v1.ListDisksResponse
-	5, // 6: antler.v1.DiskService.WipeDisk:output_type -> antler.v1.WipeDiskResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7,  // 0: antler.v1.ListDisksResponse.disks:type_name -> antler.v1.Disk
+	2,  // 1: antler.v1.ListDisksResponse.stores:type_name -> antler.v1.ChunkStore
+	1,  // 2: antler.v1.ListDisksResponse.nodes:type_name -> antler.v1.ListDisksResponse
+	11, // 3: antler.v1.ChunkStore.last_error_time:type_name -> google.protobuf.Timestamp
+	2,  // 4: antler.v1.ListChunkStoresResponse.stores:type_name -> antler.v1.ChunkStore
+	2,  // 5: antler.v1.DrainDiskResponse.stores:type_name -> antler.v1.ChunkStore
+	8,  // 6: antler.v1.Disk.signatures:type_name -> antler.v1.DiskSignature
+	7,  // 7: antler.v1.WipeDiskResponse.disk:type_name -> antler.v1.Disk
+	0,  // 8: antler.v1.DiskService.ListDisks:input_type -> antler.v1.ListDisksRequest
+	3,  // 9: antler.v1.DiskService.ListChunkStores:input_type -> antler.v1.ListChunkStoresRequest
+	5,  // 10: antler.v1.DiskService.DrainDisk:input_type -> antler.v1.DrainDiskRequest
+	9,  // 11: antler.v1.DiskService.WipeDisk:input_type -> antler.v1.WipeDiskRequest
+	1,  // 12: antler.v1.DiskService.ListDisks:output_type -> antler.v1.ListDisksResponse
+	4,  // 13: antler.v1.DiskService.ListChunkStores:output_type -> antler.v1.ListChunkStoresResponse
+	6,  // 14: antler.v1.DiskService.DrainDisk:output_type -> antler.v1.DrainDiskResponse
+	10, // 15: antler.v1.DiskService.WipeDisk:output_type -> antler.v1.WipeDiskResponse
+	12, // [12:16] is the sub-list for method output_type
+	8,  // [8:12] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_disk_proto_init() }
@@ -541,7 +1006,7 @@ func file_antler_v1_disk_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_disk_proto_rawDesc), len(file_antler_v1_disk_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,19 +19,28 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	DiskService_ListDisks_FullMethodName = "/antler.v1.DiskService/ListDisks"
-	DiskService_WipeDisk_FullMethodName  = "/antler.v1.DiskService/WipeDisk"
+	DiskService_ListDisks_FullMethodName       = "/antler.v1.DiskService/ListDisks"
+	DiskService_ListChunkStores_FullMethodName = "/antler.v1.DiskService/ListChunkStores"
+	DiskService_DrainDisk_FullMethodName       = "/antler.v1.DiskService/DrainDisk"
+	DiskService_WipeDisk_FullMethodName        = "/antler.v1.DiskService/WipeDisk"
 )
 
 // DiskServiceClient is the client API for DiskService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DiskService lists and wipes the block devices of one node: the answering node, or the node named in the request
-// metadata `antler-node`. All calls require the admin role.
+// DiskService lists, drains and wipes the disks of one node: the answering node, or the node named in the request
+// metadata `antler-node`. All calls but ListChunkStores require the admin role. NodeService.Configure adds and removes
+// chunk stores.
 type DiskServiceClient interface {
 	// ListDisks returns the node's disks and partitions.
 	ListDisks(ctx context.Context, in *ListDisksRequest, opts ...grpc.CallOption) (*ListDisksResponse, error)
+	// ListChunkStores returns the node's chunk stores, with the progress of their drains.
+	ListChunkStores(ctx context.Context, in *ListChunkStoresRequest, opts ...grpc.CallOption) (*ListChunkStoresResponse, error)
+	// DrainDisk starts or cancels the drain of chunk stores, and returns at once. The drain continues across failovers
+	// and reboots. Fails with FAILED_PRECONDITION if the chunks have no room elsewhere (NO_ROOM_TO_DRAIN), or cannot be
+	// counted yet (NOT_HEALTHY). It is safe to repeat.
+	DrainDisk(ctx context.Context, in *DrainDiskRequest, opts ...grpc.CallOption) (*DrainDiskResponse, error)
 	// WipeDisk makes a device blank, so that Antler accepts it as a replica or a chunk store. It erases all
 	// signatures and the first and last MiB; it is not a secure erase. Without `destroy` it is a dry run. Fails with
 	// FAILED_PRECONDITION, and changes nothing, if the device is in use, belongs to the system, or may hold the only
@@ -57,6 +66,26 @@ func (c *diskServiceClient) ListDisks(ctx context.Context, in *ListDisksRequest,
 	return out, nil
 }
 
+func (c *diskServiceClient) ListChunkStores(ctx context.Context, in *ListChunkStoresRequest, opts ...grpc.CallOption) (*ListChunkStoresResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListChunkStoresResponse)
+	err := c.cc.Invoke(ctx, DiskService_ListChunkStores_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *diskServiceClient) DrainDisk(ctx context.Context, in *DrainDiskRequest, opts ...grpc.CallOption) (*DrainDiskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainDiskResponse)
+	err := c.cc.Invoke(ctx, DiskService_DrainDisk_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *diskServiceClient) WipeDisk(ctx context.Context, in *WipeDiskRequest, opts ...grpc.CallOption) (*WipeDiskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(WipeDiskResponse)
@@ -71,11 +100,18 @@ func (c *diskServiceClient) WipeDisk(ctx context.Context, in *WipeDiskRequest, o
 // All implementations must embed UnimplementedDiskServiceServer
 // for forward compatibility.
 //
-// DiskService lists and wipes the block devices of one node: the answering node, or the node named in the request
-// metadata `antler-node`. All calls require the admin role.
+// DiskService lists, drains and wipes the disks of one node: the answering node, or the node named in the request
+// metadata `antler-node`. All calls but ListChunkStores require the admin role. NodeService.Configure adds and removes
+// chunk stores.
 type DiskServiceServer interface {
 	// ListDisks returns the node's disks and partitions.
 	ListDisks(context.Context, *ListDisksRequest) (*ListDisksResponse, error)
+	// ListChunkStores returns the node's chunk stores, with the progress of their drains.
+	ListChunkStores(context.Context, *ListChunkStoresRequest) (*ListChunkStoresResponse, error)
+	// DrainDisk starts or cancels the drain of chunk stores, and returns at once. The drain continues across failovers
+	// and reboots. Fails with FAILED_PRECONDITION if the chunks have no room elsewhere (NO_ROOM_TO_DRAIN), or cannot be
+	// counted yet (NOT_HEALTHY). It is safe to repeat.
+	DrainDisk(context.Context, *DrainDiskRequest) (*DrainDiskResponse, error)
 	// WipeDisk makes a device blank, so that Antler accepts it as a replica or a chunk store. It erases all
 	// signatures and the first and last MiB; it is not a secure erase. Without `destroy` it is a dry run. Fails with
 	// FAILED_PRECONDITION, and changes nothing, if the device is in use, belongs to the system, or may hold the only
@@ -93,6 +129,12 @@ type UnimplementedDiskServiceServer struct{}
 
 func (UnimplementedDiskServiceServer) ListDisks(context.Context, *ListDisksRequest) (*ListDisksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDisks not implemented")
+}
+func (UnimplementedDiskServiceServer) ListChunkStores(context.Context, *ListChunkStoresRequest) (*ListChunkStoresResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListChunkStores not implemented")
+}
+func (UnimplementedDiskServiceServer) DrainDisk(context.Context, *DrainDiskRequest) (*DrainDiskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DrainDisk not implemented")
 }
 func (UnimplementedDiskServiceServer) WipeDisk(context.Context, *WipeDiskRequest) (*WipeDiskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WipeDisk not implemented")
@@ -136,6 +178,42 @@ func _DiskService_ListDisks_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DiskService_ListChunkStores_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListChunkStoresRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiskServiceServer).ListChunkStores(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DiskService_ListChunkStores_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiskServiceServer).ListChunkStores(ctx, req.(*ListChunkStoresRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DiskService_DrainDisk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DrainDiskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiskServiceServer).DrainDisk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DiskService_DrainDisk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiskServiceServer).DrainDisk(ctx, req.(*DrainDiskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _DiskService_WipeDisk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(WipeDiskRequest)
 	if err := dec(in); err != nil {
@@ -164,6 +242,14 @@ var DiskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListDisks",
 			Handler:    _DiskService_ListDisks_Handler,
+		},
+		{
+			MethodName: "ListChunkStores",
+			Handler:    _DiskService_ListChunkStores_Handler,
+		},
+		{
+			MethodName: "DrainDisk",
+			Handler:    _DiskService_DrainDisk_Handler,
 		},
 		{
 			MethodName: "WipeDisk",

@@ -89,6 +89,9 @@ type Chunkserver struct {
 	Connected, Maintenance bool
 	Used, Total            uint64
 	Chunks                 uint32
+	// The figures above omit the disks that are marked for removal.
+	MarkedUsed, MarkedTotal uint64
+	MarkedChunks            uint32
 	// Errors counts its disk errors since they were last cleared.
 	Errors uint32
 }
@@ -116,7 +119,7 @@ func parseChunkservers(body []byte) ([]Chunkserver, error) {
 		c.Address = netip.AddrPortFrom(d.addr(), d.u16())
 		c.ID = d.u16()
 		c.Used, c.Total, c.Chunks = d.u64(), d.u64(), d.u32()
-		d.take(8 + 8 + 4) // space and chunks that are marked for removal
+		c.MarkedUsed, c.MarkedTotal, c.MarkedChunks = d.u64(), d.u64(), d.u32()
 		c.Errors = d.u32()
 		d.take(4 + 4 + 4 + 1 + 4) // load, grace time, labels, removal, maintenance
 
