@@ -17,6 +17,7 @@ import (
 	"antler/services/host/command"
 	"antler/services/metadata"
 	"antler/services/mfs/files"
+	"antler/services/moosefs"
 	"antler/services/platform/appliance"
 	"antler/services/server"
 	"antler/services/traffic"
@@ -33,6 +34,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Runner: command.Exec{},
 			Taken: d.platform.taken, Talos: d.platform.talosPartitions,
 		},
+		Drains: d.drains, Placement: moosefs.NodeQueries{Config: d.config}.Placement,
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

@@ -150,6 +150,7 @@ func (d *antlerd) storageControllers() []controller.Controller {
 				Cluster: d.config.Cluster.ID, Root: filepath.Join(constants.StateDir, "chunks"),
 			},
 			Events: d.events, DataPath: filepath.Join(constants.StateDir, "chunkserver"),
+			Drains: d.drains, Queries: moosefs.NodeQueries{Config: d.config},
 		},
 		&moosefs.MetaloggerController{DataPath: filepath.Join(constants.StateDir, "metalogger")},
 		&moosefs.MetaloggerStatusController{DataPath: filepath.Join(constants.StateDir, "metalogger")},

@@ -53,6 +53,7 @@ type antlerd struct {
 	server    *server.Server
 	engine    engine
 	volumes   *volume.Store
+	drains    *moosefs.Drains
 	clock     *clock.Clock
 	// addressLifetime makes the floating address expire with the lease.
 	addressLifetime *address.LifetimeRefresher
@@ -174,6 +175,7 @@ func assemble(ctx context.Context, cfg *config.Config, on Platform) (*antlerd, e
 	}
 
 	d.events = eventlog.New(cfg.Node.Name, time.Now)
+	d.drains = moosefs.NewDrains(constants.DrainsPath)
 	d.state = state.WrapCore(namespaced.NewState(inmem.Build))
 
 	err = resources.Register(ctx, d.state)

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"antler/api/config"
 	"antler/api/constants"
 	"antler/api/reasons"
+	"antler/api/resources"
 )
 
 // lowSpaceRatio is the fraction of free space below which MooseFS soon cannot place a copy.
@@ -26,8 +28,30 @@ func (v View) justTookOver() bool {
 	return v.IsActive(v.Self) && !v.ActiveSince.IsZero() && age >= 0 && age < takeoverGracePeriod
 }
 
-// storageProblems adds the problems that only an active master reveals.
+// drainProblems adds a warning for each store of this node that is being drained.
+func (v View) drainProblems(list *problemList) {
+	for _, id := range slices.Sorted(maps.Keys(v.Stores)) {
+		store := v.Stores[id]
+		if store.Drain == "" || store.State == resources.StoreFailed {
+			continue
+		}
+
+		command := fmt.Sprintf("antlerctl disk drain -n %s %s", v.Self, store.Configured)
+		state, advice := "being drained", "`"+command+"` shows the progress"
+
+		if store.State == resources.StoreDrained {
+			state, advice = "drained", "remove it from the cluster file, or use it again with `"+command+" --cancel`"
+		}
+
+		problem := list.addError(reasons.DiskDraining, v.Self, fmt.Sprintf("chunk store %s on %s is %s", store.Configured, v.Self, state), advice)
+		problem.Severity, problem.Subject = antlerv1.Problem_SEVERITY_WARNING, store.Configured
+	}
+}
+
+// storageProblems adds this node's drains, and the problems that only an active master reveals.
 func (v View) storageProblems(list *problemList) {
+	v.drainProblems(list)
+
 	active := v.ActiveNode()
 	if active == "" {
 		return
@@ -101,7 +125,8 @@ func runningChunkservers(nodes []*antlerv1.NodeStatus) []string {
 
 func chunkserversMissingProblem(space *antlerv1.Space) *antlerv1.Problem {
 	problem := newError(reasons.ChunkserversMissing, "", fmt.Sprintf("%d of %d chunkservers are connected", space.Chunkservers, space.ChunkserversExpected),
-		"`antlerctl get moosefs` on the active node lists them; check the others with `antlerctl logs mfschunkserver -n NODE`")
+		"one without a usable disk does not count (`antlerctl disk list`); "+
+			"`antlerctl get moosefs` on the active node lists them; check the others with `antlerctl logs mfschunkserver -n NODE`")
 	problem.Subject = strconv.Itoa(int(space.ChunkserversExpected - space.Chunkservers))
 
 	return problem

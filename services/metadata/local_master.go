@@ -107,8 +107,8 @@ func (m *LocalMaster) count(ctx context.Context, now time.Time) error {
 	m.chunkservers = 0
 
 	for _, c := range list {
-		// A chunkserver that has not reported its capacity yet receives no chunks.
-		if c.Connected && c.Total > 0 {
+		// A chunkserver that has not reported its capacity yet receives no chunks. One that is being drained counts.
+		if c.Connected && c.Total+c.MarkedTotal > 0 {
 			m.chunkservers++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,9 +48,14 @@ func TestReleasedStorageDigestsAreUnchanged(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	// The released chunkserver is replaced on purpose, because it needs this library. Nothing else may differ.
+	// The released chunkserver is replaced on purpose, because it needs this library, and does not measure its free
+	// space. Nothing else may differ.
 	require.Empty(t, chunkserver.Env)
 	chunkserver.Env = []string{"LD_PRELOAD=/usr/lib/antler/tables.so"}
+
+	disks := chunkserver.Files["mfs/mfshdd.cfg"]
+	disks.Content = strings.ReplaceAll(disks.Content, " =-", " -")
+	chunkserver.Files["mfs/mfshdd.cfg"] = disks
 
 	metalogger, err := metaloggerSpec(releasedConfig(), "/var/lib/antler/metalogger")
 	require.NoError(t, err)

@@ -1,9 +1,12 @@
 package moosefs
 
 import (
+	"cmp"
 	"fmt"
+	"hash/crc32"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,22 +64,28 @@ func commonSettings(self config.Member, floating netip.Addr) []setting {
 // Space left free on each chunk store for the file system's own use. MooseFS's default of 256 MiB is a lot for a small
 // disk.
 const (
-	deviceReserve = "64MiB"
-	pathReserve   = "256MiB"
+	deviceReserve = 64 << 20
+	pathReserve   = 256 << 20
 )
 
-// spaceOption returns the store's space limit in the syntax of mfshdd.cfg(5). "-SIZE" subtracts only the chunks from the
-// size of the disk. "=-SIZE" starts from the free space, and so also counts what the replica has taken
-// (hdd_refresh_usage in hddspacemgr.c).
-func spaceOption(store Store) string {
-	switch {
-	case store.ReplicaReserve > 0:
-		return fmt.Sprintf("=-%dMiB", store.ReplicaReserve>>20)
-	case store.Device != "":
-		return "-" + deviceReserve
-	default:
-		return "-" + pathReserve
+// reserve returns the bytes that chunks leave free on the store's file system.
+func (s Store) reserve() uint64 {
+	if s.Device != "" {
+		return cmp.Or(s.ReplicaReserve, deviceReserve)
 	}
+
+	return cmp.Or(s.ReplicaReserve, pathReserve)
+}
+
+// inside returns the store's path in the chunkserver's container.
+func (s Store) inside() string { return filepath.Join(constants.ChunksDir, strconv.Itoa(s.Index)) }
+
+// hddLine returns the store's line in mfshdd.cfg(5). "=-SIZE" subtracts the reserve from the measured free space, whereas
+// "-SIZE" would ignore all other data on the file system (hdd_refresh_usage in hddspacemgr.c).
+func (s Store) hddLine() string {
+	marks := map[resources.DrainMode]string{resources.DrainToNode: "<", resources.DrainToCluster: "*"}
+
+	return fmt.Sprintf("%s%s =-%dMiB\n", marks[s.Drain], s.inside(), s.reserve()>>20)
 }
 
 func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpecSpec, error) {
@@ -99,19 +108,27 @@ func chunkserverSpec(cfg *config.Config, stores []Store) (resources.ContainerSpe
 		setting{"ALLOW_STARTING_WITH_INVALID_DISKS", "1"},
 	)
 
+	// A store accepts no moved chunks while it has duplicates, as after an interrupted move. They are kept for a week by
+	// default.
+	if slices.ContainsFunc(stores, func(s Store) bool { return s.Drain == resources.DrainToNode }) {
+		settings = append(settings, setting{"HDD_KEEP_DUPLICATES_HOURS", "1"})
+	}
+
 	mounts := []resources.ContainerMount{{Source: filepath.Join(constants.StateDir, "chunkserver"), Destination: dataPath}}
 
-	var disks strings.Builder
+	var disks, identity strings.Builder
 
 	for _, store := range stores {
-		inside := filepath.Join(constants.StateDir, "chunks", strconv.Itoa(store.Index))
-		fmt.Fprintf(&disks, "%s %s\n", inside, spaceOption(store))
+		disks.WriteString(store.hddLine())
+		fmt.Fprintln(&identity, store.hddLine(), store.Path, store.FileSystem)
 
-		mounts = append(mounts, resources.ContainerMount{Source: store.Path, Destination: inside})
+		mounts = append(mounts, resources.ContainerMount{Source: store.Path, Destination: store.inside()})
 	}
 
 	return resources.ContainerSpecSpec{
-		Args: []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
+		// The digest would miss another disk at the same path.
+		Generation: uint64(crc32.ChecksumIEEE([]byte(identity.String()))),
+		Args:       []string{"/usr/sbin/mfschunkserver", "-f", "-c", "/etc/mfs/mfschunkserver.cfg", "start"},
 		Files: map[string]resources.ContainerFile{
 			"mfs/mfschunkserver.cfg": {Content: formatSettings(settings), Owner: constants.MFSUser},
 			"mfs/mfshdd.cfg":         {Content: disks.String(), Owner: constants.MFSUser},

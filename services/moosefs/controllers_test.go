@@ -103,10 +103,15 @@ func (f fakeStores) Prepare(_ context.Context, index int, store config.ChunkStor
 	return Store{Index: index, Device: store.Device, Path: location + "/chunks"}, f[location]
 }
 
+func (fakeStores) Check(Store) (Usage, error)       { return Usage{}, nil }
+func (fakeStores) Release(Store) error              { return nil }
+func (fakeStores) Retain([]config.ChunkStore) error { return nil }
+
 func TestChunkserverUsesReadyStores(t *testing.T) {
 	events := &recordedEvents{}
 	ctx, st := startControllers(t, &ChunkserverController{
 		Stores:   fakeStores{"/srv/chunks": errors.New("refused: holds photos")},
+		Drains:   NewDrains(filepath.Join(t.TempDir(), "drains.json")),
 		Events:   events,
 		DataPath: filepath.Join(t.TempDir(), "chunkserver"),
 	})
@@ -115,7 +120,7 @@ func TestChunkserverUsesReadyStores(t *testing.T) {
 		spec := c.TypedSpec()
 		assert.True(spec.Restart)
 		assert.NotContains(strings.Join(spec.Args, " "), "secret")
-		assert.Equal("/var/lib/antler/chunks/0 -64MiB\n", spec.Files["mfs/mfshdd.cfg"].Content)
+		assert.Equal("/var/lib/antler/chunks/0 =-64MiB\n", spec.Files["mfs/mfshdd.cfg"].Content)
 
 		cfg := spec.Files["mfs/mfschunkserver.cfg"].Content
 		assert.Contains(cfg, "MASTER_HOST = 10.0.0.100\n")
@@ -301,6 +306,10 @@ func (answeringMaster) Chunkservers(context.Context) ([]protocol.Chunkserver, er
 		{Address: netip.MustParseAddrPort("10.77.0.9:9422")},
 		{Address: netip.MustParseAddrPort("10.77.0.1:9422"), Connected: true},
 	}, nil
+}
+
+func (answeringMaster) ForgetChunkserver(context.Context, netip.AddrPort) error {
+	return errors.New("no chunkserver has lost its role")
 }
 
 func (answeringMaster) Sessions(context.Context) ([]protocol.Session, error) {

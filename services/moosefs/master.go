@@ -2,6 +2,7 @@ package moosefs
 
 import (
 	"context"
+	"net/netip"
 
 	"antler/services/mfs/protocol"
 )
@@ -10,6 +11,7 @@ import (
 type Master interface {
 	Info(ctx context.Context) (protocol.Info, error)
 	Chunkservers(ctx context.Context) ([]protocol.Chunkserver, error)
+	ForgetChunkserver(ctx context.Context, address netip.AddrPort) error
 	Sessions(ctx context.Context) ([]protocol.Session, error)
 	Metaloggers(ctx context.Context) ([]protocol.Metalogger, error)
 	Health(ctx context.Context) (protocol.Health, error)

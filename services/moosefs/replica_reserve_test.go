@@ -39,5 +39,5 @@ func TestOnlyStoresBesideTheReplicaReserveSpace(t *testing.T) {
 func TestReserveCountsWhatTheReplicaHasTaken(t *testing.T) {
 	spec, err := chunkserverSpec(testConfig(), []Store{{Device: "/dev/vdb", ReplicaReserve: 1 << 30}, {Index: 1, Device: "/dev/vdc"}})
 	require.NoError(t, err)
-	require.Equal(t, "/var/lib/antler/chunks/0 =-1024MiB\n/var/lib/antler/chunks/1 -64MiB\n", spec.Files["mfs/mfshdd.cfg"].Content)
+	require.Equal(t, "/var/lib/antler/chunks/0 =-1024MiB\n/var/lib/antler/chunks/1 =-64MiB\n", spec.Files["mfs/mfshdd.cfg"].Content)
 }

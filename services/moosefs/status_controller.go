@@ -185,6 +185,7 @@ func (c *StatusController) report(ctx context.Context, r controller.Writer, clus
 
 	spec, queryErr := queryStatus(ctx, master, cluster)
 	spec.DefaultsSet = defaults
+	queryErr = errors.Join(queryErr, c.forgetRemoved(ctx, master, cluster, spec.Chunkservers))
 
 	err = safe.WriterModify(ctx, r, resources.NewMooseFSStatus(), func(res *resources.MooseFSStatus) error {
 		if queryErr == nil {

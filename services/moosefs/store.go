@@ -8,13 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"antler/api/config"
 	"antler/api/constants"
+	"antler/api/resources"
 	"antler/services/host/blockdev"
 	"antler/services/host/command"
 )
@@ -33,6 +33,12 @@ type Store struct {
 	Device string
 	// Path is the host path of the chunkserver's directory.
 	Path string
+	// Point is where Device is mounted.
+	Point string
+	// FileSystem is the device number of the store's file system.
+	FileSystem uint64
+	// Drain is set while the store is being drained.
+	Drain resources.DrainMode
 	// ReplicaReserve is the free space, in bytes, that chunks must leave to the metadata replica. It is 0 unless the
 	// replica is on the same file system.
 	ReplicaReserve uint64
@@ -51,6 +57,12 @@ type Stores interface {
 	// Prepare returns a store that is ready for use, or an error that explains why it is not. It formats a device only
 	// if the device is blank.
 	Prepare(ctx context.Context, index int, store config.ChunkStore, options StoreOptions) (Store, error)
+	// Check measures a prepared store. It may block on a hung disk.
+	Check(store Store) (Usage, error)
+	// Release undoes Prepare.
+	Release(store Store) error
+	// Retain releases the stores of an earlier antlerd that have failed or are no longer configured.
+	Retain(configured []config.ChunkStore) error
 }
 
 // Runner runs external commands. command.Exec implements it.
@@ -87,6 +99,7 @@ func (h HostStores) Prepare(ctx context.Context, index int, configured config.Ch
 	}
 
 	if err == nil {
+		store.FileSystem = fileSystemOf(store.Path)
 		store.ReplicaReserve, err = reserveFor(store, options.Replica)
 	}
 
@@ -110,13 +123,12 @@ func (h HostStores) preparePath(index int, path string, durable bool) (Store, er
 }
 
 func (h HostStores) prepareDevice(ctx context.Context, index int, device string, options StoreOptions) (Store, error) {
-	point := filepath.Join(h.Root, strconv.Itoa(index))
-	store := Store{Index: index, Device: device, Path: filepath.Join(point, "chunks")}
-
-	mounted, err := isMountpoint(point)
+	point, mounted, err := h.mountPoint(index, device)
 	if err != nil {
 		return Store{}, err
 	}
+
+	store := Store{Index: index, Device: device, Point: point, Path: filepath.Join(point, "chunks")}
 
 	if !mounted {
 		err = h.mountDevice(ctx, device, point)
@@ -127,7 +139,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 
 	err = h.checkOwner(device, point)
 	if err != nil {
-		return Store{}, errors.Join(err, unix.Unmount(point, unix.MNT_DETACH))
+		return Store{}, errors.Join(err, detach(point))
 	}
 
 	// A synchronous mount would also slow the replica down, which flushes its own writes in batches. On its disk, only
@@ -136,7 +148,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 
 	_, err = h.preparePath(index, store.Path, options.Durable && shared)
 	if err != nil {
-		return Store{}, err
+		return Store{}, errors.Join(err, detach(point))
 	}
 
 	// Remount in any case: an earlier antlerd may have mounted the store with other settings.
@@ -350,24 +362,4 @@ func ensureMFSDirectory(path string) error {
 	}
 
 	return nil
-}
-
-// isMountpoint reports whether a file system is mounted at path.
-func isMountpoint(path string) (bool, error) {
-	var dir, parent unix.Stat_t
-
-	err := unix.Lstat(path, &dir)
-	if errors.Is(err, unix.ENOENT) {
-		return false, nil
-	}
-
-	if err == nil {
-		err = unix.Lstat(filepath.Dir(path), &parent)
-	}
-
-	if err != nil {
-		return false, fmt.Errorf("stat mount point %s: %w", path, err)
-	}
-
-	return dir.Dev != parent.Dev, nil
 }

@@ -12,8 +12,9 @@ import (
 	"antler/services/operations/apierror"
 )
 
-// CheckConfigChange returns an error if applying next to this node would remove a replica or a vote that the cluster
-// relies on. If the change needs a reboot and force is false, the cluster must also stay available during that reboot.
+// CheckConfigChange returns an error if applying next to this node would remove a replica, a vote or chunks that
+// the cluster relies on. If the change needs a reboot and force is false, the cluster must also stay available
+// during that reboot.
 func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, force bool) error {
 	view, err := r.view(ctx, "configure "+next.Node.Name)
 	if err != nil {
@@ -25,6 +26,10 @@ func (r *Runner) CheckConfigChange(ctx context.Context, next *config.Config, for
 	}
 
 	if err := r.checkKeepsVote(ctx, next); err != nil {
+		return err
+	}
+
+	if err := r.checkKeepsChunks(ctx, next, force); err != nil {
 		return err
 	}
 

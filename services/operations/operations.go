@@ -116,6 +116,8 @@ type Options struct {
 	Volumes     Volumes
 	EndSessions EndSessions
 	Disks       Disks
+	Drains      Drains
+	Placement   Placement
 	// StagePath is the directory to which a restore copies its source.
 	StagePath string
 	// Now is the wall clock.

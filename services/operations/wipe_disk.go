@@ -46,7 +46,9 @@ func (r *Runner) ListDisks(ctx context.Context) (*antlerv1.ListDisksResponse, er
 		reply.Disks = append(reply.Disks, r.diskMessage(disk))
 	}
 
-	return reply, nil
+	reply.Stores, err = r.ListChunkStores(ctx)
+
+	return reply, err
 }
 
 // WipeDisk makes a device of this node blank. Without Destroy it returns only the plan.

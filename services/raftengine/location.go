@@ -32,6 +32,11 @@ type Location struct {
 // Mount is Engine.Mount.
 func (l Location) Mount(ctx context.Context) error {
 	dir, err := l.directory(ctx)
+	if errors.Is(err, ErrNoDisk) {
+		// A failed disk cannot be checked and mounted again while this mount holds it.
+		_ = unix.Unmount(constants.MetadataPath, unix.MNT_DETACH) // fails if nothing is mounted
+	}
+
 	if err != nil {
 		return err
 	}
@@ -67,7 +72,7 @@ func (l Location) directory(ctx context.Context) (string, error) {
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("wait for chunk store %s: %w", where.Device, err)
-	case !store.Ready:
+	case store.Path == "":
 		return "", fmt.Errorf("%w: %s", ErrNoDisk, store.Error)
 	}
 

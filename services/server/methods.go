@@ -64,6 +64,9 @@ func methodPolicies() map[string]policy {
 		// Listing claims each unused device for a moment, so it is not for readers.
 		antlerv1.DiskService_ListDisks_FullMethodName: {RoleAdmin, anyNode},
 		antlerv1.DiskService_WipeDisk_FullMethodName:  {RoleAdmin, anyNode},
+		antlerv1.DiskService_DrainDisk_FullMethodName: {RoleAdmin, anyNode},
+
+		antlerv1.DiskService_ListChunkStores_FullMethodName: {RoleReader, anyNode},
 
 		antlerv1.NodeService_ListServices_FullMethodName:  {RoleReader, anyNode},
 		antlerv1.NodeService_StreamLogs_FullMethodName:    {RoleReader, anyNode},

@@ -55,6 +55,9 @@ type Options struct {
 	Configuration Configuration
 	Kubeconfigs   Kubeconfigs
 	Disks         operations.Disks
+	Drains        operations.Drains
+	// Placement is required with Drains.
+	Placement operations.Placement
 	// Interrupt resets all connections to the local chunkserver and returns their number.
 	Interrupt func() (int, error)
 
@@ -111,6 +114,7 @@ func New(options Options) (*Server, error) {
 	s.observer = &observer{options: options, peers: peers, certificateExpiry: pair.Leaf.NotAfter}
 	s.operations = operations.New(operations.Options{
 		Config: options.Config, State: options.State, Events: options.Events, Now: options.Now, Cluster: s.observer, Peers: peers,
+		Drains: options.Drains, Placement: options.Placement,
 		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
 		Volumes: options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
 	})
