@@ -18,6 +18,10 @@ keep running. Any other change reboots the machine cleanly, once the cluster can
 its absence; --force reboots it regardless. Changing the floating address requires
 --force and the files of all nodes, and interrupts service until all nodes have it.
 
+Adding or removing a chunk store restarts antlerd and the chunkserver. A working store or
+chunkserver must first be drained with "antlerctl disk drain". A failed one needs --force
+while chunks are missing.
+
 With --dry-run, each node lists the settings that would change, and says whether it would
 restart antlerd, reboot, or refuse the file in the cluster's current state.
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,64 +14,22 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
+const diskHelp = `List, drain or wipe disks.
+
+The cluster file decides which disks store chunks. To add one, append it to the node's
+chunks there, and run "antlerctl gen config" and "antlerctl node configure". To remove
+one, drain it first, and then take it out in the same way. The cluster keeps serving.`
+
 func (a *app) diskCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "disk",
-		Short:   "List or wipe a node's disks",
-		Example: "  antlerctl disk list -n n1\n  antlerctl disk wipe -n n1 /dev/sdb     # shows what would be destroyed, and asks",
+		Short:   "List, drain or wipe disks",
+		Long:    diskHelp,
+		Example: "  antlerctl disk list\n  antlerctl disk drain -n n1 /dev/sdb\n  antlerctl disk wipe -n n1 /dev/sdb     # shows what would be destroyed, and asks",
 	}
-	cmd.AddCommand(a.diskList(), a.diskWipe())
+	cmd.AddCommand(a.diskList(), a.diskDrain(), a.diskWipe())
 
 	return cmd
-}
-
-func (a *app) diskList() *cobra.Command {
-	return &cobra.Command{
-		Use:     "list",
-		Short:   "List a node's disks and partitions, and what they hold",
-		Example: "  antlerctl disk list -n n1",
-		Args:    noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			reply, err := call(cmd.Context(), a, antlerv1.NewDiskServiceClient, antlerv1.DiskServiceClient.ListDisks, &antlerv1.ListDisksRequest{})
-			if err != nil {
-				return err
-			}
-
-			return a.show(reply, func(w io.Writer) error {
-				rows := [][]string{{"NODE", "DEVICE", "SIZE", "CONFIGURED", "STATE", "LINKS"}}
-				for _, disk := range reply.GetDisks() {
-					rows = append(rows, []string{
-						reply.GetNode(), disk.GetDevice(), formatSize(disk.GetSizeBytes()), disk.GetConfiguredAs(), diskState(disk),
-						strings.Join(disk.GetLinks(), " "),
-					})
-				}
-
-				return table(w, rows)
-			})
-		},
-	}
-}
-
-// diskState summarizes a device's use or its own content. Partitions have their own rows.
-func diskState(disk *antlerv1.Disk) string {
-	if disk.GetBlank() {
-		return "is blank"
-	}
-
-	var content []string
-
-	for _, signature := range disk.GetSignatures() {
-		word := signature.GetType()
-		if signature.GetLabel() != "" {
-			word += fmt.Sprintf(" %q", signature.GetLabel())
-		}
-
-		if signature.GetDevice() == disk.GetDevice() && !slices.Contains(content, word) {
-			content = append(content, word)
-		}
-	}
-
-	return cmp.Or(disk.GetUnavailable(), "holds "+cmp.Or(strings.Join(content, ", "), "unknown data"))
 }
 
 const diskWipeHelp = `Make a disk or partition blank, so that Antler accepts it as a replica or a chunk store.
