@@ -118,7 +118,7 @@ func (c *Cluster) addMachine(index int) error {
 		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsDisk: c.toolsDisk(), console: newConsole(),
 		reachHost: c.ReachHost, onePort: c.OnePort, memory: cmp.Or(c.MemoryMiB, c.Image.memory()),
 		replica: cmp.Or(c.ReplicaSize, ReplicaSize), random: rand.New(rand.NewPCG(c.Seed, uint64(index))), caches: c.Caches,
-		patience: patience(c.Engine, c.Image.Native()), Forwarded: map[int]int{},
+		patience: patience(c.Engine, c.Image.Native()), Forwarded: map[int]int{}, spares: c.SpareDisks,
 	}
 	m.Dir = filepath.Join(c.Dir, m.Name)
 

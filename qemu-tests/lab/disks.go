@@ -94,6 +94,11 @@ func (m *Machine) addDataDisks(withReplica bool) error {
 		sizes["replica.img"] = m.replica
 	}
 
+	for _, serial := range m.spares {
+		m.disks = append(m.disks, disk{file: filepath.Join(m.Dir, serial+".img"), serial: serial, cache: "unsafe"})
+		sizes[serial+".img"] = chunkDiskSize
+	}
+
 	for name, size := range sizes {
 		err := blank(filepath.Join(m.Dir, name), size)
 		if err != nil {

@@ -31,6 +31,7 @@ type Machine struct {
 	loader    string
 	index     int
 	disks     []disk
+	spares    []string
 	toolsDisk string
 	reachHost bool
 	onePort   bool
@@ -64,6 +65,8 @@ type hardware interface {
 	pid() int
 	stallDisk(serial string, stall bool) error
 	breakDisk(serial, requests string) error
+	// unplugDisk returns the shell command that plugs the disk in again.
+	unplugDisk(ctx context.Context, serial string) (string, error)
 	lieAboutFlushes(serial string) error
 	slowFlushes(each time.Duration) error
 	dumpBlockedTasks() error

@@ -63,6 +63,8 @@ type Options struct {
 	DiskFaults bool
 	// ReplicaDisk gives native machines a disk for the metadata alone, which otherwise is on the chunk disk.
 	ReplicaDisk bool
+	// SpareDisks are the serials of further blank disks in each machine, which the configuration does not name.
+	SpareDisks []string
 	// Seed determines the workloads, the switch's packet loss, and which cached blocks survive a power cut.
 	Seed uint64
 	// Progress receives the progress log.

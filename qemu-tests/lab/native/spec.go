@@ -65,7 +65,7 @@ type Unit struct {
 // Request is a command to a board.
 type Request struct {
 	Op Op
-	// Disk is the serial for OpStall, OpBreakReads, OpBreakWrites and OpIgnoreFlushes.
+	// Disk is the serial for OpStall, OpUnplug, OpBreakReads, OpBreakWrites and OpIgnoreFlushes.
 	Disk string
 	// On starts or ends OpPause and OpStall.
 	On bool
@@ -82,6 +82,7 @@ const (
 	OpReset         Op = "reset"
 	OpPause         Op = "pause"
 	OpStall         Op = "stall"
+	OpUnplug        Op = "unplug"
 	OpBreakReads    Op = "break-reads"
 	OpBreakWrites   Op = "break-writes"
 	OpIgnoreFlushes Op = "ignore-flushes"

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -144,6 +145,13 @@ func (b *board) handle(boot *boot, request native.Request) error {
 		return boot.pause(true)
 	case native.OpPause:
 		return boot.pause(request.On)
+	case native.OpUnplug:
+		i := slices.IndexFunc(b.spec.Disks, func(d native.Disk) bool { return d.Serial == request.Disk })
+		if i < 0 {
+			return fmt.Errorf("no disk has the serial %s", request.Disk)
+		}
+
+		return shutDownFileSystems(boot.init.Process.Pid, boot.loops[i:i+1])
 	}
 
 	if !b.spec.DiskFaults {
