@@ -83,6 +83,16 @@ func subdirs(dir, prefix string) []string {
 	return found
 }
 
+// glob returns the paths of dir's entries that match the pattern. Unlike filepath.Glob, it takes dir literally.
+func glob(dir, pattern string) ([]string, error) {
+	paths, err := fs.Glob(os.DirFS(dir), pattern)
+	for i, name := range paths {
+		paths[i] = filepath.Join(dir, name)
+	}
+
+	return paths, err
+}
+
 // ErrNoSource means that this node has no such source, or that nothing can be loaded from it.
 var ErrNoSource = errors.New("no such source")
 
@@ -104,20 +114,23 @@ func (p Paths) Fetch(name string, each func(file string, chunk []byte) error) er
 		return fmt.Errorf("fetch metadata from %s: %w that could be loaded: %s", name, ErrNoSource, source.Problem)
 	}
 
-	err := source.fetchBase(each)
-	if err != nil {
+	if err := source.Fetch(each); err != nil {
 		return fmt.Errorf("fetch metadata from %s: %w", name, err)
 	}
 
-	for n, file := range source.changes {
+	return nil
+}
+
+// Fetch is Paths.Fetch for a source from ReadSource.
+func (s *Source) Fetch(each func(file string, chunk []byte) error) error {
+	err := s.fetchBase(each)
+
+	for n := 0; err == nil && n < len(s.changes); n++ {
 		// Leave number 0 free for the master's next changelog.
-		err = readFile(file, fmt.Sprintf("changelog.%d.mfs", len(source.changes)-n), each)
-		if err != nil {
-			return fmt.Errorf("fetch metadata from %s: %w", name, err)
-		}
+		err = readFile(s.changes[n], fmt.Sprintf("changelog.%d.mfs", len(s.changes)-n), each)
 	}
 
-	return nil
+	return err
 }
 
 // fetchBase streams the metadata file. If there is none yet, it streams a new master's empty one, to which all changes

@@ -78,7 +78,7 @@ func obsoleteChangelogs(dir string, kept uint64) ([]string, error) {
 		kept = min(kept, before.Version)
 	}
 
-	logs, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
+	logs, err := glob(dir, "changelog.*.mfs")
 	if err != nil {
 		return nil, fmt.Errorf("prune metadata files: %w", err)
 	}

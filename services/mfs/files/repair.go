@@ -17,7 +17,7 @@ import (
 // If anything was removed, the journal is retired too. It may also hold the torn line, and replaying it would
 // overwrite the line that has been written there since.
 func CutTornChange(dir string) (int64, error) {
-	logs, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
+	logs, err := glob(dir, "changelog.*.mfs")
 	if err != nil {
 		return 0, fmt.Errorf("list changelogs in %s: %w", dir, err)
 	}

@@ -69,7 +69,7 @@ func ReadSource(dir string) (Source, error) {
 
 // readBase finds the complete metadata file with the highest version.
 func (s *Source) readBase(dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, "metadata*"))
+	files, err := glob(dir, "metadata*")
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (s *Source) readTime() error {
 // readChanges reads all changelogs in dir, except those that end before version from. A master's changelogs are named
 // changelog.N.mfs; a metalogger's are changelog_ml.N.mfs and changelog_ml_back.N.mfs.
 func readChanges(dir string, from uint64) ([]span, error) {
-	files, err := filepath.Glob(filepath.Join(dir, "changelog*.mfs"))
+	files, err := glob(dir, "changelog*.mfs")
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func readChanges(dir string, from uint64) ([]span, error) {
 // readEnds reads only the first and last change of each of a master's changelogs, from the newest back to the one that
 // contains version from. It does not detect gaps within a changelog.
 func readEnds(dir string, from uint64) ([]span, error) {
-	files, err := filepath.Glob(filepath.Join(dir, "changelog.*.mfs"))
+	files, err := glob(dir, "changelog.*.mfs")
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type Stored struct {
 func ReadStored(dir string, fullScan bool) (Stored, error) {
 	var stored Stored
 
-	files, err := filepath.Glob(filepath.Join(dir, "metadata*"))
+	files, err := glob(dir, "metadata*")
 	if err != nil {
 		return stored, err
 	}
