@@ -15,34 +15,31 @@ import (
 // copies on two chunkservers (storageclass.c). New files inherit the class of their directory, so the root's class is
 // the default for everything that does not override it.
 
-// defaultClass returns the storage class for a number of copies, and whether it is built into MooseFS.
-func defaultClass(copies int) (name string, builtin bool) {
+// defaultClass returns the storage class for a number of copies.
+func defaultClass(copies int) string {
 	switch copies {
 	case 2, 3:
-		return strconv.Itoa(copies) + "CP", true
+		return strconv.Itoa(copies) + "CP"
 	default:
-		return "antler-" + strconv.Itoa(copies), false
+		return "antler-" + strconv.Itoa(copies)
 	}
 }
 
 // SetDefaults ensures that new data below the root gets the configured number of copies and trash time. It changes
 // only the settings that differ, and never touches existing files, which may have their own class.
 func SetDefaults(ctx context.Context, run Runner, mount string, storage config.Storage) error {
-	class, builtin := defaultClass(storage.Copies)
-
-	if !builtin {
-		err := ensureClass(ctx, run, mount, class, storage.Copies)
-		if err != nil {
-			return err
-		}
-	}
-
 	have, err := rootAttribute(ctx, run, mount, "mfsgetsclass")
 	if err != nil {
 		return err
 	}
 
-	if have != class {
+	if class := defaultClass(storage.Copies); have != class {
+		// A file system from an earlier MooseFS lacks even 2CP and 3CP.
+		err = ensureClass(ctx, run, mount, class, storage.Copies)
+		if err != nil {
+			return err
+		}
+
 		_, err = run.Run(ctx, "mfssetsclass", class, mount)
 		if err != nil {
 			return fmt.Errorf("set default storage class %s: %w", class, err)

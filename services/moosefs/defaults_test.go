@@ -49,7 +49,10 @@ func TestSetDefaultsChangesOnlyWhatDiffers(t *testing.T) {
 		want           []string
 	}{
 		{"MooseFS defaults", config.Storage{Copies: 2, TrashTime: 86400}, "2CP", "", nil},
-		{"three copies", config.Storage{Copies: 3, TrashTime: 86400}, "2CP", "", []string{"mfssetsclass 3CP /m"}},
+		{"three copies", config.Storage{Copies: 3, TrashTime: 86400}, "2CP", "2CP\n3CP\n", []string{"mfssetsclass 3CP /m"}},
+		{"from MooseFS 3", config.Storage{Copies: 2, TrashTime: 86400}, "2", "1\n2\n", []string{
+			"mfscreatesclass -M /m -K 2 2CP", "mfssetsclass 2CP /m",
+		}},
 		{"custom class", config.Storage{Copies: 1, TrashTime: 86400}, "2CP", "2CP\n3CP\n", []string{
 			"mfscreatesclass -M /m -K 1 antler-1", "mfssetsclass antler-1 /m",
 		}},
