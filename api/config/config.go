@@ -221,7 +221,7 @@ type Replica struct {
 	Path string `yaml:"path,omitempty" form:"path"`
 }
 
-// ChunkStore is a directory or device that stores chunks. Exactly one field is set.
+// ChunkStore is a directory or device that stores chunks. Exactly one of `path` and `device` is set.
 type ChunkStore struct {
 	// Path is the absolute path of a directory, which is created if it is missing. Within `/var/lib/antler`, only
 	// `/var/lib/antler/chunks` and its subdirectories are allowed; on Talos, nothing else is. It must not be a system
@@ -230,6 +230,10 @@ type ChunkStore struct {
 	// Device is the stable path, below `/dev`, of a blank disk or partition of at least 128 MiB. antlerd formats it on
 	// first use.
 	Device string `yaml:"device,omitempty" form:"device"`
+	// Import marks a store that MooseFS has filled outside Antler: a directory, or a device with ext4 or XFS. It is never
+	// formatted, holds no replica, and stays unchanged until `antlerctl metadata import`. Keep the key afterwards. It
+	// requires `metadata.awaitRestore`.
+	Import bool `yaml:"import,omitempty"`
 }
 
 // Location returns the store's device or path.

@@ -48,14 +48,14 @@ func (l ReplicaLocation) String() string {
 	return l.Path
 }
 
-// ReplicaLocation returns replica.path, or else the first chunk device, or else constants.ReplicaDir. It returns the
-// zero value if the node keeps no replica in a directory.
+// ReplicaLocation returns replica.path, or else the first chunk device that is not imported, or else
+// constants.ReplicaDir. It returns the zero value if the node keeps no replica in a directory.
 func (c *Config) ReplicaLocation() ReplicaLocation {
 	if c.Cluster.Replication() != ReplicationRaft || !c.Self().Has(RoleMetadata) {
 		return ReplicaLocation{}
 	}
 
-	disk := slices.IndexFunc(c.Node.Chunks, func(store ChunkStore) bool { return store.Device != "" })
+	disk := slices.IndexFunc(c.Node.Chunks, func(store ChunkStore) bool { return store.Device != "" && !store.Import })
 	if c.Node.Replica.Path == "" && disk >= 0 {
 		return ReplicaLocation{Device: c.Node.Chunks[disk].Device}
 	}

@@ -27,6 +27,7 @@ func (c *Config) validateNode(p *Problems) {
 	}
 
 	c.Node.validateChunks(p, self)
+	c.validateImports(p)
 	c.Node.USB.validate(p)
 	c.Node.Network.validate(p, self)
 	c.validateK3s(p)
