@@ -86,15 +86,20 @@ type HostStores struct {
 	Device Device
 	// Cluster is the cluster's ID.
 	Cluster string
+	// ServedID returns the metadata ID of the cluster's file system, or 0 while none is known.
+	ServedID func(context.Context) uint64
 	// Root is where devices are mounted: Root/0, Root/1, ...
 	Root string
 }
 
 // Prepare implements Stores.
 func (h HostStores) Prepare(ctx context.Context, index int, configured config.ChunkStore, options StoreOptions) (store Store, err error) {
-	if configured.Device == "" {
+	switch {
+	case configured.Import:
+		store, err = h.prepareImported(ctx, index, configured, options.Durable)
+	case configured.Device == "":
 		store, err = h.preparePath(index, configured.Path, options.Durable)
-	} else {
+	default:
 		store, err = h.prepareDevice(ctx, index, configured.Device, options)
 	}
 
@@ -232,7 +237,7 @@ func (h HostStores) inspect(ctx context.Context, device, flag string) (bool, err
 	}
 
 	if len(found) > 0 {
-		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if that data is not needed, run `antlerctl disk wipe -n NODE %s`",
+		return false, fmt.Errorf("chunk store %s is refused: it holds %s (%q) at %s; if it has MooseFS chunks, set `import: true` (docs/operate/import.md); if that data is not needed, run `antlerctl disk wipe -n NODE %s`",
 			device, found[0].Type, found[0].Label, found[0].Offset, device)
 	}
 
