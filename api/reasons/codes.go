@@ -109,6 +109,14 @@ const (
 	NotSaved     Reason = "NOT_SAVED"
 )
 
+// Reasons for which an import is refused.
+const (
+	HasFileSystem   Reason = "HAS_FILE_SYSTEM"
+	StoreUnreadable Reason = "STORE_UNREADABLE"
+	OtherPlan       Reason = "OTHER_PLAN"
+	ImportLoses     Reason = "IMPORT_LOSES"
+)
+
 // Errors of configuration, membership and upgrades.
 const (
 	ConfigRefused          Reason = "CONFIG_REFUSED"

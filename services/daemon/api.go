@@ -27,7 +27,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 	logs := d.platform.containerPaths.LogDir()
 
 	options := server.Options{
-		Config: d.config, State: d.state, Events: d.events, Logger: d.logger,
+		Config: d.config, State: d.state, Events: d.events, Logger: d.logger, Imports: d.imports(),
 		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.engine.saveAside, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
 		Volumes: d.volumeStore(), EndSessions: d.endSessions,
 		Disks: blockdev.Disks{

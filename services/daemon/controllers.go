@@ -146,7 +146,7 @@ func (d *antlerd) storageControllers() []controller.Controller {
 	return []controller.Controller{
 		&moosefs.ChunkserverController{
 			Stores: moosefs.HostStores{
-				Runner: command.Exec{}, Device: d.blockDevice(),
+				Runner: command.Exec{}, Device: d.blockDevice(), ServedID: d.servedID,
 				Cluster: d.config.Cluster.ID, Root: filepath.Join(constants.StateDir, "chunks"),
 			},
 			Events: d.events, DataPath: filepath.Join(constants.StateDir, "chunkserver"),

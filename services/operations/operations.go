@@ -99,6 +99,8 @@ type Peers interface {
 	Sources(ctx context.Context, node string) ([]*antlerv1.MetadataSource, error)
 	Fetch(ctx context.Context, node string, request *antlerv1.FetchRequest, each func(file string, chunk []byte) error) error
 	Restore(ctx context.Context, node string, request *antlerv1.RestoreRequest, send func(*antlerv1.RestoreResponse) error) error
+	Import(ctx context.Context, node string, request *antlerv1.ImportRequest, send func(*antlerv1.ImportResponse) error) error
+	ListChunks(ctx context.Context, node string, each func(*antlerv1.ListChunksResponse) error) error
 	ResolveSplitBrain(ctx context.Context, node string, request *antlerv1.ResolveSplitBrainRequest) (*antlerv1.ResolveSplitBrainResponse, error)
 }
 
@@ -113,6 +115,7 @@ type Options struct {
 	Authority   Authority
 	Voters      Voters
 	Metadata    Metadata
+	Imports     *Imports
 	Volumes     Volumes
 	EndSessions EndSessions
 	Disks       Disks

@@ -23,6 +23,10 @@ func (r *Runner) Restore(ctx context.Context, operator string, request *antlerv1
 		return err
 	}
 
+	if view.Authority.MetadataID == 0 && files.IsUpload(request.GetSource()) {
+		return apierror.BadField("source", "must be compared with the chunks first: use `antlerctl metadata import --source`")
+	}
+
 	target, err := restoreTarget(view, request)
 	if err != nil {
 		return err
@@ -106,11 +110,16 @@ func (r *restore) run(ctx context.Context) error {
 			"review the plan again: run the command without --lose-after")
 	}
 
-	err = r.rebuild(ctx, source)
+	err = r.rebuild(ctx, source, "`antlerctl metadata sources` lists the other sources")
 	if err != nil {
 		return err
 	}
 
+	return r.commit(ctx, source)
+}
+
+// commit records the decision, and waits until this node serves the rebuilt source.
+func (r *restore) commit(ctx context.Context, source files.Source) error {
 	t := r.runner.newTransition("restore metadata from "+source.Name, r.view.Self, r.view, r.sendProgress)
 	t.forced = true
 
@@ -160,8 +169,8 @@ func (r *restore) stage(ctx context.Context) (files.Source, error) {
 	return source, nil
 }
 
-// rebuild makes mfsmaster load the staged copy before anything is proposed to Raft.
-func (r *restore) rebuild(ctx context.Context, source files.Source) error {
+// rebuild makes mfsmaster load the staged copy before anything is proposed to Raft. The hint applies if it cannot.
+func (r *restore) rebuild(ctx context.Context, source files.Source, hint string) error {
 	err := r.sendProgress(&antlerv1.Progress{Waiting: "mfsmaster is test-loading the copy"})
 	if err != nil {
 		return err
@@ -170,10 +179,15 @@ func (r *restore) rebuild(ctx context.Context, source files.Source) error {
 	err = r.runner.options.Metadata.Rebuild(ctx, files.Stored{Version: source.Version, ID: source.ID})
 	if err != nil {
 		return apierror.Precondition(reasons.NotLoaded, fmt.Sprintf("restore metadata from %s: %v", source.Name, err),
-			"nothing was changed; `antlerctl metadata sources` lists the other sources")
+			"nothing was changed; "+hint)
 	}
 
 	// Loading can take minutes, and a master may have become active meanwhile.
+	return r.recheck(ctx)
+}
+
+// recheck updates the view, and checks that the restore is still allowed.
+func (r *restore) recheck(ctx context.Context) (err error) {
 	r.view, err = r.runner.view(ctx, "restore metadata")
 	if err != nil {
 		return err

@@ -61,6 +61,10 @@ func methodPolicies() map[string]policy {
 		antlerv1.MetadataService_Fetch_FullMethodName:       {RoleAdmin, anyNode},
 		antlerv1.MetadataService_Restore_FullMethodName:     {RoleAdmin, anyNode},
 
+		antlerv1.ImportService_Upload_FullMethodName:     {RoleAdmin, anyNode},
+		antlerv1.ImportService_ListChunks_FullMethodName: {RoleAdmin, anyNode},
+		antlerv1.ImportService_Import_FullMethodName:     {RoleAdmin, anyNode},
+
 		// Listing claims each unused device for a moment, so it is not for readers.
 		antlerv1.DiskService_ListDisks_FullMethodName: {RoleAdmin, anyNode},
 		antlerv1.DiskService_WipeDisk_FullMethodName:  {RoleAdmin, anyNode},

@@ -45,7 +45,9 @@ type Options struct {
 	Metadata  operations.Metadata
 	// StagePath is the directory to which a restore copies its source. It is required with Metadata.
 	StagePath string
-	Volumes   Volumes
+	// Imports requires Authority and Metadata.
+	Imports *operations.Imports
+	Volumes Volumes
 	// EndSessions is required with Volumes.
 	EndSessions operations.EndSessions
 	Logs        Logs
@@ -114,7 +116,7 @@ func New(options Options) (*Server, error) {
 	s.observer = &observer{options: options, peers: peers, certificateExpiry: pair.Leaf.NotAfter}
 	s.operations = operations.New(operations.Options{
 		Config: options.Config, State: options.State, Events: options.Events, Now: options.Now, Cluster: s.observer, Peers: peers,
-		Drains: options.Drains, Placement: options.Placement,
+		Drains: options.Drains, Placement: options.Placement, Imports: options.Imports,
 		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
 		Volumes: options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
 	})
@@ -136,6 +138,7 @@ func New(options Options) (*Server, error) {
 	antlerv1.RegisterClusterServiceServer(s.grpc, &clusterService{server: s})
 	antlerv1.RegisterVolumeServiceServer(s.grpc, &volumeService{server: s})
 	antlerv1.RegisterMetadataServiceServer(s.grpc, &metadataService{server: s})
+	antlerv1.RegisterImportServiceServer(s.grpc, &importService{server: s})
 	antlerv1.RegisterNodeServiceServer(s.grpc, &nodeService{server: s})
 	antlerv1.RegisterDiskServiceServer(s.grpc, &diskService{server: s})
 	healthv1.RegisterHealthServer(s.grpc, s.health)

@@ -20,9 +20,9 @@ import (
 func (a *app) metadataCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metadata",
-		Short: "List, back up and restore metadata",
+		Short: "List, back up, restore and import metadata",
 		Long: `Find metadata outside the replicas, back it up to another machine, and restore the cluster
-from such a copy when all replicas are lost.
+from such a copy when all replicas are lost. "import" moves an existing MooseFS to Antler.
 
 A restore is the last resort: an up-to-date replica is always better than a copy. Check
 "antlerctl status" first, and bring back whatever it reports as missing.`,
@@ -30,7 +30,7 @@ A restore is the last resort: an up-to-date replica is always better than a copy
   antlerctl metadata backup /backup/$(date +%F)
   antlerctl metadata restore n3/metalogger      # dry run: show what would be lost`,
 	}
-	cmd.AddCommand(a.metadataSources(), a.metadataBackup(), a.metadataRestore())
+	cmd.AddCommand(a.metadataSources(), a.metadataBackup(), a.metadataRestore(), a.metadataImport())
 
 	return cmd
 }

@@ -221,7 +221,7 @@ func (s Input) decideGrant() Action {
 // awaitRestoreReason is the wait reason of a new cluster that is configured to restore the metadata of a lost one. It
 // serves nothing first, so there is no other metadata to confuse with the restored one.
 const awaitRestoreReason = "the replicas are created, and metadata.awaitRestore prevents this cluster from creating a new file system: " +
-	"copy a backup to /var/lib/antler/backups on a node, then see \"antlerctl metadata sources\" and \"antlerctl metadata restore\"; " +
+	"run \"antlerctl metadata import\" with the old metadata, or see \"antlerctl metadata sources\" and \"antlerctl metadata restore\"; " +
 	"to start with an empty file system, remove the setting from the configuration of all nodes"
 
 // firstGrantBlocker describes a replica that the first grant is waiting for, or returns "".
