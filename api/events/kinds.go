@@ -82,6 +82,8 @@ const (
 
 	VolumeCreated         Kind = "volume.created"
 	VolumeExpanded        Kind = "volume.expanded"
+	VolumeExported        Kind = "volume.exported"
+	VolumeUnexported      Kind = "volume.unexported"
 	VolumeDeleted         Kind = "volume.deleted"
 	VolumeAdopted         Kind = "volume.adopted"
 	VolumeUndeleted       Kind = "volume.undeleted"
@@ -177,6 +179,8 @@ func Kinds() []Info {
 
 		{VolumeCreated, "a volume was created"},
 		{VolumeExpanded, "a volume was resized"},
+		{VolumeExported, "an export of a volume or directory was created"},
+		{VolumeUnexported, "an export was deleted"},
 		{VolumeDeleted, "a volume was moved to the archive"},
 		{VolumeAdopted, "an existing MooseFS directory was adopted as a volume"},
 		{VolumeUndeleted, "a volume was restored from the archive"},

@@ -109,6 +109,10 @@ func All() []Info {
 		{VolumesUnavailable, InAPIError, "the volume store is temporarily unavailable"},
 		{NodeAlive, InAPIError, "the node may still be writing to the volume"},
 
+		{ExportNotFound, InAPIError, "the export does not exist"},
+		{ExportExists, InAPIError, "an export of this name exists with other settings"},
+		{ExportsUnsupported, InAPIError, "a node that can become active may be too old for exports"},
+
 		{NoService, InAPIError, "the node has no such service"},
 		{NoType, InAPIError, "there is no such resource type"},
 		{NoResource, InAPIError, "the node has no such resource"},

@@ -136,6 +136,13 @@ const (
 	NodeAlive          Reason = "NODE_ALIVE"
 )
 
+// Errors of export calls.
+const (
+	ExportNotFound     Reason = "EXPORT_NOT_FOUND"
+	ExportExists       Reason = "EXPORT_EXISTS"
+	ExportsUnsupported Reason = "EXPORTS_UNSUPPORTED"
+)
+
 // Errors of log and resource queries.
 const (
 	NoService  Reason = "NO_SERVICE"

@@ -33,6 +33,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Runner: command.Exec{},
 			Taken: d.platform.taken, Talos: d.platform.talosPartitions,
 		},
+		Exports: d.clientExports(),
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

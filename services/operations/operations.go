@@ -113,6 +113,7 @@ type Options struct {
 	Authority   Authority
 	Voters      Voters
 	Metadata    Metadata
+	Exports     Exports
 	Volumes     Volumes
 	EndSessions EndSessions
 	Disks       Disks

@@ -57,6 +57,10 @@ func methodPolicies() map[string]policy {
 		csi.Controller_ControllerGetCapabilities_FullMethodName:           {RoleAdmin, anyNode},
 		csi.GroupController_GroupControllerGetCapabilities_FullMethodName: {RoleAdmin, anyNode},
 
+		antlerv1.ExportService_ListExports_FullMethodName:  {RoleReader, activeNode},
+		antlerv1.ExportService_CreateExport_FullMethodName: {RoleAdmin, activeNode},
+		antlerv1.ExportService_DeleteExport_FullMethodName: {RoleAdmin, activeNode},
+
 		antlerv1.MetadataService_ListSources_FullMethodName: {RoleReader, anyNode},
 		antlerv1.MetadataService_Fetch_FullMethodName:       {RoleAdmin, anyNode},
 		antlerv1.MetadataService_Restore_FullMethodName:     {RoleAdmin, anyNode},

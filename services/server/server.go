@@ -48,6 +48,7 @@ type Options struct {
 	Volumes   Volumes
 	// EndSessions is required with Volumes.
 	EndSessions operations.EndSessions
+	Exports     operations.Exports
 	Logs        Logs
 	Journal     Journal
 	Systems     Systems
@@ -111,6 +112,7 @@ func New(options Options) (*Server, error) {
 	s.observer = &observer{options: options, peers: peers, certificateExpiry: pair.Leaf.NotAfter}
 	s.operations = operations.New(operations.Options{
 		Config: options.Config, State: options.State, Events: options.Events, Now: options.Now, Cluster: s.observer, Peers: peers,
+		Exports:   options.Exports,
 		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
 		Volumes: options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
 	})
@@ -132,6 +134,7 @@ func New(options Options) (*Server, error) {
 	antlerv1.RegisterClusterServiceServer(s.grpc, &clusterService{server: s})
 	antlerv1.RegisterVolumeServiceServer(s.grpc, &volumeService{server: s})
 	antlerv1.RegisterMetadataServiceServer(s.grpc, &metadataService{server: s})
+	antlerv1.RegisterExportServiceServer(s.grpc, &exportService{server: s})
 	antlerv1.RegisterNodeServiceServer(s.grpc, &nodeService{server: s})
 	antlerv1.RegisterDiskServiceServer(s.grpc, &diskService{server: s})
 	healthv1.RegisterHealthServer(s.grpc, s.health)

@@ -180,7 +180,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		commands []*cobra.Command
 	}{
 		{"Inspect:", []*cobra.Command{a.statusCommand(), a.eventsCommand(), a.servicesCommand(), a.logsCommand(), a.getCommand()}},
-		{"Storage:", []*cobra.Command{a.volumeCommand()}},
+		{"Storage:", []*cobra.Command{a.volumeCommand(), a.exportCommand()}},
 		{"Operate:", []*cobra.Command{a.switchoverCommand(), a.upgradeCommand(), a.nodeCommand(), a.diskCommand(), a.votersCommand(), a.timingCommand()}},
 		{"Set up:", []*cobra.Command{a.genCommand(), a.flashCommand(), a.kubeconfigCommand()}},
 		{"Recover:", []*cobra.Command{a.failoverCommand(), a.metadataCommand(), a.replicationCommand()}},

@@ -13,7 +13,12 @@ type SessionRoot struct {
 
 	// Root is the absolute path from the MooseFS root.
 	Root string
+	// Export is the ID of the stored export that admitted the client, or 0.
+	Export uint32
 }
+
+// exportMarker, as a session's "mapall" user, means that the group is an export's ID (antler_exports.h).
+const exportMarker = 0x416e746c
 
 func parseSessionRoots(body []byte) ([]SessionRoot, error) {
 	d := decoder{rest: body}
@@ -33,8 +38,13 @@ func parseSessionRoots(body []byte) ([]SessionRoot, error) {
 		d.take(4) // time until expiry
 
 		s.Path, s.Root = strings.TrimRight(d.text(), "\x00"), d.text()
-		// Flags, the users that root and all others are mapped to, and the ranges of goals and trash times.
-		d.take(1 + 16 + 2 + 8)
+		d.take(1 + 8) // flags, and the user and group that root is mapped to
+
+		if user, group := d.u32(), d.u32(); user == exportMarker {
+			s.Export = group
+		}
+
+		d.take(2 + 8) // ranges of goals and trash times
 		d.take(2 * 4 * counters)
 
 		if d.err != nil {

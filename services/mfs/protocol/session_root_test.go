@@ -34,8 +34,8 @@ func TestSessionRoots(t *testing.T) {
 
 	from := netip.MustParseAddr("10.77.0.1")
 	assert.Equal(t, []SessionRoot{
-		{Session{ID: 1, Address: from, Connected: true, Path: "/var/lib/antler/mnt"}, "/"},
-		{Session{ID: 2, Address: from, Path: "/m"}, "/volumes/db/data"},
+		{Session{ID: 1, Address: from, Connected: true, Path: "/var/lib/antler/mnt"}, "/", 0},
+		{Session{ID: 2, Address: from, Path: "/m"}, "/volumes/db/data", 0},
 	}, roots)
 
 	for cut := range len(body) {
