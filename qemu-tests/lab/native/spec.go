@@ -13,6 +13,8 @@ const (
 	AgentPath = "/usr/lib/lab/agent"
 	// StockMasterPath is Debian's mfsmaster.
 	StockMasterPath = "/usr/lib/lab/stock/mfsmaster"
+	// StockMountPath is Debian's mfsmount.
+	StockMountPath = "/usr/lib/lab/stock/mfsmount"
 	// ProgramDir has the agent and Spec.Programs.
 	ProgramDir = "/run/lab"
 )

@@ -133,12 +133,13 @@ func addSkeleton(root string) error {
 	return errors.Join(errs...)
 }
 
-// standIn puts the lab's runc and modprobe before Debian's in the PATH, and keeps Debian's mfsmaster.
+// standIn puts the lab's runc and modprobe before Debian's in the PATH, and keeps Debian's mfsmaster and mfsmount.
 func standIn(debianRoot, root string) error {
 	dir := filepath.Join(root, "usr/local/sbin")
 
 	return errors.Join(os.MkdirAll(dir, 0o755),
 		native.LinkIfAbsent(native.ProgramPath, filepath.Join(dir, "runc")),
 		native.LinkIfAbsent(native.ProgramPath, filepath.Join(dir, "modprobe")),
+		native.Install(filepath.Join(debianRoot, moosefs.Mount), filepath.Join(root, native.StockMountPath)),
 		native.Install(filepath.Join(debianRoot, moosefs.Master), filepath.Join(root, native.StockMasterPath)))
 }
