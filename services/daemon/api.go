@@ -35,6 +35,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			Taken: d.platform.taken, Talos: d.platform.talosPartitions,
 		},
 		Drains: d.drains, Placement: moosefs.NodeQueries{Config: d.config}.Placement,
+		Exports: d.clientExports(),
 		Logs: func(ctx context.Context, service string, lines int, follow bool, each func(string) error) error {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},

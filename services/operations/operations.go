@@ -116,6 +116,7 @@ type Options struct {
 	Voters      Voters
 	Metadata    Metadata
 	Imports     *Imports
+	Exports     Exports
 	Volumes     Volumes
 	EndSessions EndSessions
 	Disks       Disks
