@@ -292,7 +292,7 @@ func TestProblemTexts(t *testing.T) {
 			"remove stray files from /var/lib/antler/meta/replica; below 8 MiB the master is stopped", false},
 
 		{chunkservers(2), "CHUNKSERVERS_MISSING", "2 of 3 chunkservers are connected",
-			"`antlerctl get moosefs` on the active node lists them; check the others with `antlerctl logs mfschunkserver -n NODE`", false},
+			"one without a usable disk does not count (`antlerctl disk list`); `antlerctl get moosefs` on the active node lists them; check the others with `antlerctl logs mfschunkserver -n NODE`", false},
 		{all(chunkservers(1), tookOver(3*time.Second)), "CHUNKSERVERS_RETURNING", "n1 took over 3 s ago; 1 of 3 chunkservers have reconnected",
 			"wait: running chunkservers reconnect within seconds", false},
 		{chunks(1, 0), "CHUNKS_WITHOUT_COPY", "1 chunk has no copy although all chunkservers are connected",
