@@ -81,7 +81,6 @@ func TestOperationsUnplugDisk(t *testing.T) {
 
 	// With the raft engine, this disk also holds the active replica.
 	m, at := s.active, time.Now()
-	boot := s.run(m, "cat /proc/sys/kernel/random/boot_id")
 
 	replug, err := m.UnplugDisk(s.ctx, "chunks")
 	s.must(err)
@@ -120,10 +119,7 @@ func TestOperationsUnplugDisk(t *testing.T) {
 	s.awaitHealthy()
 	s.expectEvent("chunkstore.failed")
 	s.expectEvent("chunkstore.recovered")
-
-	if s.run(m, "cat /proc/sys/kernel/random/boot_id") != boot {
-		s.Errorf("%s has rebooted", m.Name)
-	}
+	s.expectNoEvent("node.started")
 
 	if s.awaitActive() != m {
 		s.switchTo(m)

@@ -132,6 +132,21 @@ func (g guardedLog) StoreLogs(entries []*raft.Log) error {
 	return g.replica.guard(func() error { return g.WAL.StoreLogs(entries) })
 }
 
+// SetUint64 implements raft.StableStore. It hides a failure to store the term, on which Raft would panic. That is safe
+// because the replica has then failed: it stores no vote and no entry in that term, and Raft is about to be stopped.
+func (g guardedLog) SetUint64(key []byte, value uint64) error {
+	err := g.replica.Err()
+	if err == nil {
+		err = g.replica.guard(func() error { return g.WAL.SetUint64(key, value) })
+	}
+
+	if string(key) == "CurrentTerm" {
+		return nil
+	}
+
+	return err
+}
+
 // DeleteRange implements raft.LogStore.
 func (g guardedLog) DeleteRange(first, last uint64) error {
 	return g.replica.guard(func() error { return g.WAL.DeleteRange(first, last) })
