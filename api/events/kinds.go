@@ -93,6 +93,12 @@ const (
 	VolumeAdopted         Kind = "volume.adopted"
 	VolumeUndeleted       Kind = "volume.undeleted"
 	VolumeExpired         Kind = "volume.expired"
+	VolumeModified        Kind = "volume.modified"
+	VolumeRestored        Kind = "volume.restored"
+	VolumePurged          Kind = "volume.purged"
+	VolumeSnapshotFailed  Kind = "volume.snapshot-failed"
+	TrashRestored         Kind = "trash.restored"
+	TrashPurged           Kind = "trash.purged"
 	VolumeReleased        Kind = "volume.released"
 	VolumeSnapshotTaken   Kind = "volume.snapshot-taken"
 	VolumeSnapshotDeleted Kind = "volume.snapshot-deleted"
@@ -195,6 +201,12 @@ func Kinds() []Info {
 		{VolumeAdopted, "an existing MooseFS directory was adopted as a volume"},
 		{VolumeUndeleted, "a volume was restored from the archive"},
 		{VolumeExpired, "an archived volume reached the end of its retention time"},
+		{VolumeModified, "a volume's settings or snapshot schedules were changed"},
+		{VolumeRestored, "a volume's content was replaced by a snapshot"},
+		{VolumePurged, "an operator purged an archived volume"},
+		{VolumeSnapshotFailed, "a scheduled snapshot failed and will be retried"},
+		{TrashRestored, "files were restored from the trash"},
+		{TrashPurged, "an operator purged files from the trash"},
 		{VolumeReleased, "a volume was detached from a dead node, automatically or by an operator"},
 		{VolumeSnapshotTaken, "a volume snapshot was created"},
 		{VolumeSnapshotDeleted, "a volume snapshot was deleted"},

@@ -137,7 +137,9 @@ func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// local returns only what the answering node knows itself, without contacting other nodes.
-	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	Local bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	// retained also asks the active node for `Space.retained`.
+	Retained      bool `protobuf:"varint,35,opt,name=retained,proto3" json:"retained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +177,13 @@ func (*GetStatusRequest) Descriptor() ([]byte, []int) {
 func (x *GetStatusRequest) GetLocal() bool {
 	if x != nil {
 		return x.Local
+	}
+	return false
+}
+
+func (x *GetStatusRequest) GetRetained() bool {
+	if x != nil {
+		return x.Retained
 	}
 	return false
 }
@@ -1326,6 +1335,8 @@ type Space struct {
 	TotalBytes uint64 `protobuf:"varint,1,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	// free_bytes is the raw free space of all chunkservers.
 	FreeBytes uint64 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// retained is set only on request, and only if the active node reports it in time.
+	Retained *Retained `protobuf:"bytes,35,opt,name=retained,proto3" json:"retained,omitempty"`
 	// chunks is the number of chunks.
 	Chunks uint64 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
 	// chunkservers is the number of connected chunkservers.
@@ -1378,6 +1389,13 @@ func (x *Space) GetFreeBytes() uint64 {
 		return x.FreeBytes
 	}
 	return 0
+}
+
+func (x *Space) GetRetained() *Retained {
+	if x != nil {
+		return x.Retained
+	}
+	return nil
 }
 
 func (x *Space) GetChunks() uint64 {
@@ -2684,9 +2702,10 @@ var File_antler_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x17antler/v1/cluster.proto\x12\tantler.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"(\n" +
+	"\x17antler/v1/cluster.proto\x12\tantler.v1\x1a\x16antler/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"D\n" +
 	"\x10GetStatusRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\"G\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\x12\x1a\n" +
+	"\bretained\x18# \x01(\bR\bretained\"G\n" +
 	"\x11GetStatusResponse\x122\n" +
 	"\acluster\x18\x01 \x01(\v2\x18.antler.v1.ClusterStatusR\acluster\"\xe3\x03\n" +
 	"\rClusterStatus\x12\x12\n" +
@@ -2792,12 +2811,13 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"comparison\x18\t \x01(\tR\n" +
 	"comparison\x12!\n" +
 	"\fmeta_version\x18\n" +
-	" \x01(\x04R\vmetaVersion\"\xb8\x01\n" +
+	" \x01(\x04R\vmetaVersion\"\xe9\x01\n" +
 	"\x05Space\x12\x1f\n" +
 	"\vtotal_bytes\x18\x01 \x01(\x04R\n" +
 	"totalBytes\x12\x1d\n" +
 	"\n" +
-	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x12\x16\n" +
+	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x12/\n" +
+	"\bretained\x18# \x01(\v2\x13.antler.v1.RetainedR\bretained\x12\x16\n" +
 	"\x06chunks\x18\x03 \x01(\x04R\x06chunks\x12\"\n" +
 	"\fchunkservers\x18\x04 \x01(\rR\fchunkservers\x123\n" +
 	"\x15chunkservers_expected\x18\x05 \x01(\rR\x14chunkserversExpected\"\x8a\x02\n" +
@@ -2958,6 +2978,7 @@ var file_antler_v1_cluster_proto_goTypes = []any{
 	(*SplitBrainSide)(nil),            // 33: antler.v1.SplitBrainSide
 	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),       // 35: google.protobuf.Duration
+	(*Retained)(nil),                  // 36: antler.v1.Retained
 }
 var file_antler_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: antler.v1.GetStatusResponse.cluster:type_name -> antler.v1.ClusterStatus
@@ -2979,41 +3000,42 @@ var file_antler_v1_cluster_proto_depIdxs = []int32{
 	11, // 16: antler.v1.NodeStatus.follower:type_name -> antler.v1.Follower
 	35, // 17: antler.v1.Follower.load_time:type_name -> google.protobuf.Duration
 	34, // 18: antler.v1.Metalogger.last_change:type_name -> google.protobuf.Timestamp
-	1,  // 19: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
-	34, // 20: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
-	19, // 21: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
-	34, // 22: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
-	24, // 23: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
-	24, // 24: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
-	19, // 25: antler.v1.Progress.event:type_name -> antler.v1.Event
-	35, // 26: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
-	14, // 27: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
-	33, // 28: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
-	33, // 29: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
-	34, // 30: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
-	2,  // 31: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
-	17, // 32: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
-	20, // 33: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
-	22, // 34: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
-	25, // 35: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
-	27, // 36: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
-	29, // 37: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
-	31, // 38: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
-	6,  // 39: antler.v1.ClusterService.SetTiming:input_type -> antler.v1.SetTimingRequest
-	3,  // 40: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
-	18, // 41: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
-	21, // 42: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
-	23, // 43: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
-	26, // 44: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
-	28, // 45: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
-	30, // 46: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
-	32, // 47: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
-	7,  // 48: antler.v1.ClusterService.SetTiming:output_type -> antler.v1.SetTimingResponse
-	40, // [40:49] is the sub-list for method output_type
-	31, // [31:40] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	36, // 19: antler.v1.Space.retained:type_name -> antler.v1.Retained
+	1,  // 20: antler.v1.Problem.severity:type_name -> antler.v1.Problem.Severity
+	34, // 21: antler.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
+	19, // 22: antler.v1.WatchEventsResponse.event:type_name -> antler.v1.Event
+	34, // 23: antler.v1.Event.time:type_name -> google.protobuf.Timestamp
+	24, // 24: antler.v1.SwitchoverResponse.progress:type_name -> antler.v1.Progress
+	24, // 25: antler.v1.FailoverResponse.progress:type_name -> antler.v1.Progress
+	19, // 26: antler.v1.Progress.event:type_name -> antler.v1.Event
+	35, // 27: antler.v1.Progress.elapsed:type_name -> google.protobuf.Duration
+	14, // 28: antler.v1.ReplaceNodeResponse.replica:type_name -> antler.v1.Replica
+	33, // 29: antler.v1.ResolveSplitBrainResponse.keep:type_name -> antler.v1.SplitBrainSide
+	33, // 30: antler.v1.ResolveSplitBrainResponse.discard:type_name -> antler.v1.SplitBrainSide
+	34, // 31: antler.v1.SplitBrainSide.time:type_name -> google.protobuf.Timestamp
+	2,  // 32: antler.v1.ClusterService.GetStatus:input_type -> antler.v1.GetStatusRequest
+	17, // 33: antler.v1.ClusterService.WatchEvents:input_type -> antler.v1.WatchEventsRequest
+	20, // 34: antler.v1.ClusterService.Switchover:input_type -> antler.v1.SwitchoverRequest
+	22, // 35: antler.v1.ClusterService.Failover:input_type -> antler.v1.FailoverRequest
+	25, // 36: antler.v1.ClusterService.ReplaceNode:input_type -> antler.v1.ReplaceNodeRequest
+	27, // 37: antler.v1.ClusterService.ChangeVoters:input_type -> antler.v1.ChangeVotersRequest
+	29, // 38: antler.v1.ClusterService.MoveReplica:input_type -> antler.v1.MoveReplicaRequest
+	31, // 39: antler.v1.ClusterService.ResolveSplitBrain:input_type -> antler.v1.ResolveSplitBrainRequest
+	6,  // 40: antler.v1.ClusterService.SetTiming:input_type -> antler.v1.SetTimingRequest
+	3,  // 41: antler.v1.ClusterService.GetStatus:output_type -> antler.v1.GetStatusResponse
+	18, // 42: antler.v1.ClusterService.WatchEvents:output_type -> antler.v1.WatchEventsResponse
+	21, // 43: antler.v1.ClusterService.Switchover:output_type -> antler.v1.SwitchoverResponse
+	23, // 44: antler.v1.ClusterService.Failover:output_type -> antler.v1.FailoverResponse
+	26, // 45: antler.v1.ClusterService.ReplaceNode:output_type -> antler.v1.ReplaceNodeResponse
+	28, // 46: antler.v1.ClusterService.ChangeVoters:output_type -> antler.v1.ChangeVotersResponse
+	30, // 47: antler.v1.ClusterService.MoveReplica:output_type -> antler.v1.MoveReplicaResponse
+	32, // 48: antler.v1.ClusterService.ResolveSplitBrain:output_type -> antler.v1.ResolveSplitBrainResponse
+	7,  // 49: antler.v1.ClusterService.SetTiming:output_type -> antler.v1.SetTimingResponse
+	41, // [41:50] is the sub-list for method output_type
+	32, // [32:41] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_cluster_proto_init() }
@@ -3021,6 +3043,7 @@ func file_antler_v1_cluster_proto_init() {
 	if File_antler_v1_cluster_proto != nil {
 		return
 	}
+	file_antler_v1_volume_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

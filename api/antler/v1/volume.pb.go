@@ -54,7 +54,10 @@ type Volume struct {
 	ClaimNamespace string `protobuf:"bytes,13,opt,name=claim_namespace,json=claimNamespace,proto3" json:"claim_namespace,omitempty"`
 	// claim_name is the Kubernetes PersistentVolumeClaim that a provisioned volume was last bound to. It is empty for other
 	// volumes.
-	ClaimName     string `protobuf:"bytes,14,opt,name=claim_name,json=claimName,proto3" json:"claim_name,omitempty"`
+	ClaimName string `protobuf:"bytes,14,opt,name=claim_name,json=claimName,proto3" json:"claim_name,omitempty"`
+	// trash counts the deleted files of volumes with this name. Only Get and List set it, if they can measure it
+	// within 5 seconds.
+	Trash         *FileCount `protobuf:"bytes,15,opt,name=trash,proto3" json:"trash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +188,13 @@ func (x *Volume) GetClaimName() string {
 		return x.ClaimName
 	}
 	return ""
+}
+
+func (x *Volume) GetTrash() *FileCount {
+	if x != nil {
+		return x.Trash
+	}
+	return nil
 }
 
 // VolumeUse is the attachment of a volume to a node.
@@ -767,8 +777,10 @@ func (*VolumeServiceListRequest) Descriptor() ([]byte, []int) {
 
 // VolumeServiceListResponse lists all volumes.
 type VolumeServiceListResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volumes       []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Volumes []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// retained is unset if it is unknown.
+	Retained      *Retained `protobuf:"bytes,2,opt,name=retained,proto3" json:"retained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -806,6 +818,13 @@ func (*VolumeServiceListResponse) Descriptor() ([]byte, []int) {
 func (x *VolumeServiceListResponse) GetVolumes() []*Volume {
 	if x != nil {
 		return x.Volumes
+	}
+	return nil
+}
+
+func (x *VolumeServiceListResponse) GetRetained() *Retained {
+	if x != nil {
+		return x.Retained
 	}
 	return nil
 }
@@ -922,7 +941,8 @@ func (x *VolumeServiceExpandResponse) GetWarnings() []string {
 type VolumeServiceDeleteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// keep_for is how long the volume can be restored, in whole seconds. If unset, it is 7 days.
+	// keep_for is how long the volume can be restored, in whole seconds. If unset, it is 7 days. For a volume
+	// that is already deleted, a longer time extends the retention, and a shorter one fails with FAILED_PRECONDITION.
 	KeepFor       *durationpb.Duration `protobuf:"bytes,2,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1348,11 +1368,561 @@ func (x *VolumeServiceListArchivedResponse) GetArchived() []*ArchivedVolume {
 	return nil
 }
 
+// FileCount is a number of files and their total length.
+type FileCount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         uint64                 `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
+	SizeBytes     uint64                 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileCount) Reset() {
+	*x = FileCount{}
+	mi := &file_antler_v1_volume_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileCount) ProtoMessage() {}
+
+func (x *FileCount) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileCount.ProtoReflect.Descriptor instead.
+func (*FileCount) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *FileCount) GetFiles() uint64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *FileCount) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+// Retained is the data that counts against no volume's quota. Sizes are file lengths, without additional copies.
+type Retained struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// trash counts the deleted files of the whole file system.
+	Trash *FileCount `protobuf:"bytes,1,opt,name=trash,proto3" json:"trash,omitempty"`
+	// archive_bytes is the size of the deleted volumes.
+	ArchiveBytes uint64 `protobuf:"varint,2,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
+	// snapshot_bytes is the size of the snapshots, including data that they share with others.
+	SnapshotBytes uint64 `protobuf:"varint,3,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`
+	// purging_bytes is the size of the purged volumes and deleted snapshots that are still being removed.
+	PurgingBytes  uint64 `protobuf:"varint,4,opt,name=purging_bytes,json=purgingBytes,proto3" json:"purging_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Retained) Reset() {
+	*x = Retained{}
+	mi := &file_antler_v1_volume_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retained) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retained) ProtoMessage() {}
+
+func (x *Retained) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retained.ProtoReflect.Descriptor instead.
+func (*Retained) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Retained) GetTrash() *FileCount {
+	if x != nil {
+		return x.Trash
+	}
+	return nil
+}
+
+func (x *Retained) GetArchiveBytes() uint64 {
+	if x != nil {
+		return x.ArchiveBytes
+	}
+	return 0
+}
+
+func (x *Retained) GetSnapshotBytes() uint64 {
+	if x != nil {
+		return x.SnapshotBytes
+	}
+	return 0
+}
+
+func (x *Retained) GetPurgingBytes() uint64 {
+	if x != nil {
+		return x.PurgingBytes
+	}
+	return 0
+}
+
+// VolumeServiceModifyRequest holds new settings, as in VolumeServiceCreateRequest. Unset ones stay unchanged.
+type VolumeServiceModifyRequest struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Copies       uint32                 `protobuf:"varint,2,opt,name=copies,proto3" json:"copies,omitempty"`
+	StorageClass string                 `protobuf:"bytes,3,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
+	TrashTime    *durationpb.Duration   `protobuf:"bytes,4,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
+	InodeLimit   uint64                 `protobuf:"varint,5,opt,name=inode_limit,json=inodeLimit,proto3" json:"inode_limit,omitempty"`
+	// confirm accepts that MooseFS may delete copies of the data.
+	Confirm       bool `protobuf:"varint,6,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServiceModifyRequest) Reset() {
+	*x = VolumeServiceModifyRequest{}
+	mi := &file_antler_v1_volume_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServiceModifyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServiceModifyRequest) ProtoMessage() {}
+
+func (x *VolumeServiceModifyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServiceModifyRequest.ProtoReflect.Descriptor instead.
+func (*VolumeServiceModifyRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *VolumeServiceModifyRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeServiceModifyRequest) GetCopies() uint32 {
+	if x != nil {
+		return x.Copies
+	}
+	return 0
+}
+
+func (x *VolumeServiceModifyRequest) GetStorageClass() string {
+	if x != nil {
+		return x.StorageClass
+	}
+	return ""
+}
+
+func (x *VolumeServiceModifyRequest) GetTrashTime() *durationpb.Duration {
+	if x != nil {
+		return x.TrashTime
+	}
+	return nil
+}
+
+func (x *VolumeServiceModifyRequest) GetInodeLimit() uint64 {
+	if x != nil {
+		return x.InodeLimit
+	}
+	return 0
+}
+
+func (x *VolumeServiceModifyRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+// VolumeServiceModifyResponse holds the volume, which a dry run leaves unchanged.
+type VolumeServiceModifyResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// warnings are as in VolumeServiceCreateResponse.
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// done is false for a dry run.
+	Done          bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServiceModifyResponse) Reset() {
+	*x = VolumeServiceModifyResponse{}
+	mi := &file_antler_v1_volume_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServiceModifyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServiceModifyResponse) ProtoMessage() {}
+
+func (x *VolumeServiceModifyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServiceModifyResponse.ProtoReflect.Descriptor instead.
+func (*VolumeServiceModifyResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *VolumeServiceModifyResponse) GetVolume() *Volume {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *VolumeServiceModifyResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *VolumeServiceModifyResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+// VolumeServiceCloneRequest describes a new volume and exactly one source. The settings are as in
+// VolumeServiceCreateRequest; unset ones are those of the source volume, if it still exists.
+type VolumeServiceCloneRequest struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	FromVolume   string                 `protobuf:"bytes,2,opt,name=from_volume,json=fromVolume,proto3" json:"from_volume,omitempty"`
+	FromSnapshot string                 `protobuf:"bytes,3,opt,name=from_snapshot,json=fromSnapshot,proto3" json:"from_snapshot,omitempty"`
+	// size_bytes is at least the source's size, which is the default.
+	SizeBytes     uint64               `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Copies        uint32               `protobuf:"varint,5,opt,name=copies,proto3" json:"copies,omitempty"`
+	StorageClass  string               `protobuf:"bytes,6,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
+	TrashTime     *durationpb.Duration `protobuf:"bytes,7,opt,name=trash_time,json=trashTime,proto3" json:"trash_time,omitempty"`
+	InodeLimit    uint64               `protobuf:"varint,8,opt,name=inode_limit,json=inodeLimit,proto3" json:"inode_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServiceCloneRequest) Reset() {
+	*x = VolumeServiceCloneRequest{}
+	mi := &file_antler_v1_volume_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServiceCloneRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServiceCloneRequest) ProtoMessage() {}
+
+func (x *VolumeServiceCloneRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServiceCloneRequest.ProtoReflect.Descriptor instead.
+func (*VolumeServiceCloneRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *VolumeServiceCloneRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeServiceCloneRequest) GetFromVolume() string {
+	if x != nil {
+		return x.FromVolume
+	}
+	return ""
+}
+
+func (x *VolumeServiceCloneRequest) GetFromSnapshot() string {
+	if x != nil {
+		return x.FromSnapshot
+	}
+	return ""
+}
+
+func (x *VolumeServiceCloneRequest) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *VolumeServiceCloneRequest) GetCopies() uint32 {
+	if x != nil {
+		return x.Copies
+	}
+	return 0
+}
+
+func (x *VolumeServiceCloneRequest) GetStorageClass() string {
+	if x != nil {
+		return x.StorageClass
+	}
+	return ""
+}
+
+func (x *VolumeServiceCloneRequest) GetTrashTime() *durationpb.Duration {
+	if x != nil {
+		return x.TrashTime
+	}
+	return nil
+}
+
+func (x *VolumeServiceCloneRequest) GetInodeLimit() uint64 {
+	if x != nil {
+		return x.InodeLimit
+	}
+	return 0
+}
+
+// VolumeServiceCloneResponse holds the new or existing volume.
+type VolumeServiceCloneResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// warnings are as in VolumeServiceCreateResponse.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServiceCloneResponse) Reset() {
+	*x = VolumeServiceCloneResponse{}
+	mi := &file_antler_v1_volume_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServiceCloneResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServiceCloneResponse) ProtoMessage() {}
+
+func (x *VolumeServiceCloneResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServiceCloneResponse.ProtoReflect.Descriptor instead.
+func (*VolumeServiceCloneResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *VolumeServiceCloneResponse) GetVolume() *Volume {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *VolumeServiceCloneResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// VolumeServicePurgeRequest selects archived volumes.
+type VolumeServicePurgeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name selects all archived volumes of that name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// archive_ids selects only these among them.
+	ArchiveIds []string `protobuf:"bytes,2,rep,name=archive_ids,json=archiveIds,proto3" json:"archive_ids,omitempty"`
+	// confirm accepts the loss of the volumes. If false, the call is a dry run.
+	Confirm       bool `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServicePurgeRequest) Reset() {
+	*x = VolumeServicePurgeRequest{}
+	mi := &file_antler_v1_volume_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServicePurgeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServicePurgeRequest) ProtoMessage() {}
+
+func (x *VolumeServicePurgeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServicePurgeRequest.ProtoReflect.Descriptor instead.
+func (*VolumeServicePurgeRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *VolumeServicePurgeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeServicePurgeRequest) GetArchiveIds() []string {
+	if x != nil {
+		return x.ArchiveIds
+	}
+	return nil
+}
+
+func (x *VolumeServicePurgeRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+// VolumeServicePurgeResponse describes a purge, whether planned or completed.
+type VolumeServicePurgeResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Archived []*ArchivedVolume      `protobuf:"bytes,1,rep,name=archived,proto3" json:"archived,omitempty"`
+	// done is false for a dry run.
+	Done          bool `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeServicePurgeResponse) Reset() {
+	*x = VolumeServicePurgeResponse{}
+	mi := &file_antler_v1_volume_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeServicePurgeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeServicePurgeResponse) ProtoMessage() {}
+
+func (x *VolumeServicePurgeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_volume_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeServicePurgeResponse.ProtoReflect.Descriptor instead.
+func (*VolumeServicePurgeResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_volume_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *VolumeServicePurgeResponse) GetArchived() []*ArchivedVolume {
+	if x != nil {
+		return x.Archived
+	}
+	return nil
+}
+
+func (x *VolumeServicePurgeResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 var File_antler_v1_volume_proto protoreflect.FileDescriptor
 
 const file_antler_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x16antler/v1/volume.proto\x12\tantler.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
+	"\x16antler/v1/volume.proto\x12\tantler.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8b\x04\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
@@ -1374,7 +1944,8 @@ const file_antler_v1_volume_proto_rawDesc = "" +
 	"\x04uses\x18\f \x03(\v2\x14.antler.v1.VolumeUseR\x04uses\x12'\n" +
 	"\x0fclaim_namespace\x18\r \x01(\tR\x0eclaimNamespace\x12\x1d\n" +
 	"\n" +
-	"claim_name\x18\x0e \x01(\tR\tclaimName\"\x84\x01\n" +
+	"claim_name\x18\x0e \x01(\tR\tclaimName\x12*\n" +
+	"\x05trash\x18\x0f \x01(\v2\x14.antler.v1.FileCountR\x05trash\"\x84\x01\n" +
 	"\tVolumeUse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05alone\x18\x02 \x01(\bR\x05alone\x12\x1b\n" +
@@ -1417,9 +1988,10 @@ const file_antler_v1_volume_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"E\n" +
 	"\x18VolumeServiceGetResponse\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.antler.v1.VolumeR\x06volume\"\x1a\n" +
-	"\x18VolumeServiceListRequest\"H\n" +
+	"\x18VolumeServiceListRequest\"y\n" +
 	"\x19VolumeServiceListResponse\x12+\n" +
-	"\avolumes\x18\x01 \x03(\v2\x11.antler.v1.VolumeR\avolumes\"O\n" +
+	"\avolumes\x18\x01 \x03(\v2\x11.antler.v1.VolumeR\avolumes\x12/\n" +
+	"\bretained\x18\x02 \x01(\v2\x13.antler.v1.RetainedR\bretained\"O\n" +
 	"\x1aVolumeServiceExpandRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1451,13 +2023,62 @@ const file_antler_v1_volume_proto_rawDesc = "" +
 	"last_heard\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tlastHeard\"\"\n" +
 	" VolumeServiceListArchivedRequest\"Z\n" +
 	"!VolumeServiceListArchivedResponse\x125\n" +
-	"\barchived\x18\x01 \x03(\v2\x19.antler.v1.ArchivedVolumeR\barchived2\xb9\x06\n" +
+	"\barchived\x18\x01 \x03(\v2\x19.antler.v1.ArchivedVolumeR\barchived\"@\n" +
+	"\tFileCount\x12\x14\n" +
+	"\x05files\x18\x01 \x01(\x04R\x05files\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xa7\x01\n" +
+	"\bRetained\x12*\n" +
+	"\x05trash\x18\x01 \x01(\v2\x14.antler.v1.FileCountR\x05trash\x12#\n" +
+	"\rarchive_bytes\x18\x02 \x01(\x04R\farchiveBytes\x12%\n" +
+	"\x0esnapshot_bytes\x18\x03 \x01(\x04R\rsnapshotBytes\x12#\n" +
+	"\rpurging_bytes\x18\x04 \x01(\x04R\fpurgingBytes\"\xe2\x01\n" +
+	"\x1aVolumeServiceModifyRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06copies\x18\x02 \x01(\rR\x06copies\x12#\n" +
+	"\rstorage_class\x18\x03 \x01(\tR\fstorageClass\x128\n" +
+	"\n" +
+	"trash_time\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\ttrashTime\x12\x1f\n" +
+	"\vinode_limit\x18\x05 \x01(\x04R\n" +
+	"inodeLimit\x12\x18\n" +
+	"\aconfirm\x18\x06 \x01(\bR\aconfirm\"x\n" +
+	"\x1bVolumeServiceModifyResponse\x12)\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.antler.v1.VolumeR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\xac\x02\n" +
+	"\x19VolumeServiceCloneRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\vfrom_volume\x18\x02 \x01(\tR\n" +
+	"fromVolume\x12#\n" +
+	"\rfrom_snapshot\x18\x03 \x01(\tR\ffromSnapshot\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x16\n" +
+	"\x06copies\x18\x05 \x01(\rR\x06copies\x12#\n" +
+	"\rstorage_class\x18\x06 \x01(\tR\fstorageClass\x128\n" +
+	"\n" +
+	"trash_time\x18\a \x01(\v2\x19.google.protobuf.DurationR\ttrashTime\x12\x1f\n" +
+	"\vinode_limit\x18\b \x01(\x04R\n" +
+	"inodeLimit\"c\n" +
+	"\x1aVolumeServiceCloneResponse\x12)\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.antler.v1.VolumeR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"j\n" +
+	"\x19VolumeServicePurgeRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\varchive_ids\x18\x02 \x03(\tR\n" +
+	"archiveIds\x12\x18\n" +
+	"\aconfirm\x18\x03 \x01(\bR\aconfirm\"g\n" +
+	"\x1aVolumeServicePurgeResponse\x125\n" +
+	"\barchived\x18\x01 \x03(\v2\x19.antler.v1.ArchivedVolumeR\barchived\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done2\xbe\b\n" +
 	"\rVolumeService\x12W\n" +
 	"\x06Create\x12%.antler.v1.VolumeServiceCreateRequest\x1a&.antler.v1.VolumeServiceCreateResponse\x12T\n" +
 	"\x05Adopt\x12$.antler.v1.VolumeServiceAdoptRequest\x1a%.antler.v1.VolumeServiceAdoptResponse\x12N\n" +
 	"\x03Get\x12\".antler.v1.VolumeServiceGetRequest\x1a#.antler.v1.VolumeServiceGetResponse\x12Q\n" +
 	"\x04List\x12#.antler.v1.VolumeServiceListRequest\x1a$.antler.v1.VolumeServiceListResponse\x12W\n" +
 	"\x06Expand\x12%.antler.v1.VolumeServiceExpandRequest\x1a&.antler.v1.VolumeServiceExpandResponse\x12W\n" +
+	"\x06Modify\x12%.antler.v1.VolumeServiceModifyRequest\x1a&.antler.v1.VolumeServiceModifyResponse\x12T\n" +
+	"\x05Clone\x12$.antler.v1.VolumeServiceCloneRequest\x1a%.antler.v1.VolumeServiceCloneResponse\x12T\n" +
+	"\x05Purge\x12$.antler.v1.VolumeServicePurgeRequest\x1a%.antler.v1.VolumeServicePurgeResponse\x12W\n" +
 	"\x06Delete\x12%.antler.v1.VolumeServiceDeleteRequest\x1a&.antler.v1.VolumeServiceDeleteResponse\x12]\n" +
 	"\bUndelete\x12'.antler.v1.VolumeServiceUndeleteRequest\x1a(.antler.v1.VolumeServiceUndeleteResponse\x12Z\n" +
 	"\aRelease\x12&.antler.v1.VolumeServiceReleaseRequest\x1a'.antler.v1.VolumeServiceReleaseResponse\x12i\n" +
@@ -1475,7 +2096,7 @@ func file_antler_v1_volume_proto_rawDescGZIP() []byte {
 	return file_antler_v1_volume_proto_rawDescData
 }
 
-var file_antler_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_antler_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_antler_v1_volume_proto_goTypes = []any{
 	(*Volume)(nil),                            // 0: antler.v1.Volume
 	(*VolumeUse)(nil),                         // 1: antler.v1.VolumeUse
@@ -1498,54 +2119,76 @@ var file_antler_v1_volume_proto_goTypes = []any{
 	(*VolumeServiceReleaseResponse)(nil),      // 18: antler.v1.VolumeServiceReleaseResponse
 	(*VolumeServiceListArchivedRequest)(nil),  // 19: antler.v1.VolumeServiceListArchivedRequest
 	(*VolumeServiceListArchivedResponse)(nil), // 20: antler.v1.VolumeServiceListArchivedResponse
-	(*durationpb.Duration)(nil),               // 21: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),             // 22: google.protobuf.Timestamp
+	(*FileCount)(nil),                         // 21: antler.v1.FileCount
+	(*Retained)(nil),                          // 22: antler.v1.Retained
+	(*VolumeServiceModifyRequest)(nil),        // 23: antler.v1.VolumeServiceModifyRequest
+	(*VolumeServiceModifyResponse)(nil),       // 24: antler.v1.VolumeServiceModifyResponse
+	(*VolumeServiceCloneRequest)(nil),         // 25: antler.v1.VolumeServiceCloneRequest
+	(*VolumeServiceCloneResponse)(nil),        // 26: antler.v1.VolumeServiceCloneResponse
+	(*VolumeServicePurgeRequest)(nil),         // 27: antler.v1.VolumeServicePurgeRequest
+	(*VolumeServicePurgeResponse)(nil),        // 28: antler.v1.VolumeServicePurgeResponse
+	(*durationpb.Duration)(nil),               // 29: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),             // 30: google.protobuf.Timestamp
 }
 var file_antler_v1_volume_proto_depIdxs = []int32{
-	21, // 0: antler.v1.Volume.trash_time:type_name -> google.protobuf.Duration
-	22, // 1: antler.v1.Volume.created:type_name -> google.protobuf.Timestamp
+	29, // 0: antler.v1.Volume.trash_time:type_name -> google.protobuf.Duration
+	30, // 1: antler.v1.Volume.created:type_name -> google.protobuf.Timestamp
 	1,  // 2: antler.v1.Volume.uses:type_name -> antler.v1.VolumeUse
-	22, // 3: antler.v1.VolumeUse.since:type_name -> google.protobuf.Timestamp
-	0,  // 4: antler.v1.ArchivedVolume.volume:type_name -> antler.v1.Volume
-	22, // 5: antler.v1.ArchivedVolume.deleted:type_name -> google.protobuf.Timestamp
-	22, // 6: antler.v1.ArchivedVolume.expires:type_name -> google.protobuf.Timestamp
-	21, // 7: antler.v1.VolumeServiceCreateRequest.trash_time:type_name -> google.protobuf.Duration
-	0,  // 8: antler.v1.VolumeServiceCreateResponse.volume:type_name -> antler.v1.Volume
-	21, // 9: antler.v1.VolumeServiceAdoptRequest.trash_time:type_name -> google.protobuf.Duration
-	0,  // 10: antler.v1.VolumeServiceAdoptResponse.volume:type_name -> antler.v1.Volume
-	0,  // 11: antler.v1.VolumeServiceGetResponse.volume:type_name -> antler.v1.Volume
-	0,  // 12: antler.v1.VolumeServiceListResponse.volumes:type_name -> antler.v1.Volume
-	0,  // 13: antler.v1.VolumeServiceExpandResponse.volume:type_name -> antler.v1.Volume
-	21, // 14: antler.v1.VolumeServiceDeleteRequest.keep_for:type_name -> google.protobuf.Duration
-	2,  // 15: antler.v1.VolumeServiceDeleteResponse.archived:type_name -> antler.v1.ArchivedVolume
-	0,  // 16: antler.v1.VolumeServiceUndeleteResponse.volume:type_name -> antler.v1.Volume
-	1,  // 17: antler.v1.VolumeServiceReleaseResponse.use:type_name -> antler.v1.VolumeUse
-	1,  // 18: antler.v1.VolumeServiceReleaseResponse.others:type_name -> antler.v1.VolumeUse
-	22, // 19: antler.v1.VolumeServiceReleaseResponse.last_heard:type_name -> google.protobuf.Timestamp
-	2,  // 20: antler.v1.VolumeServiceListArchivedResponse.archived:type_name -> antler.v1.ArchivedVolume
-	3,  // 21: antler.v1.VolumeService.Create:input_type -> antler.v1.VolumeServiceCreateRequest
-	5,  // 22: antler.v1.VolumeService.Adopt:input_type -> antler.v1.VolumeServiceAdoptRequest
-	7,  // 23: antler.v1.VolumeService.Get:input_type -> antler.v1.VolumeServiceGetRequest
-	9,  // 24: antler.v1.VolumeService.List:input_type -> antler.v1.VolumeServiceListRequest
-	11, // 25: antler.v1.VolumeService.Expand:input_type -> antler.v1.VolumeServiceExpandRequest
-	13, // 26: antler.v1.VolumeService.Delete:input_type -> antler.v1.VolumeServiceDeleteRequest
-	15, // 27: antler.v1.VolumeService.Undelete:input_type -> antler.v1.VolumeServiceUndeleteRequest
-	17, // 28: antler.v1.VolumeService.Release:input_type -> antler.v1.VolumeServiceReleaseRequest
-	19, // 29: antler.v1.VolumeService.ListArchived:input_type -> antler.v1.VolumeServiceListArchivedRequest
-	4,  // 30: antler.v1.VolumeService.Create:output_type -> antler.v1.VolumeServiceCreateResponse
-	6,  // 31: antler.v1.VolumeService.Adopt:output_type -> antler.v1.VolumeServiceAdoptResponse
-	8,  // 32: antler.v1.VolumeService.Get:output_type -> antler.v1.VolumeServiceGetResponse
-	10, // 33: antler.v1.VolumeService.List:output_type -> antler.v1.VolumeServiceListResponse
-	12, // 34: antler.v1.VolumeService.Expand:output_type -> antler.v1.VolumeServiceExpandResponse
-	14, // 35: antler.v1.VolumeService.Delete:output_type -> antler.v1.VolumeServiceDeleteResponse
-	16, // 36: antler.v1.VolumeService.Undelete:output_type -> antler.v1.VolumeServiceUndeleteResponse
-	18, // 37: antler.v1.VolumeService.Release:output_type -> antler.v1.VolumeServiceReleaseResponse
-	20, // 38: antler.v1.VolumeService.ListArchived:output_type -> antler.v1.VolumeServiceListArchivedResponse
-	30, // [30:39] is the sub-list for method output_type
-	21, // [21:30] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	21, // 3: antler.v1.Volume.trash:type_name -> antler.v1.FileCount
+	30, // 4: antler.v1.VolumeUse.since:type_name -> google.protobuf.Timestamp
+	0,  // 5: antler.v1.ArchivedVolume.volume:type_name -> antler.v1.Volume
+	30, // 6: antler.v1.ArchivedVolume.deleted:type_name -> google.protobuf.Timestamp
+	30, // 7: antler.v1.ArchivedVolume.expires:type_name -> google.protobuf.Timestamp
+	29, // 8: antler.v1.VolumeServiceCreateRequest.trash_time:type_name -> google.protobuf.Duration
+	0,  // 9: antler.v1.VolumeServiceCreateResponse.volume:type_name -> antler.v1.Volume
+	29, // 10: antler.v1.VolumeServiceAdoptRequest.trash_time:type_name -> google.protobuf.Duration
+	0,  // 11: antler.v1.VolumeServiceAdoptResponse.volume:type_name -> antler.v1.Volume
+	0,  // 12: antler.v1.VolumeServiceGetResponse.volume:type_name -> antler.v1.Volume
+	0,  // 13: antler.v1.VolumeServiceListResponse.volumes:type_name -> antler.v1.Volume
+	22, // 14: antler.v1.VolumeServiceListResponse.retained:type_name -> antler.v1.Retained
+	0,  // 15: antler.v1.VolumeServiceExpandResponse.volume:type_name -> antler.v1.Volume
+	29, // 16: antler.v1.VolumeServiceDeleteRequest.keep_for:type_name -> google.protobuf.Duration
+	2,  // 17: antler.v1.VolumeServiceDeleteResponse.archived:type_name -> antler.v1.ArchivedVolume
+	0,  // 18: antler.v1.VolumeServiceUndeleteResponse.volume:type_name -> antler.v1.Volume
+	1,  // 19: antler.v1.VolumeServiceReleaseResponse.use:type_name -> antler.v1.VolumeUse
+	1,  // 20: antler.v1.VolumeServiceReleaseResponse.others:type_name -> antler.v1.VolumeUse
+	30, // 21: antler.v1.VolumeServiceReleaseResponse.last_heard:type_name -> google.protobuf.Timestamp
+	2,  // 22: antler.v1.VolumeServiceListArchivedResponse.archived:type_name -> antler.v1.ArchivedVolume
+	21, // 23: antler.v1.Retained.trash:type_name -> antler.v1.FileCount
+	29, // 24: antler.v1.VolumeServiceModifyRequest.trash_time:type_name -> google.protobuf.Duration
+	0,  // 25: antler.v1.VolumeServiceModifyResponse.volume:type_name -> antler.v1.Volume
+	29, // 26: antler.v1.VolumeServiceCloneRequest.trash_time:type_name -> google.protobuf.Duration
+	0,  // 27: antler.v1.VolumeServiceCloneResponse.volume:type_name -> antler.v1.Volume
+	2,  // 28: antler.v1.VolumeServicePurgeResponse.archived:type_name -> antler.v1.ArchivedVolume
+	3,  // 29: antler.v1.VolumeService.Create:input_type -> antler.v1.VolumeServiceCreateRequest
+	5,  // 30: antler.v1.VolumeService.Adopt:input_type -> antler.v1.VolumeServiceAdoptRequest
+	7,  // 31: antler.v1.VolumeService.Get:input_type -> antler.v1.VolumeServiceGetRequest
+	9,  // 32: antler.v1.VolumeService.List:input_type -> antler.v1.VolumeServiceListRequest
+	11, // 33: antler.v1.VolumeService.Expand:input_type -> antler.v1.VolumeServiceExpandRequest
+	23, // 34: antler.v1.VolumeService.Modify:input_type -> antler.v1.VolumeServiceModifyRequest
+	25, // 35: antler.v1.VolumeService.Clone:input_type -> antler.v1.VolumeServiceCloneRequest
+	27, // 36: antler.v1.VolumeService.Purge:input_type -> antler.v1.VolumeServicePurgeRequest
+	13, // 37: antler.v1.VolumeService.Delete:input_type -> antler.v1.VolumeServiceDeleteRequest
+	15, // 38: antler.v1.VolumeService.Undelete:input_type -> antler.v1.VolumeServiceUndeleteRequest
+	17, // 39: antler.v1.VolumeService.Release:input_type -> antler.v1.VolumeServiceReleaseRequest
+	19, // 40: antler.v1.VolumeService.ListArchived:input_type -> antler.v1.VolumeServiceListArchivedRequest
+	4,  // 41: antler.v1.VolumeService.Create:output_type -> antler.v1.VolumeServiceCreateResponse
+	6,  // 42: antler.v1.VolumeService.Adopt:output_type -> antler.v1.VolumeServiceAdoptResponse
+	8,  // 43: antler.v1.VolumeService.Get:output_type -> antler.v1.VolumeServiceGetResponse
+	10, // 44: antler.v1.VolumeService.List:output_type -> antler.v1.VolumeServiceListResponse
+	12, // 45: antler.v1.VolumeService.Expand:output_type -> antler.v1.VolumeServiceExpandResponse
+	24, // 46: antler.v1.VolumeService.Modify:output_type -> antler.v1.VolumeServiceModifyResponse
+	26, // 47: antler.v1.VolumeService.Clone:output_type -> antler.v1.VolumeServiceCloneResponse
+	28, // 48: antler.v1.VolumeService.Purge:output_type -> antler.v1.VolumeServicePurgeResponse
+	14, // 49: antler.v1.VolumeService.Delete:output_type -> antler.v1.VolumeServiceDeleteResponse
+	16, // 50: antler.v1.VolumeService.Undelete:output_type -> antler.v1.VolumeServiceUndeleteResponse
+	18, // 51: antler.v1.VolumeService.Release:output_type -> antler.v1.VolumeServiceReleaseResponse
+	20, // 52: antler.v1.VolumeService.ListArchived:output_type -> antler.v1.VolumeServiceListArchivedResponse
+	41, // [41:53] is the sub-list for method output_type
+	29, // [29:41] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_volume_proto_init() }
@@ -1559,7 +2202,7 @@ func file_antler_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_volume_proto_rawDesc), len(file_antler_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

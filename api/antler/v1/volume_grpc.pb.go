@@ -24,6 +24,9 @@ const (
 	VolumeService_Get_FullMethodName          = "/antler.v1.VolumeService/Get"
 	VolumeService_List_FullMethodName         = "/antler.v1.VolumeService/List"
 	VolumeService_Expand_FullMethodName       = "/antler.v1.VolumeService/Expand"
+	VolumeService_Modify_FullMethodName       = "/antler.v1.VolumeService/Modify"
+	VolumeService_Clone_FullMethodName        = "/antler.v1.VolumeService/Clone"
+	VolumeService_Purge_FullMethodName        = "/antler.v1.VolumeService/Purge"
 	VolumeService_Delete_FullMethodName       = "/antler.v1.VolumeService/Delete"
 	VolumeService_Undelete_FullMethodName     = "/antler.v1.VolumeService/Undelete"
 	VolumeService_Release_FullMethodName      = "/antler.v1.VolumeService/Release"
@@ -51,6 +54,14 @@ type VolumeServiceClient interface {
 	// Expand increases the size of a volume. A size below the current one fails with FAILED_PRECONDITION. It is
 	// idempotent.
 	Expand(ctx context.Context, in *VolumeServiceExpandRequest, opts ...grpc.CallOption) (*VolumeServiceExpandResponse, error)
+	// Modify changes the settings of a volume and of its existing files. If that can reduce the number of copies,
+	// it is a dry run without `confirm`. It is idempotent.
+	Modify(ctx context.Context, in *VolumeServiceModifyRequest, opts ...grpc.CallOption) (*VolumeServiceModifyResponse, error)
+	// Clone creates a volume with the content of a volume or snapshot. It is idempotent like Create.
+	Clone(ctx context.Context, in *VolumeServiceCloneRequest, opts ...grpc.CallOption) (*VolumeServiceCloneResponse, error)
+	// Purge permanently removes archived volumes, or fails with NOT_FOUND if none matches. Without `confirm` it
+	// is a dry run.
+	Purge(ctx context.Context, in *VolumeServicePurgeRequest, opts ...grpc.CallOption) (*VolumeServicePurgeResponse, error)
 	// Delete moves a volume to the archive, from which Undelete can restore it until it expires. It is
 	// idempotent: deleting the volume again returns the archived one. An unknown name fails with NOT_FOUND.
 	Delete(ctx context.Context, in *VolumeServiceDeleteRequest, opts ...grpc.CallOption) (*VolumeServiceDeleteResponse, error)
@@ -123,6 +134,36 @@ func (c *volumeServiceClient) Expand(ctx context.Context, in *VolumeServiceExpan
 	return out, nil
 }
 
+func (c *volumeServiceClient) Modify(ctx context.Context, in *VolumeServiceModifyRequest, opts ...grpc.CallOption) (*VolumeServiceModifyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeServiceModifyResponse)
+	err := c.cc.Invoke(ctx, VolumeService_Modify_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) Clone(ctx context.Context, in *VolumeServiceCloneRequest, opts ...grpc.CallOption) (*VolumeServiceCloneResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeServiceCloneResponse)
+	err := c.cc.Invoke(ctx, VolumeService_Clone_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) Purge(ctx context.Context, in *VolumeServicePurgeRequest, opts ...grpc.CallOption) (*VolumeServicePurgeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeServicePurgeResponse)
+	err := c.cc.Invoke(ctx, VolumeService_Purge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *volumeServiceClient) Delete(ctx context.Context, in *VolumeServiceDeleteRequest, opts ...grpc.CallOption) (*VolumeServiceDeleteResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VolumeServiceDeleteResponse)
@@ -184,6 +225,14 @@ type VolumeServiceServer interface {
 	// Expand increases the size of a volume. A size below the current one fails with FAILED_PRECONDITION. It is
 	// idempotent.
 	Expand(context.Context, *VolumeServiceExpandRequest) (*VolumeServiceExpandResponse, error)
+	// Modify changes the settings of a volume and of its existing files. If that can reduce the number of copies,
+	// it is a dry run without `confirm`. It is idempotent.
+	Modify(context.Context, *VolumeServiceModifyRequest) (*VolumeServiceModifyResponse, error)
+	// Clone creates a volume with the content of a volume or snapshot. It is idempotent like Create.
+	Clone(context.Context, *VolumeServiceCloneRequest) (*VolumeServiceCloneResponse, error)
+	// Purge permanently removes archived volumes, or fails with NOT_FOUND if none matches. Without `confirm` it
+	// is a dry run.
+	Purge(context.Context, *VolumeServicePurgeRequest) (*VolumeServicePurgeResponse, error)
 	// Delete moves a volume to the archive, from which Undelete can restore it until it expires. It is
 	// idempotent: deleting the volume again returns the archived one. An unknown name fails with NOT_FOUND.
 	Delete(context.Context, *VolumeServiceDeleteRequest) (*VolumeServiceDeleteResponse, error)
@@ -220,6 +269,15 @@ func (UnimplementedVolumeServiceServer) List(context.Context, *VolumeServiceList
 }
 func (UnimplementedVolumeServiceServer) Expand(context.Context, *VolumeServiceExpandRequest) (*VolumeServiceExpandResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Expand not implemented")
+}
+func (UnimplementedVolumeServiceServer) Modify(context.Context, *VolumeServiceModifyRequest) (*VolumeServiceModifyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Modify not implemented")
+}
+func (UnimplementedVolumeServiceServer) Clone(context.Context, *VolumeServiceCloneRequest) (*VolumeServiceCloneResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Clone not implemented")
+}
+func (UnimplementedVolumeServiceServer) Purge(context.Context, *VolumeServicePurgeRequest) (*VolumeServicePurgeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Purge not implemented")
 }
 func (UnimplementedVolumeServiceServer) Delete(context.Context, *VolumeServiceDeleteRequest) (*VolumeServiceDeleteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
@@ -344,6 +402,60 @@ func _VolumeService_Expand_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _VolumeService_Modify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VolumeServiceModifyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).Modify(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_Modify_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).Modify(ctx, req.(*VolumeServiceModifyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_Clone_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VolumeServiceCloneRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).Clone(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_Clone_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).Clone(ctx, req.(*VolumeServiceCloneRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_Purge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VolumeServicePurgeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).Purge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_Purge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).Purge(ctx, req.(*VolumeServicePurgeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _VolumeService_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VolumeServiceDeleteRequest)
 	if err := dec(in); err != nil {
@@ -442,6 +554,18 @@ var VolumeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Expand",
 			Handler:    _VolumeService_Expand_Handler,
+		},
+		{
+			MethodName: "Modify",
+			Handler:    _VolumeService_Modify_Handler,
+		},
+		{
+			MethodName: "Clone",
+			Handler:    _VolumeService_Clone_Handler,
+		},
+		{
+			MethodName: "Purge",
+			Handler:    _VolumeService_Purge_Handler,
 		},
 		{
 			MethodName: "Delete",
