@@ -18,8 +18,34 @@ import (
 // It is idempotent: for a volume that is already deleted, it returns the archive entry. It returns ErrNotFound for an
 // unknown volume and ErrInUse for an attached one. A mount follows the directory rather than its name, so data written
 // through it would be purged when the archive entry expires.
+//
+// Repeating it with a longer keep extends the retention. A shorter one returns ErrPrecondition.
 func (s *Store) Delete(ctx context.Context, name string, keep time.Duration) (Archived, error) {
-	return s.delete(ctx, name, keep, checkDetached)
+	archived, err := s.delete(ctx, name, keep, checkDetached)
+
+	id := archiveID{name: name, deleted: archived.Deleted, expires: archived.Deleted.Add(keep)}
+	if err != nil || keep == 0 || id.String() == archived.ID {
+		return archived, err
+	}
+
+	return mutate(ctx, s, "change retention of deleted volume "+name, func(_ context.Context, t *tree) (Archived, error) {
+		if id.expires.Before(archived.Expires) {
+			return Archived{}, failf(ErrPrecondition, "it is already kept until %s, which can only be extended: \"antlerctl volume purge\" removes it now",
+				archived.Expires.Format(time.RFC3339))
+		}
+
+		archive, err := t.track(t.volumes.sub(archiveDir))
+		if err != nil {
+			return Archived{}, err
+		}
+
+		r, err := t.load(archive, archived.ID, name)
+		if err != nil {
+			return Archived{}, err
+		}
+
+		return id.archived(r), archive.rename(archived.ID, archive, id.String())
+	})
 }
 
 func checkDetached(r record) error {
@@ -125,10 +151,25 @@ func (a archiveID) archived(r record) Archived {
 	return Archived{ID: a.String(), Volume: v, Deleted: a.deleted, Expires: a.expires}
 }
 
-// ListArchived returns the volumes that can be undeleted, most recently deleted first. It does not report their usage.
+// ListArchived returns the volumes that can be undeleted, most recently deleted first.
 func (s *Store) ListArchived(ctx context.Context) ([]Archived, error) {
-	all, err := readSubdirectory(ctx, s, "list deleted volumes", archiveDir, func(t *tree, archive dir, entries iter.Seq[string]) ([]Archived, error) {
-		return t.loadArchived(archive, entries, "")
+	all, err := readSubdirectory(ctx, s, "list deleted volumes", archiveDir, func(ctx context.Context, t *tree, archive dir, entries iter.Seq[string]) ([]Archived, error) {
+		batch, err := t.loadArchived(archive, entries, "")
+		if err != nil {
+			return nil, err
+		}
+
+		var paths [][]string
+		for _, a := range batch {
+			paths = append(paths, []string{archiveDir, a.ID, dataDir})
+		}
+
+		quotas, err := s.usageOf(ctx, t, paths)
+		for i, quota := range quotas {
+			batch[i].Volume.Used, batch[i].Volume.UsedInodes = quota.Used, quota.UsedInodes
+		}
+
+		return batch, err
 	})
 
 	return latestFirst(all), err
@@ -244,6 +285,7 @@ func (s *Store) Undelete(ctx context.Context, name, archived string) (Volume, er
 		}
 
 		s.opts.Emit(events.VolumeUndeleted, fmt.Sprintf("volume %s was undeleted", name))
+		notify(s.rescheduled)
 
 		r, err := t.load(t.volumes, name, name)
 		if err != nil {

@@ -26,6 +26,8 @@ func TestDeleteAndUndelete(t *testing.T) {
 	require.NoError(t, err, "idempotent")
 	require.Equal(t, gone, again)
 
+	gone.Volume.UsedInodes = 1
+
 	list, err := b.ListArchived(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []Archived{gone}, list)
@@ -193,7 +195,7 @@ func TestPurgeRemovesInBatches(t *testing.T) {
 	for more := true; more; passes++ {
 		require.Less(t, passes, 100)
 
-		w := remover{purge: openDir(t, b.path(".purge")), newID: b.opts.NewID, budget: 3}
+		w := remover{purge: openDir(t, b.path(".purge")), tools: b.tools, newID: b.opts.NewID, budget: 3}
 		require.NoError(t, w.pass(t.Context()))
 		more, removed = w.more, removed+w.removed
 	}

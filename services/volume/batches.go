@@ -49,26 +49,33 @@ func readInBatches[T any](ctx context.Context, s *Store, op string,
 }
 
 // readSubdirectory is readInBatches for a subdirectory of the volumes' directory. One that does not exist is empty.
-func readSubdirectory[T any](ctx context.Context, s *Store, op, name string, read func(*tree, dir, iter.Seq[string]) ([]T, error)) ([]T, error) {
-	list := func(t *tree) ([]string, error) {
-		parent, err := t.track(t.volumes.sub(name))
-		if isNotExist(err) {
-			return nil, nil
-		}
+func readSubdirectory[T any](ctx context.Context, s *Store, op, name string, read func(context.Context, *tree, dir, iter.Seq[string]) ([]T, error)) ([]T, error) {
+	list := func(t *tree) ([]string, error) { return t.entries(name) }
 
+	return readInBatches(ctx, s, op, list, func(ctx context.Context, t *tree, batch iter.Seq[string]) ([]T, error) {
+		parent, err := t.track(t.volumes.sub(name))
 		if err != nil {
 			return nil, err
 		}
 
-		return parent.names(0)
+		return read(ctx, t, parent, batch)
+	})
+}
+
+// entries returns the sorted names in a subdirectory of the volumes' directory. One that does not exist is empty.
+func (t *tree) entries(name string) ([]string, error) {
+	parent, err := t.volumes.sub(name)
+	if isNotExist(err) {
+		return nil, nil
 	}
 
-	return readInBatches(ctx, s, op, list, func(_ context.Context, t *tree, batch iter.Seq[string]) ([]T, error) {
-		parent, err := t.track(t.volumes.sub(name))
-		if err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return nil, err
+	}
+	defer parent.Close()
 
-		return read(t, parent, batch)
-	})
+	names, err := parent.names(0)
+	slices.Sort(names)
+
+	return names, err
 }

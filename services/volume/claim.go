@@ -43,11 +43,12 @@ func (v Volume) Claim() Claim {
 	return c
 }
 
-// withoutClaim returns a copy of labels without those of the claim.
-func withoutClaim(labels map[string]string) map[string]string {
+// requestedLabels returns a copy of labels without those that are recorded later.
+func requestedLabels(labels map[string]string) map[string]string {
 	out := maps.Clone(labels)
 	delete(out, labelClaimNamespace)
 	delete(out, labelClaimName)
+	delete(out, labelRestore)
 
 	return out
 }

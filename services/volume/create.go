@@ -46,7 +46,7 @@ func (s *Store) Create(ctx context.Context, spec Spec) (Volume, error) {
 // matchExisting returns the existing volume if it matches want, and ErrExists otherwise.
 func (s *Store) matchExisting(ctx context.Context, t *tree, have record, want record) (Volume, error) {
 	if diff := have.diff(want); diff != "" {
-		return Volume{}, failf(ErrExists, "the volume already exists and %s: choose another name, or change the existing volume (\"antlerctl volume expand\" changes its size)", diff)
+		return Volume{}, failf(ErrExists, "the volume already exists and %s: choose another name, or change the existing volume (\"antlerctl volume expand\" changes its size, \"antlerctl volume modify\" the other settings)", diff)
 	}
 
 	return s.withUsage(ctx, t, have)
@@ -61,7 +61,7 @@ func (s *Store) build(ctx context.Context, t *tree, r *record) error {
 		return err
 	}
 
-	if err := s.populate(ctx, t, name, r); err != nil {
+	if err := s.populate(ctx, t, name, r, r.Source); err != nil {
 		return errors.Join(err, s.discard(t, t.volumes, name))
 	}
 
@@ -73,21 +73,21 @@ func (s *Store) build(ctx context.Context, t *tree, r *record) error {
 }
 
 // populate creates the named directory with the volume's data, settings and record.
-func (s *Store) populate(ctx context.Context, t *tree, name string, r *record) error {
+func (s *Store) populate(ctx context.Context, t *tree, name string, r *record, source Source) error {
 	top, err := t.track(t.volumes.mkdir(name, 0o755))
 	if err != nil {
 		return err
 	}
 
 	// Reject an invalid storage class before copying any data.
-	if r.Source != (Source{}) {
+	if source != (Source{}) {
 		err = s.setClass(ctx, t, top.File, *r, false)
 		if err != nil {
 			return err
 		}
 	}
 
-	data, err := s.createData(ctx, t, top, r)
+	data, err := s.createData(ctx, t, top, r, source)
 	if err != nil {
 		return err
 	}
@@ -105,16 +105,16 @@ func (s *Store) populate(ctx context.Context, t *tree, name string, r *record) e
 	return top.setXattr(volumeAttr, attr)
 }
 
-// createData creates a volume's data directory, either empty or as a clone of r.Source. If r has no inode limit, it is
+// createData creates a volume's data directory, either empty or as a clone of origin. If r has no inode limit, it is
 // set to the source's.
-func (s *Store) createData(ctx context.Context, t *tree, top dir, r *record) (dir, error) {
-	if r.Source == (Source{}) {
+func (s *Store) createData(ctx context.Context, t *tree, top dir, r *record, origin Source) (dir, error) {
+	if origin == (Source{}) {
 		// The directory is world-writable. Access is controlled by mounting the volume or, on a node that mounts all
 		// of MooseFS, by the mode of /volumes.
 		return t.track(top.mkdir(dataDir, 0o777))
 	}
 
-	from, limits, err := s.openSource(ctx, t, r.Source)
+	from, limits, err := s.openSource(ctx, t, origin)
 	if err != nil {
 		return dir{}, err
 	}
@@ -139,7 +139,7 @@ func (s *Store) createData(ctx context.Context, t *tree, top dir, r *record) (di
 	take := func() error { return s.opts.Tools.Snapshot(ctx, from.File, top.File, dataDir) }
 
 	// Only a volume needs quiescing; a snapshot has no writers.
-	if r.Source.Volume != "" {
+	if origin.Volume != "" {
 		err = s.opts.Quiesce(ctx, take)
 	} else {
 		err = take()
@@ -219,6 +219,8 @@ func (s *Store) discard(t *tree, parent dir, name string) error {
 	if isNotExist(err) {
 		return nil
 	}
+
+	notify(s.discarded)
 
 	return err
 }

@@ -102,6 +102,15 @@ func (d dir) rename(name string, to dir, newName string) error {
 	})
 }
 
+// exchange atomically swaps two entries.
+func (d dir) exchange(a, b string) error {
+	if err := errors.Join(checkComponent(a), checkComponent(b)); err != nil {
+		return err
+	}
+
+	return d.do("exchange", a, func() error { return unix.Renameat2(int(d.Fd()), a, int(d.Fd()), b, unix.RENAME_EXCHANGE) })
+}
+
 // remove removes a file, link or empty directory.
 func (d dir) remove(name string) error {
 	if err := checkComponent(name); err != nil {

@@ -12,6 +12,7 @@
 //	/volumes/.archive/NAME@...  a deleted volume that can be undeleted
 //	/volumes/.purge             entries that are being removed permanently
 //	/volumes/.snapshots/NAME    a volume snapshot; an attribute holds its record
+//	/volumes/.schedules/v1@...  a snapshot schedule; its name holds the settings
 //
 // The cluster ID and the records are extended attributes rather than files. MooseFS stores them with the directory in
 // the master's metadata, so they change atomically, are as durable as any other acknowledged change, and survive the
@@ -36,8 +37,9 @@
 // No path escapes the tree. Names are single components from a small alphabet, and each step down is one openat2(2)
 // call that rejects symbolic links, "..", absolute paths and mount points, whatever the tree contains.
 //
-// An archived volume is never unlinked before its retention period expires, and removal never ascends or follows a
-// mount or a link. A clock jump alone cannot expire a volume: a board without a battery may boot with the wrong year.
+// An archived volume is never unlinked before its retention period expires, except by PurgeArchived. Removal never
+// ascends or follows a mount or a link.
+// A clock jump alone cannot expire a volume: a board without a battery may boot with the wrong year.
 //
 // A hung mount does not hang antlerd. Each call has a timeout, and only a limited number of calls may be blocked in
 // the kernel at once.

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -175,7 +176,12 @@ func TestPurgeStopsAtMountPoint(t *testing.T) {
 	require.NoError(t, os.MkdirAll(inside, 0o755))
 	// A bind mount of the same file system has the same device number.
 	require.NoError(t, unix.Mount(target, inside, "", unix.MS_BIND, ""))
-	t.Cleanup(func() { require.NoError(t, unix.Unmount(inside, unix.MNT_DETACH)) })
+	// Purge renames the parent of the mount point.
+	parent := openDir(t, filepath.Dir(inside))
+
+	t.Cleanup(func() {
+		require.NoError(t, unix.Unmount(fmt.Sprintf("/proc/self/fd/%d/mnt", parent.Fd()), unix.MNT_DETACH))
+	})
 
 	_, err := b.Purge(t.Context(), false)
 	require.ErrorIs(t, err, unix.EBUSY)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"time"
+
+	"antler/api/events"
 )
 
 // Modification holds the settings that can change while a volume is attached. Zero and nil fields are left unchanged.
@@ -25,7 +27,7 @@ type Modification struct {
 func (s *Store) Modify(ctx context.Context, name, id string, m Modification) (Volume, error) {
 	op := fmt.Sprintf("modify volume %.*s", MaxName, name)
 
-	return s.updateWith(ctx, op, name, id, func(ctx context.Context, t *tree, r *record) error {
+	v, err := s.updateWith(ctx, op, name, id, func(ctx context.Context, t *tree, r *record) error {
 		spec := Spec{Name: r.Name, Size: r.Size, Copies: m.Copies, StorageClass: m.StorageClass, TrashTime: m.TrashTime, InodeLimit: m.InodeLimit}
 		if m.Copies == 0 && m.StorageClass == "" {
 			spec.Copies = r.Copies
@@ -77,6 +79,11 @@ func (s *Store) Modify(ctx context.Context, name, id string, m Modification) (Vo
 		// Apply only the requested settings recursively, to preserve overrides on files and subdirectories.
 		return s.configure(ctx, t, data.File, *r, recursion{class: m.Copies != 0 || m.StorageClass != "", trash: m.TrashTime != nil})
 	})
+	if err == nil {
+		s.opts.Emit(events.VolumeModified, fmt.Sprintf("volume %s has storage class %s, trash time %s and inode limit %d", name, v.StorageClass, v.TrashTime, v.InodeLimit))
+	}
+
+	return v, err
 }
 
 // update applies f to a volume's record, and writes the record if f reports a change.

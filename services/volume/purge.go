@@ -19,6 +19,8 @@ const (
 	// purgeBudget limits the removals in one pass, so that the pass finishes before its timeout on slow hardware. The
 	// next pass continues the work.
 	purgeBudget = 2000
+	// noTrashPrefix marks the entries of .purge whose files have no trash time.
+	noTrashPrefix = "no-trash-"
 )
 
 // expiry counts, for each archive entry, the consecutive passes that found it expired. It is guarded by
@@ -35,7 +37,7 @@ type PurgeResult struct {
 }
 
 // Purge runs one pass. It moves entries that have been expired for expiryPasses passes from the archive to .purge,
-// then removes a batch of the contents of .purge. Removed files go through MooseFS's trash as usual.
+// then removes a batch of the contents of .purge. Removed files bypass MooseFS's trash.
 //
 // If resume is true, Purge only continues the removal after a pass that reported More. Such passes follow in quick
 // succession, so they must not count toward expiryPasses.
@@ -73,8 +75,12 @@ func (s *Store) remove(ctx context.Context, volumes []string) (PurgeResult, erro
 		ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout/2)
 		defer cancel()
 
-		w := remover{purge: purge, newID: s.opts.NewID, budget: purgeBudget}
+		w := remover{purge: purge, tools: s.opts.Tools, newID: s.opts.NewID, budget: purgeBudget}
+
 		err = w.pass(ctx)
+		if errors.Is(err, context.DeadlineExceeded) {
+			w.more, err = true, nil // the end of the pass interrupted a tool
+		}
 
 		return PurgeResult{Volumes: volumes, Removed: w.removed, More: w.more}, err
 	})
@@ -168,6 +174,7 @@ func (s *Store) discardCreating(t *tree, parent dir, names []string) error {
 // any point.
 type remover struct {
 	purge   dir
+	tools   Tools
 	newID   func() string
 	budget  int
 	removed int
@@ -226,6 +233,10 @@ func (w *remover) removeEntry(ctx context.Context, name string) error {
 
 	defer top.Close()
 
+	if !strings.HasPrefix(name, noTrashPrefix) {
+		return w.bypassTrash(ctx, top, name)
+	}
+
 	for ctx.Err() == nil && w.budget > 0 {
 		names, err := top.names(purgeStep)
 		if err != nil || len(names) == 0 {
@@ -242,13 +253,33 @@ func (w *remover) removeEntry(ctx context.Context, name string) error {
 	return nil
 }
 
+// bypassTrash makes the removal of an entry free its space, and marks the entry so that the master walks it only
+// once. It removes a snapshot's files in one change: unlinking them could not keep up with a schedule.
+func (w *remover) bypassTrash(ctx context.Context, top dir, name string) error {
+	attr, err := top.getXattr(snapshotAttr)
+	if err != nil {
+		return err
+	}
+
+	if data, err := top.sub(dataDir); err == nil && data.Close() == nil && attr != nil {
+		// What this leaves is removed file by file.
+		_ = w.tools.RemoveSnapshot(ctx, top.File, dataDir)
+	}
+
+	if err := w.tools.SetTrashTime(ctx, top.File, 0, true); err != nil {
+		return err
+	}
+
+	return w.purge.rename(name, w.purge, noTrashPrefix+w.newID())
+}
+
 // removeChild removes top/name, or moves it up into .purge if it is a non-empty directory.
 func (w *remover) removeChild(top dir, name string) error {
 	w.budget--
 
 	err := top.remove(name)
 	if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) {
-		return top.rename(name, w.purge, w.newID())
+		return top.rename(name, w.purge, noTrashPrefix+w.newID())
 	}
 
 	if err == nil {

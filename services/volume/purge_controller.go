@@ -32,6 +32,8 @@ const purgeRetry = 2 * time.Second
 type PurgeController struct {
 	Store  Purger
 	Events events.Emitter
+	// Discarded starts a removal without waiting for the next pass.
+	Discarded <-chan struct{}
 }
 
 // Name implements controller.Controller.
@@ -53,12 +55,17 @@ func (c *PurgeController) Run(ctx context.Context, r controller.Runtime, logger 
 
 	serving, due, more := false, false, false
 
+	var lastExpiry time.Time
+
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
 			due = true
+		case <-c.Discarded:
+			// Frequent removals must neither hasten nor starve the passes that expire volumes.
+			due, more = true, time.Since(lastExpiry) < PurgeInterval
 		case <-r.EventCh():
 		}
 
@@ -76,6 +83,10 @@ func (c *PurgeController) Run(ctx context.Context, r controller.Runtime, logger 
 		}
 
 		due = false
+
+		if !more {
+			lastExpiry = time.Now()
+		}
 
 		var wait time.Duration
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ type Snapshot struct {
 	Created    time.Time
 	// Group is the snapshot's group, or the zero value for an individual snapshot.
 	Group Group
+	// Used and UsedInodes are set only by GetSnapshot and SnapshotPage.
+	Used, UsedInodes uint64
 }
 
 // snapshotRecord is the JSON document in a snapshot's extended attribute.
@@ -51,7 +54,7 @@ func (r snapshotRecord) snapshot() Snapshot {
 }
 
 // CreateSnapshot takes a snapshot of the volume with the given name and ID. It is idempotent by snapshot name, and
-// returns ErrExists if that name belongs to a snapshot of another volume.
+// returns ErrExists if that name belongs to a snapshot of another volume or with other labels.
 func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels map[string]string) (Snapshot, error) {
 	op := fmt.Sprintf("take snapshot %.*s of volume %.*s", MaxName, name, MaxName, of)
 
@@ -68,7 +71,7 @@ func (s *Store) CreateSnapshot(ctx context.Context, name, of, id string, labels 
 		have, _, err := t.loadSnapshot(snapshots, name)
 
 		switch {
-		case err == nil && have.VolumeID == id:
+		case err == nil && have.VolumeID == id && maps.Equal(have.Labels, labels):
 			return have.snapshot(), nil
 		case err == nil:
 			return Snapshot{}, failf(ErrExists, "the snapshot already exists for volume %s: choose another name", have.Volume)
@@ -219,7 +222,7 @@ func (s *Store) DeleteSnapshot(ctx context.Context, name, id string) error {
 
 // ListSnapshots returns all snapshots sorted by name.
 func (s *Store) ListSnapshots(ctx context.Context) ([]Snapshot, error) {
-	all, err := readSubdirectory(ctx, s, "list snapshots", snapshotDir, func(_ *tree, snapshots dir, names iter.Seq[string]) ([]snapshotRecord, error) {
+	all, err := readSubdirectory(ctx, s, "list snapshots", snapshotDir, func(_ context.Context, _ *tree, snapshots dir, names iter.Seq[string]) ([]snapshotRecord, error) {
 		return loadSnapshots(snapshots, names)
 	})
 

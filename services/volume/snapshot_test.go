@@ -39,7 +39,10 @@ func TestSnapshotPreservesContents(t *testing.T) {
 	require.NotEmpty(t, taken.ID)
 	b.writeFile(t, "web", "f", "after")
 
-	again, err := b.newStore("cluster-1").CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
+	_, err = b.CreateSnapshot(t.Context(), "monday", "web", v.ID, nil)
+	require.ErrorIs(t, err, ErrExists, "the labels differ")
+
+	again, err := b.newStore("cluster-1").CreateSnapshot(t.Context(), "monday", "web", v.ID, taken.Labels)
 	require.NoError(t, err)
 	require.Equal(t, taken, again, "idempotent")
 

@@ -262,7 +262,7 @@ func (r record) diff(want record) string {
 		out = append(out, fmt.Sprintf("its trash time is %d s, not %d s", r.TrashSeconds, want.TrashSeconds))
 	}
 
-	if !maps.Equal(withoutClaim(want.Labels), withoutClaim(r.Labels)) {
+	if !maps.Equal(requestedLabels(want.Labels), requestedLabels(r.Labels)) {
 		out = append(out, "its labels differ")
 	}
 

@@ -18,6 +18,7 @@ const (
 	archiveDir     = ".archive"
 	purgeDir       = ".purge"
 	snapshotDir    = ".snapshots"
+	scheduleDir    = ".schedules"
 	creatingPrefix = ".creating-"
 	volumeAttr     = "user.antler.volume"
 	clusterAttr    = "user.antler.cluster"
@@ -44,6 +45,8 @@ type Tools interface {
 	// Snapshot makes a copy-on-write copy of the directory from/name at to/name, which must not exist. A client that
 	// is writing to a source file may keep writing to the copy as well for a few seconds; see Options.Quiesce.
 	Snapshot(ctx context.Context, from, to *os.File, name string) error
+	// RemoveSnapshot removes the files below parent/name that Snapshot created, in one change and bypassing the trash.
+	RemoveSnapshot(ctx context.Context, parent *os.File, name string) error
 }
 
 // Quota holds a directory's limits and usage. A limit of 0 means unlimited.
@@ -63,6 +66,8 @@ type Options struct {
 	Cluster  string
 	Defaults Defaults
 	Tools    Tools
+	// Master is needed only for the trash, Retained and restores.
+	Master Master
 	// Verify returns ErrUnavailable unless root is the root of a live MooseFS mount. It is VerifyMooseFS except in
 	// tests.
 	Verify func(root *os.File) error
@@ -94,6 +99,18 @@ type Store struct {
 	// changeLock is a semaphore of capacity 1 that serializes changes.
 	changeLock chan struct{}
 	expiry     expiry
+	// discarded and rescheduled wake the controllers.
+	discarded, rescheduled chan struct{}
+}
+
+// Discarded receives a value when there are new entries for Purge to remove.
+func (s *Store) Discarded() <-chan struct{} { return s.discarded }
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // New returns a Store. It does not access the file system.
@@ -123,10 +140,12 @@ func New(opts Options) *Store {
 	}
 
 	return &Store{
-		opts:       opts,
-		calls:      NewCalls(opts.MaxBlocked, opts.Timeout),
-		changeLock: make(chan struct{}, 1),
-		expiry:     expiry{},
+		opts:        opts,
+		calls:       NewCalls(opts.MaxBlocked, opts.Timeout),
+		changeLock:  make(chan struct{}, 1),
+		expiry:      expiry{},
+		discarded:   make(chan struct{}, 1),
+		rescheduled: make(chan struct{}, 1),
 	}
 }
 

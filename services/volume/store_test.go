@@ -143,6 +143,9 @@ func (t *fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) 
 	})
 }
 
+// RemoveSnapshot leaves the files to the caller's fallback.
+func (*fakeTools) RemoveSnapshot(context.Context, *os.File, string) error { return nil }
+
 // fixture is a Store on a temporary directory that stands in for MooseFS.
 type fixture struct {
 	*Store

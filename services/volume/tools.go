@@ -114,9 +114,16 @@ func (m MooseFSTools) Quotas(ctx context.Context, dirs []*os.File) ([]Quota, err
 }
 
 // Snapshot implements Tools. The paths have a component after the descriptor because the tool calls lstat on its
-// source, which must not be a /proc link.
+// source, which must not be a /proc link. Without -p, each hard link would become a separate file.
 func (m MooseFSTools) Snapshot(ctx context.Context, from, to *os.File, name string) error {
-	_, err := m.run(ctx, []*os.File{from, to}, "mfsmakesnapshot", fdPath(0)+"/"+name, fdPath(1)+"/"+name)
+	_, err := m.run(ctx, []*os.File{from, to}, "mfsmakesnapshot", "-p", fdPath(0)+"/"+name, fdPath(1)+"/"+name)
+
+	return err
+}
+
+// RemoveSnapshot implements Tools.
+func (m MooseFSTools) RemoveSnapshot(ctx context.Context, parent *os.File, name string) error {
+	_, err := m.run(ctx, []*os.File{parent}, "mfsrmsnapshot", "-f", fdPath(0)+"/"+name)
 
 	return err
 }

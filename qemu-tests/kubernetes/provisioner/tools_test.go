@@ -93,3 +93,6 @@ func uintAttribute(dir *os.File, name string) (uint64, error) {
 func (fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) error {
 	return os.CopyFS(filepath.Join(to.Name(), name), os.DirFS(filepath.Join(from.Name(), name)))
 }
+
+// RemoveSnapshot leaves the files to the caller's fallback.
+func (fakeTools) RemoveSnapshot(context.Context, *os.File, string) error { return nil }

@@ -95,6 +95,9 @@ func (*fakeTools) Snapshot(_ context.Context, from, to *os.File, name string) er
 	return os.CopyFS(filepath.Join(to.Name(), name), os.DirFS(filepath.Join(from.Name(), name)))
 }
 
+// RemoveSnapshot leaves the files to the caller's fallback.
+func (*fakeTools) RemoveSnapshot(context.Context, *os.File, string) error { return nil }
+
 // fakeMounter records bind mounts in a list. It creates and removes directories like the real Mounter.
 type fakeMounter struct {
 	root       string
