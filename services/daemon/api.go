@@ -29,7 +29,7 @@ func (d *antlerd) newServer() (*server.Server, error) {
 	options := server.Options{
 		Config: d.config, State: d.state, Events: d.events, Logger: d.logger, Imports: d.imports(),
 		Authority: d.authority, Voters: d.authority, Metadata: hostMetadata{d.metadataPaths(), d.engine.saveAside, metadata.HostRebuilder(d.state, d.config, d.timing.LoadDeadline)}, StagePath: metadata.StagePath,
-		Volumes: d.volumeStore(), EndSessions: d.endSessions,
+		Volumes: d.volumeStore(), Trash: d.volumeStore(), Snapshots: d.volumeStore(), EndSessions: d.endSessions,
 		Disks: blockdev.Disks{
 			Class: blockdev.SysClassBlock, System: []string{"/", constants.StateDir}, Runner: command.Exec{},
 			Taken: d.platform.taken, Talos: d.platform.talosPartitions,

@@ -118,7 +118,8 @@ func (d *antlerd) metadataControllers() []controller.Controller {
 			Master: func(at string) (moosefs.Master, func()) { return moosefs.Client{Address: at}.Persistent() },
 			Runner: command.Exec{}, Events: d.events,
 		},
-		&volume.PurgeController{Store: d.volumeStore(), Events: d.events},
+		&volume.PurgeController{Store: d.volumeStore(), Events: d.events, Discarded: d.volumeStore().Discarded()},
+		&volume.ScheduleController{Store: d.volumeStore()},
 	}
 }
 

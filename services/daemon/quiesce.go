@@ -38,7 +38,7 @@ func (d *antlerd) pause() traffic.Pause {
 func (d *antlerd) quiesce(ctx context.Context, do func() error) error {
 	port, err := d.adminPort(ctx)
 	if err != nil {
-		return fmt.Errorf("quiesce clients: find the admin mount's connection: %w", err)
+		return fmt.Errorf("quiesce clients: find the admin mount's connection: %w", unavailable(err))
 	}
 
 	return d.pause().During(ctx, port, func() error {
@@ -53,7 +53,7 @@ func (d *antlerd) quiesce(ctx context.Context, do func() error) error {
 			return err
 		}
 
-		return d.server.InterruptChunkAccess(ctx)
+		return unavailable(d.server.InterruptChunkAccess(ctx))
 	})
 }
 

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/google/uuid"
@@ -43,7 +44,7 @@ func (d *antlerd) volumeStore() *volume.Store {
 				TrashTime: time.Duration(d.config.Cluster.Storage.TrashTime) * time.Second,
 			},
 			Tools: volume.MooseFSTools{Dir: "/usr/bin"}, Verify: volume.VerifyMooseFS, Now: time.Now, NewID: uuid.NewString,
-			MayChange: d.mayChange, Quiesce: d.quiesce,
+			MayChange: d.mayChange, Quiesce: d.quiesce, Master: volumeMaster{d.config.Cluster},
 			Emit: func(kind events.Kind, message string) { d.events.Emit(kind, 0, message) },
 		})
 	}
@@ -60,4 +61,13 @@ func (d *antlerd) mayChange() error {
 	}
 
 	return nil
+}
+
+// unavailable marks an error that a failover can cause, so that callers retry. It returns nil for nil.
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+
+	return fmt.Errorf("%w: %w", volume.ErrUnavailable, err)
 }

@@ -25,6 +25,10 @@ func (c *clusterService) GetStatus(ctx context.Context, request *antlerv1.GetSta
 		return nil, apierror.Wrap(err, "get status")
 	}
 
+	if request.GetRetained() && status.GetSpace() != nil {
+		status.Space.Retained = c.server.retained(ctx, status.GetServing().GetNode())
+	}
+
 	return &antlerv1.GetStatusResponse{Cluster: status}, nil
 }
 

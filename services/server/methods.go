@@ -49,9 +49,25 @@ func methodPolicies() map[string]policy {
 		antlerv1.VolumeService_Create_FullMethodName:       {RoleAdmin, activeNode},
 		antlerv1.VolumeService_Adopt_FullMethodName:        {RoleAdmin, activeNode},
 		antlerv1.VolumeService_Expand_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Modify_FullMethodName:       {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Clone_FullMethodName:        {RoleAdmin, activeNode},
+		antlerv1.VolumeService_Purge_FullMethodName:        {RoleAdmin, activeNode},
 		antlerv1.VolumeService_Delete_FullMethodName:       {RoleAdmin, activeNode},
 		antlerv1.VolumeService_Undelete_FullMethodName:     {RoleAdmin, activeNode},
 		antlerv1.VolumeService_Release_FullMethodName:      {RoleAdmin, activeNode},
+
+		antlerv1.TrashService_GetRetained_FullMethodName:  {RoleReader, activeNode},
+		antlerv1.TrashService_ListTrash_FullMethodName:    {RoleAdmin, activeNode},
+		antlerv1.TrashService_RestoreTrash_FullMethodName: {RoleAdmin, activeNode},
+		antlerv1.TrashService_PurgeTrash_FullMethodName:   {RoleAdmin, activeNode},
+
+		antlerv1.SnapshotService_ListSnapshots_FullMethodName:   {RoleReader, activeNode},
+		antlerv1.SnapshotService_ListSchedules_FullMethodName:   {RoleReader, activeNode},
+		antlerv1.SnapshotService_CreateSnapshot_FullMethodName:  {RoleAdmin, activeNode},
+		antlerv1.SnapshotService_DeleteSnapshot_FullMethodName:  {RoleAdmin, activeNode},
+		antlerv1.SnapshotService_RestoreSnapshot_FullMethodName: {RoleAdmin, activeNode},
+		antlerv1.SnapshotService_SetSchedule_FullMethodName:     {RoleAdmin, activeNode},
+		antlerv1.SnapshotService_DeleteSchedule_FullMethodName:  {RoleAdmin, activeNode},
 
 		// The driver's capabilities are the same on every node.
 		csi.Controller_ControllerGetCapabilities_FullMethodName:           {RoleAdmin, anyNode},

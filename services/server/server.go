@@ -46,8 +46,10 @@ type Options struct {
 	// StagePath is the directory to which a restore copies its source. It is required with Metadata.
 	StagePath string
 	// Imports requires Authority and Metadata.
-	Imports *operations.Imports
-	Volumes Volumes
+	Imports   *operations.Imports
+	Volumes   Volumes
+	Trash     Trash
+	Snapshots Snapshots
 	// EndSessions is required with Volumes.
 	EndSessions operations.EndSessions
 	Exports     operations.Exports
@@ -146,6 +148,14 @@ func New(options Options) (*Server, error) {
 	antlerv1.RegisterDiskServiceServer(s.grpc, &diskService{server: s})
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
+
+	if options.Trash != nil {
+		antlerv1.RegisterTrashServiceServer(s.grpc, &trashService{store: options.Trash})
+	}
+
+	if options.Snapshots != nil {
+		antlerv1.RegisterSnapshotServiceServer(s.grpc, &snapshotService{store: options.Snapshots})
+	}
 
 	for _, register := range options.Register {
 		register(s.grpc)

@@ -22,6 +22,9 @@ type Volumes interface {
 	Get(ctx context.Context, name string) (volume.Volume, error)
 	List(ctx context.Context) ([]volume.Volume, error)
 	Expand(ctx context.Context, name string, size uint64) (volume.Volume, error)
+	Modify(ctx context.Context, name, id string, m volume.Modification) (volume.Volume, error)
+	Clone(ctx context.Context, spec volume.Spec) (volume.Volume, error)
+	PurgeArchived(ctx context.Context, archived string) error
 	// Delete archives the volume for the given time; 0 means 7 days.
 	Delete(ctx context.Context, name string, keep time.Duration) (volume.Archived, error)
 	// Undelete recovers an archived volume. An empty archive ID selects the latest one of that name.
@@ -158,7 +161,10 @@ func (v *volumeService) Get(ctx context.Context, r *antlerv1.VolumeServiceGetReq
 		return nil, apierror.Wrap(err, "")
 	}
 
-	return &antlerv1.VolumeServiceGetResponse{Volume: volumeToAPI(found)}, nil
+	out := volumeToAPI(found)
+	v.server.addTrashUsage(ctx, out)
+
+	return &antlerv1.VolumeServiceGetResponse{Volume: out}, nil
 }
 
 // List implements antlerv1.VolumeServiceServer.
@@ -172,10 +178,12 @@ func (v *volumeService) List(ctx context.Context, r *antlerv1.VolumeServiceListR
 		return nil, apierror.Wrap(err, "")
 	}
 
-	out := &antlerv1.VolumeServiceListResponse{}
+	out := &antlerv1.VolumeServiceListResponse{Retained: v.server.retained(ctx, v.server.options.Config.Node.Name)}
 	for _, found := range volumes {
 		out.Volumes = append(out.Volumes, volumeToAPI(found))
 	}
+
+	v.server.addTrashUsage(ctx, out.Volumes...)
 
 	return out, nil
 }

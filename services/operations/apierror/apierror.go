@@ -88,7 +88,7 @@ func classify(err error) (codes.Code, reasons.Reason) {
 		return codes.NotFound, reasons.VolumeNotFound
 	case errors.Is(err, volume.ErrExists):
 		return codes.AlreadyExists, reasons.VolumeExists
-	case errors.Is(err, volume.ErrPrecondition):
+	case errors.Is(err, volume.ErrPrecondition), errors.Is(err, volume.ErrInUse), errors.Is(err, volume.ErrTooSmall):
 		return codes.FailedPrecondition, reasons.VolumeState
 	case errors.Is(err, volume.ErrUnavailable):
 		return codes.Unavailable, reasons.VolumesUnavailable
