@@ -26,7 +26,7 @@ uses its old path. PATH starts at the MooseFS root, not at a node's root, and mu
 contain ".." or symbolic links.
 
 Owners and modes are preserved. Existing files keep their number of copies and their trash
-time until you change them ("mfssetsclass -r").
+time until you change them ("antlerctl volume modify").
 
 An interruption loses nothing: run the command again.`,
 		Example: "  antlerctl volume adopt photos --from /pvc-0815 --size 200GiB\n  antlerctl volume adopt photos --from /exports/shop-photos-pvc-0815",
@@ -38,7 +38,7 @@ An interruption loses nothing: run the command again.`,
 				request.TrashTime = durationpb.New(trash)
 			}
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Adopt, request)
+			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Adopt, request)
 			if err != nil {
 				return err
 			}

@@ -34,7 +34,7 @@ JSON output.`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := call(cmd.Context(), a, antlerv1.NewClusterServiceClient, antlerv1.ClusterServiceClient.GetStatus,
-				&antlerv1.GetStatusRequest{Local: a.node != ""})
+				&antlerv1.GetStatusRequest{Local: a.node != "", Retained: a.node == ""})
 			if err != nil {
 				return err
 			}
@@ -56,6 +56,10 @@ func showStatus(out io.Writer, c *antlerv1.ClusterStatus) error {
 		{"engine", engineLine(c)},
 		{"quorum", quorumLine(c.GetAuthority())},
 		{"space", spaceLine(c.GetSpace())},
+	}
+
+	if retained := c.GetSpace().GetRetained(); retained != nil {
+		head = append(head, [2]string{"retained", retainedLine(retained)})
 	}
 
 	for _, node := range c.GetNodes() {

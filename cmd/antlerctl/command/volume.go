@@ -12,6 +12,14 @@ import (
 	antlerv1 "antler/api/antler/v1"
 )
 
+const quotaHelp = `
+
+The quota limits the sum of the lengths of the volume's files:
+  - A file with several hard links counts once for each link.
+  - A sparse file counts with its full length, including holes.
+  - Additional copies, files in the trash and snapshots take disk space, but do not count.
+  - A clone's files count in full, although they share data with the source.`
+
 func (a *app) volumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "volume",
@@ -19,14 +27,17 @@ func (a *app) volumeCommand() *cobra.Command {
 		Short:   "Manage volumes",
 		Long: `A volume is a MooseFS directory with a size quota, a number of copies of its data, and a
 trash time during which deleted files can be recovered. Every node that mounts MooseFS
-has the volumes under /var/lib/antler/mnt/volumes.`,
+has the volumes under /var/lib/antler/mnt/volumes.` + quotaHelp,
 		Example: `  antlerctl volume create photos --size 200GiB
   antlerctl volume list
   antlerctl volume expand photos --size 400GiB
+  antlerctl volume snapshot create photos
+  antlerctl volume trash list photos
   antlerctl volume delete photos                # recoverable for 7 days
   antlerctl volume undelete photos`,
 	}
 	cmd.AddCommand(a.volumeCreate(), a.volumeAdopt(), a.volumeGet(), a.volumeList(), a.volumeExpand(), a.volumeDelete(), a.volumeUndelete(), a.volumeRelease())
+	cmd.AddCommand(a.volumeModify(), a.volumeClone(), a.volumeRestore(), a.volumePurge(), a.volumeSnapshot(), a.volumeSchedule(), a.volumeTrash())
 
 	return cmd
 }
@@ -49,7 +60,7 @@ Each copy is stored on a different chunkserver. If there are fewer chunkservers 
 or less free space than the size, the volume is still created, with a warning.
 
 The command is idempotent: it succeeds if the volume exists with the same settings, and
-fails if the settings differ.`,
+fails if the settings differ.` + quotaHelp,
 		Example: "  antlerctl volume create photos --size 200GiB\n  antlerctl volume create scratch --size 1TiB --copies 1 --trash-time 0s",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
@@ -59,7 +70,7 @@ fails if the settings differ.`,
 				request.TrashTime = durationpb.New(trash)
 			}
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Create, request)
+			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Create, request)
 			if err != nil {
 				return err
 			}
@@ -118,6 +129,8 @@ func (a *app) volumeList() *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List volumes",
+		Long: `List the volumes. USED counts against the quota. TRASH is the trash time, and IN-TRASH the
+size of the deleted files, or "-" if measuring it takes too long.`,
 		Example: "  antlerctl volume list\n  antlerctl volume list --archived",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -128,6 +141,10 @@ func (a *app) volumeList() *cobra.Command {
 			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.List, &antlerv1.VolumeServiceListRequest{})
 			if err != nil {
 				return err
+			}
+
+			if retained := reply.GetRetained(); retained != nil {
+				defer a.note("Outside the quotas: %s", retainedLine(retained))
 			}
 
 			return a.show(reply, func(w io.Writer) error { return showVolumes(w, reply.GetVolumes()...) })
@@ -158,7 +175,7 @@ the data.`,
 		Example: "  antlerctl volume expand photos --size 400GiB      # the new size, not the increment",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
-			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Expand,
+			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Expand,
 				&antlerv1.VolumeServiceExpandRequest{Name: argv[0], SizeBytes: uint64(size)})
 			if err != nil {
 				return err
@@ -181,7 +198,10 @@ func (a *app) volumeDelete() *cobra.Command {
 		Aliases: []string{"rm"},
 		Short:   "Delete a volume (recoverable for a limited time)",
 		Long: `Move a volume with all its files to the archive, from which "antlerctl volume undelete"
-can restore it. Its space is freed when the retention period (--keep-for) expires.`,
+can restore it. Its space is freed an hour or two after the retention period (--keep-for)
+expires, or by "antlerctl volume purge". Its snapshots stay.
+
+Repeating the command with a longer --keep-for extends the period; a shorter one is refused.`,
 		Example: "  antlerctl volume delete photos\n  antlerctl volume delete photos --keep-for 720h",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
@@ -190,7 +210,7 @@ can restore it. Its space is freed when the retention period (--keep-for) expire
 				request.KeepFor = durationpb.New(keep)
 			}
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Delete, request)
+			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Delete, request)
 			if err != nil {
 				return err
 			}
@@ -222,7 +242,7 @@ expiry times and the IDs for --archive-id.`,
 		RunE: func(cmd *cobra.Command, argv []string) error {
 			request.Name = argv[0]
 
-			reply, err := call(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
+			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
 			if err != nil {
 				return err
 			}
@@ -236,7 +256,7 @@ expiry times and the IDs for --archive-id.`,
 }
 
 func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
-	rows := [][]string{{"NAME", "SIZE", "USED", "USE%", "INODES", "CLASS", "TRASH", "CREATED", "PATH", "CLAIM"}}
+	rows := [][]string{{"NAME", "SIZE", "USED", "USE%", "INODES", "CLASS", "TRASH", "CREATED", "PATH", "IN-TRASH", "CLAIM"}}
 
 	for _, v := range volumes {
 		percent := "0%"
@@ -247,7 +267,7 @@ func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
 		rows = append(rows, []string{
 			v.GetName(), formatSize(v.GetSizeBytes()), formatSize(v.GetUsedBytes()), percent,
 			formatInodes(v), v.GetStorageClass(), v.GetTrashTime().AsDuration().String(), v.GetCreated().AsTime().Format(time.DateOnly), v.GetPath(),
-			formatClaim(v),
+			formatTrashSize(v), formatClaim(v),
 		})
 	}
 
@@ -273,13 +293,13 @@ func formatInodes(v *antlerv1.Volume) string {
 }
 
 func showArchived(w io.Writer, archived ...*antlerv1.ArchivedVolume) error {
-	rows := [][]string{{"NAME", "SIZE", "DELETED", "EXPIRES", "ARCHIVE-ID", "CLAIM"}}
+	rows := [][]string{{"NAME", "SIZE", "DELETED", "EXPIRES", "ARCHIVE-ID", "USED", "CLAIM"}}
 
 	for _, one := range archived {
 		rows = append(rows, []string{
 			one.GetVolume().GetName(), formatSize(one.GetVolume().GetSizeBytes()),
 			one.GetDeleted().AsTime().Format(time.RFC3339), one.GetExpires().AsTime().Format(time.RFC3339), one.GetArchiveId(),
-			formatClaim(one.GetVolume()),
+			formatSize(one.GetVolume().GetUsedBytes()), formatClaim(one.GetVolume()),
 		})
 	}
 
