@@ -214,6 +214,7 @@ func TestShippedClassParametersNeverChange(t *testing.T) {
 	for name, want := range map[string]map[string]string{
 		"moosefs":          {"archiveTime": "7d"},
 		"moosefs-retain":   {"archiveTime": "7d"},
+		"moosefs-trash":    {"archiveTime": "7d", "trashTime": "1d"},
 		"moosefs-no-trash": {"archiveTime": "7d", "trashTime": "0s"},
 	} {
 		var class storagev1.StorageClass

@@ -1,9 +1,12 @@
 # A deleted claim's volume is archived, and can be restored for a
 # week (`antlerctl volume undelete`).
+# Deleted files are freed at once, which suits databases. That is an annotation because parameters are immutable.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: moosefs
+  annotations:
+    moosefs.csi.antler/default-trash-time: 0s
 provisioner: moosefs.csi.antler
 reclaimPolicy: Delete
 volumeBindingMode: Immediate
@@ -16,6 +19,8 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: moosefs-retain
+  annotations:
+    moosefs.csi.antler/default-trash-time: 0s
 provisioner: moosefs.csi.antler
 reclaimPolicy: Retain
 volumeBindingMode: Immediate
@@ -23,8 +28,7 @@ allowVolumeExpansion: true
 parameters:
   archiveTime: 7d
 ---
-# Like moosefs, but deleted files are freed at once. Use it for databases and other programs that delete many files:
-# MooseFS's trash does not count against a volume's quota.
+# Like moosefs, with the trash time as a parameter.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
@@ -36,3 +40,16 @@ allowVolumeExpansion: true
 parameters:
   archiveTime: 7d
   trashTime: 0s
+---
+# For files that people delete: they can be restored for a day (`antlerctl volume trash`), outside the quota.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: moosefs-trash
+provisioner: moosefs.csi.antler
+reclaimPolicy: Delete
+volumeBindingMode: Immediate
+allowVolumeExpansion: true
+parameters:
+  archiveTime: 7d
+  trashTime: 1d

@@ -1,21 +1,22 @@
 # The namespace of the service account.
 namespace: kube-system
 
-# See docs/kubernetes/storage-classes.md for parameters and the optional mountOptions.
+# See docs/kubernetes/storage-classes.md for parameters and the optional mountOptions and defaultTrashTime.
 storageClasses:
   - name: moosefs
+    defaultTrashTime: 0s
     reclaimPolicy: Delete
     default: false
     mountOptions: []
     parameters:
       archiveTime: 7d
   - name: moosefs-retain
+    defaultTrashTime: 0s
     reclaimPolicy: Retain
     default: false
     mountOptions: []
     parameters:
       archiveTime: 7d
-  # For databases and other programs that delete many files.
   - name: moosefs-no-trash
     reclaimPolicy: Delete
     default: false
@@ -23,6 +24,14 @@ storageClasses:
     parameters:
       archiveTime: 7d
       trashTime: 0s
+  # For files that people delete.
+  - name: moosefs-trash
+    reclaimPolicy: Delete
+    default: false
+    mountOptions: []
+    parameters:
+      archiveTime: 7d
+      trashTime: 1d
 
 # Needs the VolumeSnapshot CRDs.
 snapshotClass:

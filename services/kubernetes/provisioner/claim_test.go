@@ -238,3 +238,14 @@ func TestAttributesClass(t *testing.T) {
 	require.Equal(t, map[string]string{"trashTime": "2h"}, fx.driver.requests[0].GetMutableParameters())
 	require.Equal(t, &name, fx.volumes(t)[0].Spec.VolumeAttributesClassName)
 }
+
+func TestDefaultTrashTimeYieldsToParameter(t *testing.T) {
+	for want, parameters := range map[string]map[string]string{"0s": nil, "2h": {"trashTime": "2h"}} {
+		claim, class := newClaim(nil), newStorageClass(nil)
+		class.Annotations, class.Parameters = map[string]string{"moosefs.csi.antler/default-trash-time": "0s"}, parameters
+
+		fx := newFixture(claim, class)
+		require.NoError(t, fx.syncClaim(t.Context(), claim))
+		require.Equal(t, want, fx.driver.requests[0].GetParameters()["trashTime"])
+	}
+}

@@ -143,6 +143,13 @@ func (p *Provisioner) checkSelectedNode(ctx context.Context, claim *corev1.Persi
 		name, p.Cluster, csidriver.TopologyKey)
 }
 
+// annotationTrashTime on a StorageClass is the default of its parameter trashTime. Unlike a parameter, it can be
+// changed on an existing class.
+const (
+	annotationTrashTime = csidriver.DriverName + "/default-trash-time"
+	parameterTrashTime  = "trashTime"
+)
+
 // newCreateRequest builds the CSI CreateVolume request for a claim.
 func (p *Provisioner) newCreateRequest(ctx context.Context, claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*csi.CreateVolumeRequest, error) {
 	if claim.Spec.Selector != nil {
@@ -152,6 +159,10 @@ func (p *Provisioner) newCreateRequest(ctx context.Context, claim *corev1.Persis
 	parameters := maps.Clone(class.Parameters)
 	if parameters == nil {
 		parameters = map[string]string{}
+	}
+
+	if trash, found := class.Annotations[annotationTrashTime]; found && parameters[parameterTrashTime] == "" {
+		parameters[parameterTrashTime] = trash
 	}
 
 	maps.Copy(parameters, map[string]string{

@@ -4,9 +4,14 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: {{ .name }}
-  {{- if .default }}
+  {{- if or .default (index . "defaultTrashTime") }}
   annotations:
+    {{- if .default }}
     storageclass.kubernetes.io/is-default-class: "true"
+    {{- end }}
+    {{- with index . "defaultTrashTime" }}
+    moosefs.csi.antler/default-trash-time: {{ printf "%q" . }}
+    {{- end }}
   {{- end }}
 provisioner: moosefs.csi.antler
 reclaimPolicy: {{ .reclaimPolicy }}
