@@ -129,10 +129,7 @@ func TestOperationsTrashOutsideQuota(t *testing.T) {
 	require.Len(s, s.trash("churn").GetFiles(), 10)
 	require.True(s, s.hasChunksOf6MiB())
 
-	// mfsmount reports a closed file as open for another 11 s (ACQFILES_MAX_AGE), and the master looks for purged
-	// files that are no longer open only every 256 s.
-	time.Sleep(15 * time.Second)
-	s.do("trash purge churn --yes", "in 10 files")
+	s.do("trash purge churn --truncate --yes", "in 10 files")
 	require.Empty(s, s.trash("churn").GetFiles())
 
 	purged := time.Now()
@@ -163,6 +160,12 @@ func TestOperationsTrashAndArchive(t *testing.T) {
 	s.do("trash purge docs --until 1h --yes", "nothing to purge")
 	s.do("trash purge docs --yes", "in 4 files")
 	require.Len(s, s.trash("docs2").GetFiles(), 1)
+
+	// Truncating a purged file leaves the data that it shares with another.
+	s.in("docs2", "echo shared >first; sync first; mfsmakesnapshot first second; rm first")
+	s.do("trash purge docs2 first --truncate --yes", "in 1 file")
+	s.in("docs2", "grep shared second")
+	require.Positive(s, s.retained().GetHeldBytes(), "the files of docs were purged without --truncate")
 
 	// The help says that holes count, and that each hard link does.
 	s.in("docs", "truncate -s 2M sparse; ln sparse link")

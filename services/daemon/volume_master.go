@@ -13,15 +13,15 @@ import (
 type volumeMaster struct{ cluster config.Cluster }
 
 // TrashTotal implements volume.Master.
-func (m volumeMaster) TrashTotal(ctx context.Context) (volume.Amount, error) {
+func (m volumeMaster) TrashTotal(ctx context.Context) (volume.Amount, uint64, error) {
 	address, err := config.MasterAddress(m.cluster)
 	if err != nil {
-		return volume.Amount{}, err
+		return volume.Amount{}, 0, err
 	}
 
 	info, err := protocol.Probe(ctx, address)
 
-	return volume.Amount{Files: uint64(info.TrashFiles), Bytes: info.TrashSpace}, unavailable(err)
+	return volume.Amount{Files: uint64(info.TrashFiles), Bytes: info.TrashSpace}, info.SustainedSpace, unavailable(err)
 }
 
 // Clients implements volume.Master.

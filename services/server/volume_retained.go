@@ -24,7 +24,7 @@ func (t *trashService) GetRetained(ctx context.Context, _ *antlerv1.GetRetainedR
 	}
 
 	return &antlerv1.GetRetainedResponse{Retained: &antlerv1.Retained{
-		Trash: amountToAPI(r.Trash), ArchiveBytes: r.Archive, SnapshotBytes: r.Snapshots, PurgingBytes: r.Purging,
+		Trash: amountToAPI(r.Trash), ArchiveBytes: r.Archive, SnapshotBytes: r.Snapshots, PurgingBytes: r.Purging, HeldBytes: r.Held,
 	}}, nil
 }
 

@@ -21,7 +21,7 @@ type Trash interface {
 	TrashByVolume(ctx context.Context) (map[string]volume.Amount, error)
 	ListTrash(ctx context.Context, selection volume.TrashSelection, limit int) (volume.TrashListing, error)
 	RestoreTrash(ctx context.Context, selection volume.TrashSelection, to string, progress func(volume.TrashRestore)) (volume.TrashRestore, error)
-	PurgeTrash(ctx context.Context, selection volume.TrashSelection, progress func(volume.Amount)) (volume.Amount, error)
+	PurgeTrash(ctx context.Context, selection volume.TrashSelection, truncate bool, progress func(volume.Amount)) (volume.Amount, error)
 }
 
 const (
@@ -107,7 +107,7 @@ func (t *trashService) PurgeTrash(r *antlerv1.PurgeTrashRequest, stream antlerv1
 
 	selection.Until = plan.Latest[0].Deleted
 
-	purged, err := t.store.PurgeTrash(stream.Context(), selection, func(purged volume.Amount) {
+	purged, err := t.store.PurgeTrash(stream.Context(), selection, r.GetTruncate(), func(purged volume.Amount) {
 		if purged.Files%purgeProgressStep == 0 {
 			_ = send(purged, false) // a failure cancels the stream's context
 		}

@@ -10,6 +10,8 @@ type Retained struct {
 	Trash Amount
 	// Snapshots includes the data that snapshots share with volumes and with each other. Purging is being removed.
 	Archive, Snapshots, Purging uint64
+	// Held is in removed files that a mount still reports as open; see PurgeTrash.
+	Held uint64
 }
 
 // Retained reads the master's totals. Its cost depends on neither the number of volumes nor that of files.
@@ -20,9 +22,9 @@ func (s *Store) Retained(ctx context.Context) (Retained, error) {
 			return Retained{}, err
 		}
 
-		trash, err := s.opts.Master.TrashTotal(ctx)
+		trash, held, err := s.opts.Master.TrashTotal(ctx)
 
-		return Retained{Trash: trash, Archive: quotas[0].Used, Snapshots: quotas[1].Used, Purging: quotas[2].Used}, err
+		return Retained{Trash: trash, Held: held, Archive: quotas[0].Used, Snapshots: quotas[1].Used, Purging: quotas[2].Used}, err
 	})
 }
 

@@ -15,8 +15,9 @@ import (
 
 // Master makes the requests to mfsmaster for which no tool has a usable output.
 type Master interface {
-	// TrashTotal returns the size of the whole trash, without listing it.
-	TrashTotal(ctx context.Context) (Amount, error)
+	// TrashTotal returns the size of the whole trash, without listing it, and the bytes of the removed files that
+	// clients hold open.
+	TrashTotal(ctx context.Context) (trash Amount, held uint64, err error)
 	// DialTrash connects through the mount whose .masterinfo file has the given content.
 	DialTrash(ctx context.Context, masterInfo []byte) (TrashConn, error)
 	// Clients returns the addresses of the connected clients that mount path or a directory below it.
@@ -31,6 +32,7 @@ type TrashConn interface {
 	// Recover links a file into the directory with the inode parent, under a name that must be free.
 	Recover(ctx context.Context, inode, parent uint32, name string) error
 	Remove(ctx context.Context, inode uint32) error
+	Truncate(ctx context.Context, inode uint32) error
 }
 
 // TrashFile is a deleted file that can be restored.
@@ -129,7 +131,7 @@ func (s *Store) walkTrash(ctx context.Context, selection TrashSelection, each fu
 		return err
 	}
 
-	total, err := s.opts.Master.TrashTotal(ctx)
+	total, _, err := s.opts.Master.TrashTotal(ctx)
 	if err != nil || total.Files == 0 {
 		return err
 	}

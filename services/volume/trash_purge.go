@@ -10,7 +10,10 @@ import (
 
 // PurgeTrash permanently removes the selected files. It calls progress after each, one call at a time. Repeating an
 // interrupted call removes the rest.
-func (s *Store) PurgeTrash(ctx context.Context, selection TrashSelection, progress func(Amount)) (Amount, error) {
+//
+// MooseFS keeps the data of an open file, and mfsmount reports a file as open for 11 minutes after its last use
+// (ACQFILES_MAX_AGE in mastercomm.c). truncate frees that data too, even if a program does still use it.
+func (s *Store) PurgeTrash(ctx context.Context, selection TrashSelection, truncate bool, progress func(Amount)) (Amount, error) {
 	var (
 		mu     sync.Mutex
 		purged Amount
@@ -24,8 +27,13 @@ func (s *Store) PurgeTrash(ctx context.Context, selection TrashSelection, progre
 		ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 		defer cancel()
 
-		// The file may have expired since it was listed.
-		if err := conn.Remove(ctx, f.Inode); err != nil && !isNotExist(err) {
+		// Truncate only after the removal, which proves that the file was not restored since it was listed.
+		err := conn.Remove(ctx, f.Inode)
+		if err == nil && truncate {
+			err = conn.Truncate(ctx, f.Inode)
+		}
+
+		if err != nil && !isNotExist(err) {
 			return err
 		}
 

@@ -519,7 +519,10 @@ type PurgeTrashRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Selection *TrashSelection        `protobuf:"bytes,1,opt,name=selection,proto3" json:"selection,omitempty"`
 	// confirm accepts the loss of the files. If false, the call is a dry run.
-	Confirm       bool `protobuf:"varint,2,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	Confirm bool `protobuf:"varint,2,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// truncate also frees the data that would become `Retained.held_bytes`. A program that still has one of the
+	// files open loses its content.
+	Truncate      bool `protobuf:"varint,3,opt,name=truncate,proto3" json:"truncate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +567,13 @@ func (x *PurgeTrashRequest) GetSelection() *TrashSelection {
 func (x *PurgeTrashRequest) GetConfirm() bool {
 	if x != nil {
 		return x.Confirm
+	}
+	return false
+}
+
+func (x *PurgeTrashRequest) GetTruncate() bool {
+	if x != nil {
+		return x.Truncate
 	}
 	return false
 }
@@ -677,10 +687,11 @@ const file_antler_v1_trash_proto_rawDesc = "" +
 	"\x05total\x18\x01 \x01(\v2\x14.antler.v1.FileCountR\x05total\x120\n" +
 	"\brestored\x18\x02 \x01(\v2\x14.antler.v1.FileCountR\brestored\x12.\n" +
 	"\askipped\x18\x03 \x01(\v2\x14.antler.v1.FileCountR\askipped\x12#\n" +
-	"\rskipped_paths\x18\x04 \x03(\tR\fskippedPaths\"f\n" +
+	"\rskipped_paths\x18\x04 \x03(\tR\fskippedPaths\"\x82\x01\n" +
 	"\x11PurgeTrashRequest\x127\n" +
 	"\tselection\x18\x01 \x01(\v2\x19.antler.v1.TrashSelectionR\tselection\x12\x18\n" +
-	"\aconfirm\x18\x02 \x01(\bR\aconfirm\"\xb0\x01\n" +
+	"\aconfirm\x18\x02 \x01(\bR\aconfirm\x12\x1a\n" +
+	"\btruncate\x18\x03 \x01(\bR\btruncate\"\xb0\x01\n" +
 	"\x12PurgeTrashResponse\x12*\n" +
 	"\x05total\x18\x01 \x01(\v2\x14.antler.v1.FileCountR\x05total\x12,\n" +
 	"\x06latest\x18\x02 \x03(\v2\x14.antler.v1.TrashFileR\x06latest\x12,\n" +

@@ -1431,7 +1431,9 @@ type Retained struct {
 	// snapshot_bytes is the size of the snapshots, including data that they share with others.
 	SnapshotBytes uint64 `protobuf:"varint,3,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`
 	// purging_bytes is the size of the purged volumes and deleted snapshots that are still being removed.
-	PurgingBytes  uint64 `protobuf:"varint,4,opt,name=purging_bytes,json=purgingBytes,proto3" json:"purging_bytes,omitempty"`
+	PurgingBytes uint64 `protobuf:"varint,4,opt,name=purging_bytes,json=purgingBytes,proto3" json:"purging_bytes,omitempty"`
+	// held_bytes is the size of the removed files that are open, or were within about 15 minutes.
+	HeldBytes     uint64 `protobuf:"varint,5,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1490,6 +1492,13 @@ func (x *Retained) GetSnapshotBytes() uint64 {
 func (x *Retained) GetPurgingBytes() uint64 {
 	if x != nil {
 		return x.PurgingBytes
+	}
+	return 0
+}
+
+func (x *Retained) GetHeldBytes() uint64 {
+	if x != nil {
+		return x.HeldBytes
 	}
 	return 0
 }
@@ -2027,12 +2036,14 @@ const file_antler_v1_volume_proto_rawDesc = "" +
 	"\tFileCount\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xa7\x01\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xc6\x01\n" +
 	"\bRetained\x12*\n" +
 	"\x05trash\x18\x01 \x01(\v2\x14.antler.v1.FileCountR\x05trash\x12#\n" +
 	"\rarchive_bytes\x18\x02 \x01(\x04R\farchiveBytes\x12%\n" +
 	"\x0esnapshot_bytes\x18\x03 \x01(\x04R\rsnapshotBytes\x12#\n" +
-	"\rpurging_bytes\x18\x04 \x01(\x04R\fpurgingBytes\"\xe2\x01\n" +
+	"\rpurging_bytes\x18\x04 \x01(\x04R\fpurgingBytes\x12\x1d\n" +
+	"\n" +
+	"held_bytes\x18\x05 \x01(\x04R\theldBytes\"\xe2\x01\n" +
 	"\x1aVolumeServiceModifyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06copies\x18\x02 \x01(\rR\x06copies\x12#\n" +

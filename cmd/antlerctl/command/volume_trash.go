@@ -148,16 +148,19 @@ func (a *app) restoreTrash(ctx context.Context, request *antlerv1.RestoreTrashRe
 
 func (a *app) trashPurge() *cobra.Command {
 	var (
-		flags trashFlags
-		yes   bool
+		flags         trashFlags
+		yes, truncate bool
 	)
 
 	cmd := &cobra.Command{
 		Use:   "purge VOLUME [PATH...] [--yes]",
 		Short: "Permanently remove deleted files now",
 		Long: `Remove files from the trash before they expire. MooseFS frees their disk space in about a
-minute, or five if they were open moments ago. Data stays while a snapshot or clone shares
-it, or a program has the file open.` + volumeLossHelp,
+minute, unless a snapshot or clone shares it.
+
+A file keeps its space while it is open, and for about 15 minutes after its last use.
+--truncate frees that space too, but a program that still has a deleted file open, such as
+a database's temporary file, then loses its content.` + volumeLossHelp,
 		Example: "  antlerctl volume trash purge db\n  antlerctl volume trash purge --all --until 6h --yes     # all that was deleted over 6 hours ago",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, argv []string) error {
@@ -166,11 +169,12 @@ it, or a program has the file open.` + volumeLossHelp,
 				return err
 			}
 
-			return a.purgeTrash(cmd.Context(), &antlerv1.PurgeTrashRequest{Selection: selection}, yes)
+			return a.purgeTrash(cmd.Context(), &antlerv1.PurgeTrashRequest{Selection: selection, Truncate: truncate}, yes)
 		},
 	}
 	flags.addWithAllTo(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the loss of the files")
+	cmd.Flags().BoolVar(&truncate, "truncate", false, "also free the space of files that are open or were used recently")
 
 	return cmd
 }
@@ -199,6 +203,12 @@ func (a *app) purgeTrash(ctx context.Context, request *antlerv1.PurgeTrashReques
 	// Spare the files that are deleted while the operator decides.
 	request.Selection.Until = plan.GetLatest()[0].GetDeleted()
 	loss := fmt.Sprintf("Permanently destroyed: %s. The most recently deleted:\n%s", formatFileCount(plan.GetTotal()), trashTable(plan.GetLatest()))
+
+	if request.GetTruncate() {
+		loss += "\nA program that still has one of these files open loses its content."
+	} else {
+		loss += "\nWithout --truncate, a file keeps its space for about 15 minutes after its last use."
+	}
 
 	if request.Confirm, err = a.confirmVolumeLoss(ctx, plan, loss, yes); !request.GetConfirm() {
 		return err
@@ -298,6 +308,10 @@ func retainedLine(r *antlerv1.Retained) string {
 	line := fmt.Sprintf("trash %s, archive %s, snapshots up to %s", formatFileCount(r.GetTrash()), formatSize(r.GetArchiveBytes()), formatSize(r.GetSnapshotBytes()))
 	if r.GetPurgingBytes() > 0 {
 		line += ", purging " + formatSize(r.GetPurgingBytes())
+	}
+
+	if r.GetHeldBytes() > 0 {
+		line += ", held open " + formatSize(r.GetHeldBytes())
 	}
 
 	return line

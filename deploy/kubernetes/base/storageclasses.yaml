@@ -1,6 +1,6 @@
 # A deleted claim's volume is archived, and can be restored for a
 # week (`antlerctl volume undelete`).
-# Deleted files are freed at once, which suits databases. That is an annotation because parameters are immutable.
+# Deleted files bypass the trash, which suits databases. That is an annotation because parameters are immutable.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:

@@ -16,6 +16,7 @@ const (
 	cmdTrashList    = 380
 	cmdTrashRecover = 382
 	cmdTrashRemove  = 384
+	cmdTruncate     = 464
 )
 
 // TrashFile is a deleted file that MooseFS still keeps.
@@ -83,6 +84,14 @@ func (c *TrashConn) Recover(ctx context.Context, inode, parent uint32, name stri
 // Remove deletes a file from the trash permanently. It returns ENOENT if the file is not in the trash.
 func (c *TrashConn) Remove(ctx context.Context, inode uint32) error {
 	_, err := c.request(ctx, cmdTrashRemove, appendNumbers(nil, inode, 0))
+
+	return err
+}
+
+// Truncate empties any file, even a removed one that clients hold open.
+func (c *TrashConn) Truncate(ctx context.Context, inode uint32) error {
+	// No flags, user 0, the single group 0, and a 64-bit length of 0.
+	_, err := c.request(ctx, cmdTruncate, appendNumbers(append(appendNumbers(nil, inode), 0), 0, 1, 0, 0, 0))
 
 	return err
 }
