@@ -8,9 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -211,6 +213,12 @@ func (m MooseFSTools) run(ctx context.Context, files []*os.File, tool string, ar
 	// Do not wait for the pipes to close. A killed tool that is blocked on the mount still blocks cmd.Run; the Store's
 	// call timeout covers that case.
 	cmd.WaitDelay = time.Second
+	// A tool that outlived antlerd could hold a directory's lock, for which an exiting thread of antlerd waits. Pdeathsig
+	// fires when the parent thread exits, so pin the thread.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 
 	if err := cmd.Run(); err != nil {
 		if ctx.Err() != nil {
