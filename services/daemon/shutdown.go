@@ -105,10 +105,11 @@ func (d *antlerd) isActive(ctx context.Context) (bool, error) {
 	return replica != nil && replica.Role == resources.RolePrimary, nil
 }
 
-// servicesTimeout returns how long to wait for antlerd's own goroutines to exit; 0 means no timeout.
+// servicesTimeout returns how long to wait for antlerd's own goroutines to exit; 0 means no timeout. One that is
+// blocked on a mount may need the next antlerd, which must start before the hold and the watchdog expire.
 func (d *antlerd) servicesTimeout() time.Duration {
 	if !shutdown.InProgress(constants.RunDir) {
-		return 0
+		return min(d.timing.RestartHold, d.timing.WatchdogTimeout) / 3
 	}
 
 	return d.platform.timeouts.services
