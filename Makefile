@@ -142,6 +142,10 @@ image-k3s: build
 csi-sanity:
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 $(GO) build -trimpath -ldflags '-s -w' -o $(BUILD)/lab/ ./qemu-tests/kubernetes/csi-sanity
 
+.PHONY: csi-sanity-native
+csi-sanity-native:
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o $(BUILD)/native/bin/ ./qemu-tests/kubernetes/csi-sanity
+
 .PHONY: clean
 clean: ## Remove build output, but keep the caches
 	rm -rf $(BUILD)/bin $(BUILD)/image $(BUILD)/image-pi5 $(BUILD)/native $(BUILD)/next $(BUILD)/released $(BUILD)/release $(BUILD)/release-pi5 $(BUILD)/release-image $(BUILD)/release-image-pi5 $(BUILD)/share $(BUILD)/extension $(BUILD)/moosefs $(BUILD)/lab $(BUILD)/reports $(BUILD)/demo
@@ -339,14 +343,14 @@ test-talos-raft: ## A Talos cluster with the raft engine and no DRBD module: fir
 	ENGINE=raft ANTLER_TALOS=$$(scripts/build-talos) $(GO) test -tags vm -count=1 -v -timeout 60m -run '^Test(Node|PowerCut)' ./qemu-tests/talos
 
 .PHONY: test-kubernetes
-test-kubernetes: build image csi-sanity ## csi-sanity, claims and pods on a real cluster
-	plane=$$(scripts/build-controlplane) && kubelet=$$(scripts/build-controlplane kubelet) && crds=$$(scripts/build-controlplane crds) && \
-		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds CLAIMS=$(CLAIMS) $(GO) test -tags vm -count=1 -v -timeout 90m -run 'TestKubernetes/$(KUBERNETES)' ./qemu-tests/kubernetes
+test-kubernetes: $(LAB_IMAGE) csi-sanity$(if $(NATIVE),-native) ## csi-sanity, claims and pods on a real cluster; with LAB=native no pods
+	plane=$$(scripts/build-controlplane) && kubelet=$(if $(NATIVE),,$$(scripts/build-controlplane kubelet)) && crds=$$(scripts/build-controlplane crds) && \
+		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds CLAIMS=$(CLAIMS) PROFILE=$(TEST_PROFILE) $(GO) test -tags vm -count=1 -v -timeout 90m -run 'TestKubernetes/$(KUBERNETES)' ./qemu-tests/kubernetes
 
 .PHONY: test-kubernetes-external
-test-kubernetes-external: build image csi-sanity ## Kubernetes's external storage suite
+test-kubernetes-external: build $(IMAGE) csi-sanity ## Kubernetes's external storage suite
 	plane=$$(scripts/build-controlplane) && kubelet=$$(scripts/build-controlplane kubelet) && crds=$$(scripts/build-controlplane crds) && e2e=$$(scripts/build-controlplane e2e) && \
-		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
+		ANTLER_CONTROLPLANE=$$plane ANTLER_KUBELET=$$kubelet ANTLER_CRDS=$$crds ANTLER_E2E=$$e2e LAB=qemu $(GO) test -tags vm -count=1 -v -timeout 0 -run TestExternalStorage ./qemu-tests/kubernetes
 
 .PHONY: test-all
 test-all: test test-failover test-moosefs-build test-install test-interrupted test-planned test-operations test-image test-upgrade test-extension test-talos-pack test-provisioner test-kubernetes test-faults soak test-recovery bench-takeover bench-against-release bench-durability bench-idle test-kubernetes-external bench-failover ## Every suite and benchmark except test-talos, test-talos-raft, test-drbd9 and bench-peers

@@ -18,7 +18,7 @@ func (k *testCase) adopt() {
 	const from = "/exports/shop-photos-pvc-0815"
 
 	at := "/var/lib/antler/mnt" + from
-	k.run("mkdir -p %s/sub && echo precious > %s/f && dd if=/dev/zero of=%s/sub/big bs=1M count=8 conv=fsync && sync", at, at, at)
+	k.run("mkdir -p %s/sub && echo precious > %s/f && dd if=/dev/zero of=%s/sub/big bs=1M count=8 conv=fsync", at, at, at)
 
 	conn, err := k.cluster.Dial(k.active)
 	k.must(err)

@@ -54,11 +54,14 @@ func (k *testCase) claims() {
 	k.checkVolumes(nil)
 }
 
+// dataPath returns the path of a volume's data in the node-wide mount.
+func dataPath(pv *corev1.PersistentVolume) string {
+	return lab.MountPath + volume.PathOf(volumeName(pv))
+}
+
 // checkClone creates a claim with another claim as its data source.
 func (k *testCase) checkClone(created map[string]*corev1.PersistentVolume) {
-	at := func(pv *corev1.PersistentVolume) string { return lab.MountPath + volume.PathOf(volumeName(pv)) }
-
-	k.run("echo original > %s/f && sync", at(created["one-1"]))
+	k.run("echo original > %s/f && sync %[1]s/f", dataPath(created["one-1"]))
 
 	claim := k.newClaim("clone", "64Mi", corev1.ReadWriteMany)
 	claim.Spec.DataSource = &corev1.TypedLocalObjectReference{Kind: "PersistentVolumeClaim", Name: "one-1"}
@@ -66,7 +69,7 @@ func (k *testCase) checkClone(created map[string]*corev1.PersistentVolume) {
 	created["clone"] = k.bindClaim(claim)
 	k.result.Figures["cloned_ms"] = time.Since(begin).Milliseconds()
 
-	if output := k.run("cat %s/f", at(created["clone"])); output != "original\n" {
+	if output := k.run("cat %s/f", dataPath(created["clone"])); output != "original\n" {
 		k.fail("the clone contains %q", output)
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"antler/services/kubernetes/csidriver"
 )
 
-// kubeletNodes are the nodes that run pods: n2, which may also be the active node, and the witness, which never is. n1
+// kubeletNodes are the nodes that run pods: n2, which may also be the active node, and n3, which is not at first. n1
 // has no kubelet; whether it is active depends on the earlier cases.
 var kubeletNodes = []string{"n2", "n3"}
 
@@ -34,14 +34,13 @@ type dialNode = func(ctx context.Context, node string, port int) (net.Conn, erro
 // kubeletPort is the port of kubelet's API.
 const kubeletPort = 10250
 
-// startControlPlane starts the control plane on this host. It also returns the files that the virtual machines need to
-// reach the control plane and to run kubelet.
-func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane.ControlPlane, []string) {
+// startControlPlane starts the control plane on this host. It also returns the files that the image's machines need to
+// reach the control plane and, unless they are native, to run kubelet.
+func startControlPlane(t *testing.T, image lab.Image, agent string, dial dialNode) (*controlplane.ControlPlane, []string) {
 	t.Helper()
 
-	bin, kubelet := os.Getenv("ANTLER_CONTROLPLANE"), os.Getenv("ANTLER_KUBELET")
+	bin := os.Getenv("ANTLER_CONTROLPLANE")
 	require.NotEmpty(t, bin, "ANTLER_CONTROLPLANE is not set: run `make test-kubernetes`")
-	require.NotEmpty(t, kubelet, "ANTLER_KUBELET is not set: run `make test-kubernetes`")
 
 	dir, err := filepath.Abs(root + "lab/kubernetes-plane")
 	require.NoError(t, err)
@@ -61,10 +60,8 @@ func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane
 	token, err := plane.Deploy(t.Context(), "../../deploy/kubernetes/base")
 	require.NoError(t, err)
 
-	files := []string{
-		filepath.Join(kubelet, "kubelet"), "testdata/containerd.toml", "testdata/kubelet.yaml", "testdata/cni",
-		"testdata/kubelet-containerd.service", "testdata/kubelet@.service",
-	}
+	var files []string
+
 	tokens := map[string]string{"antler": token}
 
 	for _, node := range kubeletNodes {
@@ -72,7 +69,7 @@ func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane
 	}
 
 	for name, token := range tokens {
-		content, err := plane.Kubeconfig(name, token, controlplane.Guest)
+		content, err := plane.Kubeconfig(name, token, image.HostAddress())
 		require.NoError(t, err)
 
 		path := filepath.Join(dir, "files", name+".kubeconfig")
@@ -81,10 +78,18 @@ func startControlPlane(t *testing.T, agent string, dial dialNode) (*controlplane
 		files = append(files, path)
 	}
 
+	if image.Native() {
+		return plane, files
+	}
+
+	kubelet := os.Getenv("ANTLER_KUBELET")
+	require.NotEmpty(t, kubelet, "ANTLER_KUBELET is not set: run `make test-kubernetes`")
+
 	images := filepath.Join(dir, "files/images.tar")
 	require.NoError(t, writeImages(images, agent))
 
-	return plane, append(files, images)
+	return plane, append(files, images, filepath.Join(kubelet, "kubelet"), "testdata/containerd.toml", "testdata/kubelet.yaml",
+		"testdata/cni", "testdata/kubelet-containerd.service", "testdata/kubelet@.service")
 }
 
 // ensureKubelets starts kubelet on kubeletNodes if necessary, and waits until they accept pods with Antler volumes.

@@ -1,8 +1,8 @@
 //go:build vm
 
-// Package kubernetes tests antlerd's Kubernetes integration on a cluster of virtual machines with a real MooseFS. Some
+// Package kubernetes tests antlerd's Kubernetes integration on a cluster of either lab with a real MooseFS. Some
 // cases call the CSI driver directly, as kubelet does. The others use a real Kubernetes, with the control plane on the
-// test host and kubelets on the nodes.
+// test host and kubelets on emulated nodes.
 package kubernetes
 
 import (
@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,12 +38,16 @@ const (
 	memoryMiB = 2048
 )
 
-// TestKubernetes boots one cluster, which each case must leave healthy. KUBERNETES= selects cases by name.
+// TestKubernetes boots one cluster, which each case must leave healthy. KUBERNETES= selects cases by name. The names of
+// the cases that need kubelet start with "Pod".
 func TestKubernetes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), suiteTimeout)
 	defer cancel()
 
 	report := &lab.Report{Name: "kubernetes"}
+	if lab.Native() {
+		report.Name += "-native"
+	}
 
 	t.Cleanup(func() { require.NoError(t, report.Write(root+"reports", os.Stdout)) })
 
@@ -61,6 +66,7 @@ func TestKubernetes(t *testing.T) {
 		{"PowerCut", "a power cut of the active node loses no acknowledged write of a pod and causes no I/O error", (*testCase).powerCut},
 		{"Provisioning", "provisioning latency is measured, sequentially and concurrently, and each volume is created once", (*testCase).provisioning},
 		{"Claims", "claims are provisioned, bound, expanded and cloned, and their volumes are archived or retained", (*testCase).claims},
+		{"ClaimSnapshot", "a VolumeSnapshot survives a power cut of the active node, and is then restored and deleted", (*testCase).claimSnapshot},
 		{"ClaimStorm", "the active node loses power during a storm of claims, and every claim is bound to exactly one volume", (*testCase).claimStorm},
 		{"PodPowerCut", "a power cut of the active node loses no acknowledged write of a pod and causes no I/O error", (*testCase).podPowerCut},
 		{"PodAntlerdRestarted", "a writing pod survives a restart and a kill of antlerd", (*testCase).podAntlerdRestarted},
@@ -74,6 +80,10 @@ func TestKubernetes(t *testing.T) {
 		{"PodUndelete", "the volume of a deleted claim is undeleted with its data; a plain directory is used in place", (*testCase).podUndelete},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if lab.Native() && strings.HasPrefix(c.name, "Pod") {
+				t.Skip("needs LAB=qemu: kubelet sets kernel parameters that a native node shares with the host")
+			}
+
 			ran++
 
 			ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -101,28 +111,45 @@ func TestKubernetes(t *testing.T) {
 			s.cluster.Logf("--- %s: %s", c.name, c.promise)
 			k.begin()
 			c.run(k)
-			k.must(s.cluster.AwaitCopies(ctx))
+			k.must(s.awaitRecovered(ctx))
 		})
 	}
 
-	require.NotZero(t, ran, "no case matches KUBERNETES=")
+	require.NotZero(t, ran, "no case of this lab matches KUBERNETES=")
 }
 
 // suite is the state that all cases share.
 type suite struct {
 	cluster *lab.Cluster
 	plane   *controlplane.ControlPlane
+	// snapshotsEnabled is set once the control plane knows VolumeSnapshots.
+	snapshotsEnabled bool
+}
+
+// awaitRecovered waits until the cluster is healthy. The native suite does not wait for a second copy of the chunks that
+// were written during a fault: MooseFS takes five minutes at any speed, and no later case reads them.
+func (s *suite) awaitRecovered(ctx context.Context) error {
+	if lab.Native() {
+		return s.cluster.AwaitSettled(ctx)
+	}
+
+	return s.cluster.AwaitCopies(ctx)
 }
 
 func boot(ctx context.Context, t *testing.T) *suite {
 	t.Helper()
 
-	image, err := lab.OpenImage(root + "image")
+	image, err := lab.SelectedImage(root)
 	require.NoError(t, err)
+
+	sanity := root + "lab/csi-sanity"
+	if image.Native() {
+		sanity = root + "native/bin/csi-sanity"
+	}
 
 	var cluster *lab.Cluster
 
-	plane, files := startControlPlane(t, root+"lab/agent", func(ctx context.Context, node string, port int) (net.Conn, error) {
+	plane, files := startControlPlane(t, image, root+"lab/agent", func(ctx context.Context, node string, port int) (net.Conn, error) {
 		if !slices.Contains(kubeletNodes, node) {
 			return nil, fmt.Errorf("node %s has no kubelet", node)
 		}
@@ -131,9 +158,9 @@ func boot(ctx context.Context, t *testing.T) *suite {
 	})
 
 	cluster, err = lab.New(ctx, lab.Options{
-		Dir: root + "lab/kubernetes", Image: image, Agent: root + "lab/agent", Programs: append(files, root+"lab/csi-sanity"),
+		Dir: root + "lab/kubernetes", Image: image, Agent: root + "lab/agent", Programs: append(files, sanity),
 		Kubernetes: config.Kubernetes{Enabled: true, MaxVolumes: maxVolumes, Kubeconfig: kubeconfigPath, DeadNode: deadNodePolicy()},
-		ReachHost:  true, Forwards: []int{kubeletPort}, MemoryMiB: memoryMiB,
+		HostPorts:  []int{plane.Port()}, Forwards: []int{kubeletPort}, MemoryMiB: memoryMiB,
 		Seed: uint64(time.Now().UnixNano()), Progress: os.Stdout,
 	})
 	require.NoError(t, err)
@@ -146,14 +173,18 @@ func boot(ctx context.Context, t *testing.T) *suite {
 		_, err = cluster.AwaitServing(ctx, "")
 	}
 
-	for _, name := range []string{"n1", "n2"} {
+	for _, m := range cluster.MetadataNodes() {
 		if err == nil {
-			err = setKubeconfig(ctx, cluster, name, filepath.Join(plane.Dir, "files", "antler.kubeconfig"))
+			err = setKubeconfig(ctx, cluster, m.Name, filepath.Join(plane.Dir, "files", "antler.kubeconfig"))
 		}
 	}
 
 	if err == nil {
 		err = cluster.AwaitCopies(ctx)
+	}
+
+	if profile := os.Getenv("PROFILE"); err == nil && profile != "" {
+		_, err = cluster.CLI(root+"bin/antlerctl").Run(ctx, "timing", "set", profile)
 	}
 
 	if err != nil {
@@ -194,7 +225,7 @@ type testCase struct {
 
 	ctx    context.Context
 	active *lab.Machine
-	// podNode is the machine that runs the pods. It holds no replica, so it is never the active node.
+	// podNode is the machine that runs the pods. It is not the active node when a case begins.
 	podNode *lab.Machine
 	result  lab.Case
 	// marks are the console offsets at the start of the case.
@@ -205,7 +236,16 @@ func (k *testCase) begin() {
 	serving, err := k.cluster.AwaitServing(k.ctx, "")
 	k.must(err)
 
-	k.active, k.podNode, k.marks = serving, k.cluster.Machine("n3"), k.cluster.Marks()
+	// With the raft engine, any node can have become active.
+	if k.podNode = k.cluster.Machine("n3"); serving == k.podNode {
+		k.must(k.cluster.Switchover(k.ctx, serving, "n1"))
+
+		serving, err = k.cluster.AwaitServing(k.ctx, k.podNode.Name)
+		k.must(err)
+		k.must(k.awaitRecovered(k.ctx))
+	}
+
+	k.active, k.marks = serving, k.cluster.Marks()
 }
 
 func (k *testCase) must(err error) {
@@ -258,8 +298,12 @@ func (k *testCase) startWorkload(dir string) *lab.Workload {
 func (k *testCase) checkWorkload(workload *lab.Workload, faults ...history.Window) {
 	k.Helper()
 
-	// Drop the page cache, so that the reads come from MooseFS.
-	k.run("sync; echo 3 > /proc/sys/vm/drop_caches")
+	// Drop the page cache, so that the reads come from MooseFS. A native node shares it with the host.
+	if lab.Native() {
+		k.run("find %s/pods/*/volume -type f | xargs -I FILE dd if=FILE iflag=nocache count=0 status=none", config.DefaultKubeletDir)
+	} else {
+		k.run("sync; echo 3 > /proc/sys/vm/drop_caches")
+	}
 
 	result, err := workload.Check(k.ctx, k.podNode, append(faults, k.cluster.MasterExits(k.marks)...)...)
 	k.must(err)

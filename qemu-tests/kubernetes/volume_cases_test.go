@@ -29,7 +29,7 @@ func (k *testCase) lifecycle() {
 	handle := d.create("claim-a", 32*mib, nil)
 	pod := d.mount(handle, "a")
 
-	k.run("echo one > %s/f && sync", pod)
+	k.run("echo one > %s/f && sync %[1]s/f", pod)
 
 	// The quota is enforced with EDQUOT, and the write succeeds after an expansion.
 	if output := k.run("dd if=/dev/zero of=%s/big bs=1M count=48 conv=fsync 2>&1; true", pod); !strings.Contains(output, "quota exceeded") {
@@ -77,7 +77,7 @@ func (k *testCase) lifecycle() {
 func (k *testCase) checkSnapshotAndClone(d *driver, handle, pod string) {
 	taken, err := d.CreateSnapshot(k.ctx, &csi.CreateSnapshotRequest{Name: "monday", SourceVolumeId: handle})
 	k.must(err)
-	k.run("echo two > %s/f && sync", pod)
+	k.run("echo two > %s/f && sync %[1]s/f", pod)
 
 	snapshot := taken.GetSnapshot().GetSnapshotId()
 
@@ -214,12 +214,13 @@ func (k *testCase) powerCut() {
 	k.result.Figures["provisioned_again_after_ms"] = time.Since(cut).Milliseconds()
 	d.remove(next)
 
-	serving, err := k.cluster.AwaitServing(k.ctx, k.active.Name)
+	_, err := k.cluster.AwaitServing(k.ctx, k.active.Name)
 	k.must(err)
 
 	back := time.Now()
 
-	if err := k.driver(serving).stage(handle, "b"); status.Code(err) != codes.FailedPrecondition {
+	third := slices.IndexFunc(k.cluster.Machines, func(m *lab.Machine) bool { return m != k.active && m != k.podNode })
+	if err := k.driver(k.cluster.Machines[third]).stage(handle, "b"); status.Code(err) != codes.FailedPrecondition {
 		k.fail("the new active node did not reject a second attachment: %v", err)
 	}
 

@@ -31,7 +31,7 @@ type Cluster struct {
 	// file is the cluster file from which the machines' configuration was last generated.
 	file *gen.ClusterFile
 
-	// listeners are the host's ports that are forwarded to native machines.
+	// listeners are the ports that are relayed to and from native machines.
 	listeners []net.Listener
 
 	start time.Time
@@ -76,7 +76,9 @@ func New(ctx context.Context, options Options) (*Cluster, error) {
 	}
 
 	if c.Image.Native() {
-		err = c.Switch.useBridge()
+		if err = c.Switch.useBridge(); err == nil {
+			err = c.relayHostPorts()
+		}
 	} else {
 		err = c.makeToolsDisk(ctx)
 	}
@@ -116,7 +118,7 @@ func (c *Cluster) makeToolsDisk(ctx context.Context) error {
 func (c *Cluster) addMachine(index int) error {
 	m := &Machine{
 		Name: fmt.Sprintf("n%d", index), image: c.Image, loader: c.Loader, index: index, toolsDisk: c.toolsDisk(), console: newConsole(),
-		reachHost: c.ReachHost, onePort: c.OnePort, memory: cmp.Or(c.MemoryMiB, c.Image.memory()),
+		reachHost: len(c.HostPorts) > 0, onePort: c.OnePort, memory: cmp.Or(c.MemoryMiB, c.Image.memory()),
 		replica: cmp.Or(c.ReplicaSize, ReplicaSize), random: rand.New(rand.NewPCG(c.Seed, uint64(index))), caches: c.Caches,
 		patience: patience(c.Engine, c.Image.Native()), Forwarded: map[int]int{}, spares: c.SpareDisks,
 	}

@@ -76,43 +76,16 @@ func (c *Cluster) forward(m *namespaced, port int) (int, error) {
 		return 0, err
 	}
 
-	c.listeners = append(c.listeners, listener)
-
-	go func() {
-		for {
-			outer, err := listener.Accept()
-			if err != nil {
-				return
-			}
-
-			go m.splice(outer, port)
+	c.relay(listener, func() (net.Conn, error) {
+		running := m.current.Load()
+		if running == nil {
+			return nil, fmt.Errorf("%s is off", m.Name)
 		}
-	}()
+
+		return running.Dial(port)
+	})
 
 	return listener.Addr().(*net.TCPAddr).Port, nil
-}
-
-// splice connects outer to the machine's port until either side closes.
-func (m *namespaced) splice(outer net.Conn, port int) {
-	defer outer.Close()
-
-	running := m.current.Load()
-	if running == nil {
-		return
-	}
-
-	inner, err := running.Dial(port)
-	if err != nil {
-		return
-	}
-
-	go func() {
-		defer inner.Close()
-
-		_, _ = io.Copy(inner, outer)
-	}()
-
-	_, _ = io.Copy(outer, inner)
 }
 
 // flash puts the configuration where `antlerd prepare` stores the one that it imports from a boot partition.

@@ -43,9 +43,9 @@ type Options struct {
 	Backup config.Backup
 	// Kubernetes is the cluster's Kubernetes setting. The zero value disables it.
 	Kubernetes config.Kubernetes
-	// ReachHost lets the machines connect to this host's loopback addresses, at
-	// controlplane.Gateway.
-	ReachHost bool
+	// HostPorts are TCP ports on this host's 127.0.0.1 that the machines reach at Image.HostAddress, over a path that the
+	// Switch cannot cut. If there is one, emulated machines reach all others too.
+	HostPorts []int
 	// OnePort gives a single machine only one network interface, as on a board, and leaves it out of the
 	// configuration. The Switch cannot cut it.
 	OnePort bool
@@ -83,8 +83,8 @@ func (o *Options) complete() error {
 		return nil
 	case o.Engine == config.ReplicationDRBD:
 		return errors.New("the native lab cannot load the DRBD module: use ENGINE=raft or LAB=qemu")
-	case o.ReachHost || o.OnePort || o.Loader != "":
-		return errors.New("a native machine has no boot loader and no route to the host: use LAB=qemu")
+	case o.OnePort || o.Loader != "":
+		return errors.New("a native machine has no boot loader and no user-mode network: use LAB=qemu")
 	}
 
 	return native.CheckHost()

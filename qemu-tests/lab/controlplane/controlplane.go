@@ -231,14 +231,14 @@ func (c *ControlPlane) AwaitReady(ctx context.Context) error {
 	})
 }
 
-// The API server's address as seen from the host and from a guest.
-const (
-	Host  = "127.0.0.1"
-	Guest = Gateway
-)
+// Host is the API server's address as seen from the host.
+const Host = "127.0.0.1"
 
-// Kubeconfig returns a self-contained kubeconfig with the token, for use on the host (at is Host) or in a virtual
-// machine (at is Guest).
+// Port returns the API server's port.
+func (c *ControlPlane) Port() int { return c.port }
+
+// Kubeconfig returns a self-contained kubeconfig with the token, for use on the host (at is Host) or on a machine
+// of a lab (at is the host's address there).
 func (c *ControlPlane) Kubeconfig(name, token, at string) ([]byte, error) {
 	authority, err := os.ReadFile(c.path("certs/apiserver.crt"))
 	if err != nil {
@@ -251,7 +251,7 @@ func (c *ControlPlane) Kubeconfig(name, token, at string) ([]byte, error) {
 	}
 
 	// The certificate includes the address that virtual machines use.
-	if at == Guest {
+	if at == Gateway {
 		config.Clusters["test"].TLSServerName = ""
 	}
 

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"runtime"
 
 	"github.com/google/nftables"
@@ -44,6 +46,8 @@ func NewNetwork() (*Network, error) {
 		// Without snooping, neighbor solicitations reach a machine that has just booted.
 		bridge := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs(), MulticastSnooping: new(false)}
 		bridge.Name = BridgeName
+		// By default a bridge takes the lowest address of its ports, which would change with a power cut.
+		bridge.HardwareAddr = net.HardwareAddr{0x52, 0x54, 0x00, 0x77, 0x00, 0xfe}
 
 		if err = netlink.LinkAdd(bridge); err != nil {
 			return err
@@ -65,6 +69,31 @@ func NewNetwork() (*Network, error) {
 
 // Close releases the namespace. The kernel removes it once the last machine is off.
 func (n *Network) Close() error { return errors.Join(n.filter.CloseLasting(), n.namespace.Close()) }
+
+// Listen gives the bridge an address, and accepts the machines' TCP connections to a port of it.
+func (n *Network) Listen(at netip.Prefix, port int) (listener net.Listener, err error) {
+	address, err := netlink.ParseAddr(at.String())
+	if err != nil {
+		return nil, err
+	}
+
+	err = inNamespace(n.namespace, func() error {
+		bridge, err := netlink.LinkByName(BridgeName)
+		if err != nil {
+			return err
+		}
+
+		if err = netlink.AddrReplace(bridge, address); err != nil {
+			return err
+		}
+
+		listener, err = net.Listen("tcp4", netip.AddrPortFrom(at.Addr(), uint16(port)).String())
+
+		return err
+	})
+
+	return listener, err
+}
 
 // filterPriority is NF_BR_PRI_FILTER_BRIDGED, which comes before br_netfilter takes the IP frames.
 const filterPriority = -200
