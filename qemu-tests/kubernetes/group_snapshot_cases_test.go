@@ -31,7 +31,7 @@ func (k *testCase) groupSnapshots() {
 	// Once the log contains 2, the client has durably written 1 to the pages too.
 	k.run("%s/agent order %s %s > /run/order 2>&1 & echo $! > /run/order.pid; until [ \"$(cat %s)\" -ge 2 ] 2>/dev/null; do sleep 0.1; done", lab.ProgramDir, log, pages, log)
 
-	taken := k.takeGroups(volumes)
+	taken := k.takeGroups(volumes, log)
 
 	// Wait until any write that continued into a snapshot would be visible.
 	time.Sleep(leaseTime)
@@ -72,12 +72,15 @@ func (k *testCase) groupClient() csi.GroupControllerClient {
 	return csi.NewGroupControllerClient(conn)
 }
 
-func (k *testCase) takeGroups(volumes []string) []*csi.VolumeGroupSnapshot {
+// takeGroups waits for the log to change before each snapshot. A paused writer would otherwise sleep through them all.
+func (k *testCase) takeGroups(volumes []string, log string) []*csi.VolumeGroupSnapshot {
 	client := k.groupClient()
 
 	var out []*csi.VolumeGroupSnapshot
 
 	for i := range groups {
+		k.run(`n=$(cat %s); while [ "$(cat %[1]s)" = "$n" ]; do sleep 0.1; done`, log)
+
 		begun := time.Now()
 
 		created, err := client.CreateVolumeGroupSnapshot(k.ctx, &csi.CreateVolumeGroupSnapshotRequest{

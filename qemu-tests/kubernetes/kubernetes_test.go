@@ -300,7 +300,7 @@ func (k *testCase) checkWorkload(workload *lab.Workload, faults ...history.Windo
 
 	// Drop the page cache, so that the reads come from MooseFS. A native node shares it with the host.
 	if lab.Native() {
-		k.run("find %s/pods/*/volume -type f | xargs -I FILE dd if=FILE iflag=nocache count=0 status=none", config.DefaultKubeletDir)
+		k.run("find %s/pods/*/volume -type f | xargs -I FILE /usr/bin/dd if=FILE iflag=nocache count=0 status=none", config.DefaultKubeletDir)
 	} else {
 		k.run("sync; echo 3 > /proc/sys/vm/drop_caches")
 	}
