@@ -38,7 +38,10 @@ func (*StatusController) Name() string { return "raftengine.StatusController" }
 
 // Inputs implements controller.Controller.
 func (*StatusController) Inputs() []controller.Input {
-	return []controller.Input{resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID)}
+	return []controller.Input{
+		resources.Input(resources.AuthorityStatusType, resources.AuthorityStatusID),
+		resources.Input(resources.MasterStatusType, resources.MasterStatusID),
+	}
 }
 
 // Outputs implements controller.Controller.
@@ -89,6 +92,13 @@ func (c *StatusController) publish(ctx context.Context, r controller.Runtime, in
 		in.leftover = replica.HasMetadata(c.Engine.Dir)
 	}
 
+	master, err := resources.Spec[*resources.MasterStatus](ctx, r, resources.MasterStatusID)
+	if err != nil {
+		return err
+	}
+
+	in.unmounted = master != nil && !master.Mounted
+
 	var before resources.ReplicaStatusSpec
 
 	status := in.status()
@@ -124,6 +134,8 @@ type observation struct {
 	// leftover is true if the directory has metadata although the cluster is not formed yet.
 	leftover     bool
 	awaitRestore bool
+	// unmounted is true if mfsmaster is known not to use the replica.
+	unmounted bool
 }
 
 func (in observation) status() resources.ReplicaStatusSpec {
@@ -145,6 +157,8 @@ func (in observation) status() resources.ReplicaStatusSpec {
 	}
 
 	switch {
+	// A node that shuts down releases its epoch only after the demotion.
+	case a.IsHolder && a.Leaving && in.unmounted:
 	case a.IsHolder && in.applied.Epoch == a.Epoch:
 		status.Role, status.Epoch = resources.RolePrimary, a.Epoch
 	// Without an epoch, mfsmaster is neither started nor stopped.

@@ -33,6 +33,12 @@ func TestStatus(t *testing.T) {
 		"holder before its grant is applied": {
 			func(in *observation) { holds(in); in.applied.Epoch = 2 }, summary{phase: up, disk: "UpToDate", usable: true},
 		},
+		"leaving while the master stops": {
+			func(in *observation) { holds(in); in.authority.Leaving = true }, summary{phase: up, disk: "UpToDate", ready: true, usable: true},
+		},
+		"leaving after the master has stopped": {
+			func(in *observation) { holds(in); in.authority.Leaving, in.unmounted = true, true }, summary{phase: up, disk: "UpToDate"},
+		},
 		"restarting": {func(in *observation) { in.authority.Starting = true }, summary{}},
 		"opening":    {func(in *observation) { holds(in); in.err = errNotOpen }, summary{}},
 		"failed holder": {
