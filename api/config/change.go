@@ -16,8 +16,8 @@ func (c *Config) Equal(other *Config) bool {
 }
 
 // NeedsReboot reports whether applying next requires a reboot. Restarting antlerd is enough for changes to the other
-// members, node addresses, this node's certificates, its chunk stores and chunkserver role, and the backup and follower
-// settings. All other settings are in use, or are also read by other programs.
+// members, node addresses, this node's certificates, its chunk stores and chunkserver role, and the backup, follower and
+// stale pod settings. All other settings are in use, or are also read by other programs.
 func (c *Config) NeedsReboot(next *Config) bool {
 	return c.ReplicaLocation() != next.ReplicaLocation() || !c.withoutReloadable().Equal(next.withoutReloadable())
 }
@@ -29,6 +29,7 @@ func (c *Config) withoutReloadable() *Config {
 	rest.Cluster.Metadata.Replication = c.Cluster.Replication()
 	rest.Cluster.Metadata.Backup = Backup{}
 	rest.Cluster.Metadata.DisableFollowers = false
+	rest.Cluster.Kubernetes.RestartStalePods = false
 	rest.Node.Chunks = nil
 
 	// kubelet reserves memory for each role.

@@ -138,6 +138,9 @@ type Kubernetes struct {
 	// DeadNode configures what happens to the volumes and pods of a dead node. By default it keeps them until an
 	// operator releases them.
 	DeadNode DeadNode `yaml:"deadNode,omitempty"`
+	// RestartStalePods evicts the pods whose mfsmount has exited, if they have a controller that replaces them. Evictions
+	// respect PodDisruptionBudgets. Default: false, which only reports the pods.
+	RestartStalePods bool `yaml:"restartStalePods,omitempty"`
 }
 
 // DeadNode is the policy for nodes that stay unreachable. See docs/runbooks/dead-kubernetes-node.md.

@@ -7,6 +7,7 @@ const (
 	NodeConfigured Kind = "node.configured"
 	NodeKubeconfig Kind = "node.kubeconfig"
 	NodeUpgrade    Kind = "node.upgrade"
+	NodePower      Kind = "node.power"
 	DiskWiped      Kind = "disk.wiped"
 	ClockSet       Kind = "clock.set"
 	NodeFence      Kind = "node.fence"
@@ -77,6 +78,8 @@ const (
 	ClientsReconnect         Kind = "clients.reconnect"
 	ChunkserversDisconnected Kind = "chunkservers.disconnected"
 	SessionsEnded            Kind = "sessions.ended"
+	MountKilled              Kind = "mount.killed"
+	MountRestarted           Kind = "mount.restarted"
 	StorageDefaults          Kind = "storage.defaults"
 	ChunkstoreRefused        Kind = "chunkstore.refused"
 	ChunkstoreFailed         Kind = "chunkstore.failed"
@@ -103,8 +106,10 @@ const (
 	VolumeSnapshotTaken   Kind = "volume.snapshot-taken"
 	VolumeSnapshotDeleted Kind = "volume.snapshot-deleted"
 
-	KubernetesTainted   Kind = "kubernetes.tainted"
-	KubernetesUntainted Kind = "kubernetes.untainted"
+	KubernetesPodStale   Kind = "kubernetes.pod-stale"
+	KubernetesPodEvicted Kind = "kubernetes.pod-evicted"
+	KubernetesTainted    Kind = "kubernetes.tainted"
+	KubernetesUntainted  Kind = "kubernetes.untainted"
 )
 
 // Kinds lists every event kind, in the order of a failover.
@@ -115,6 +120,7 @@ func Kinds() []Info {
 		{NodeConfigured, "an operator replaced the node's configuration"},
 		{NodeKubeconfig, "an operator replaced the node's kubeconfig"},
 		{NodeUpgrade, "a new image was written to the inactive slot; the node reboots into a trial boot"},
+		{NodePower, "an operator requested a reboot or a shutdown"},
 		{DiskWiped, "an operator wiped a disk or partition of the node"},
 		{ClockSet, "the node's wall clock was behind and was stepped forward"},
 		{NodeFence, "the node is self-fencing (resetting): it could not stop mfsmaster in time, or its guard expired"},
@@ -185,6 +191,8 @@ func Kinds() []Info {
 		{ClientsReconnect, "connections to the previous master were reset so that clients reconnect"},
 		{ChunkserversDisconnected, "chunkserver connections to an unreachable node were reset so that I/O does not wait for it"},
 		{SessionsEnded, "the sessions of departed clients were removed, which releases their file locks"},
+		{MountKilled, "a hung mfsmount was killed"},
+		{MountRestarted, "an mfsmount that had exited was started again"},
 		{StorageDefaults, "the default copies and trash time for new data were applied"},
 		{ChunkstoreRefused, "a chunk store was rejected and is not used"},
 		{ChunkstoreFailed, "a chunk store that was in use has failed"},
@@ -211,6 +219,8 @@ func Kinds() []Info {
 		{VolumeSnapshotTaken, "a volume snapshot was created"},
 		{VolumeSnapshotDeleted, "a volume snapshot was deleted"},
 
+		{KubernetesPodStale, "a pod cannot use its volumes because their mfsmount has exited"},
+		{KubernetesPodEvicted, "a pod with a stale mount was evicted, so its controller replaces it"},
 		{KubernetesTainted, "a dead node received the out-of-service taint, so Kubernetes deletes its pods"},
 		{KubernetesUntainted, "the out-of-service taint was removed: the node is back, or tainting is disabled"},
 	}

@@ -20,6 +20,8 @@ const (
 	StateFailed      Reason = "STATE_FAILED"
 	ServiceDown      Reason = "SERVICE_DOWN"
 	ServicesStarting Reason = "SERVICES_STARTING"
+	MountHung        Reason = "MOUNT_HUNG"
+	MountRestarted   Reason = "MOUNT_RESTARTED"
 	ClocksDiffer     Reason = "CLOCKS_DIFFER"
 	ConfigDiffers    Reason = "CONFIG_DIFFERS"
 	CertificateEnds  Reason = "CERTIFICATE_ENDS"
@@ -65,6 +67,8 @@ const (
 	ProvisionerFailed      Reason = "PROVISIONER_FAILED"
 	SnapshotsFailed        Reason = "SNAPSHOTS_FAILED"
 	TaintFailed            Reason = "TAINT_FAILED"
+	PodsStale              Reason = "PODS_STALE"
+	StalePodsFailed        Reason = "STALE_PODS_FAILED"
 )
 
 // Errors that any call can return.
@@ -127,6 +131,9 @@ const (
 	NotApplicable          Reason = "NOT_APPLICABLE"
 	CannotMoveReplica      Reason = "CANNOT_MOVE_REPLICA"
 	NotHealthy             Reason = "NOT_HEALTHY"
+	NodeNeeded             Reason = "NODE_NEEDED"
+	NodeStopping           Reason = "NODE_STOPPING"
+	NoPowerControl         Reason = "NO_POWER_CONTROL"
 	UpgradeRefused         Reason = "UPGRADE_REFUSED"
 	KubeconfigRefused      Reason = "KUBECONFIG_REFUSED"
 	NoKubeconfig           Reason = "NO_KUBECONFIG"

@@ -1,6 +1,8 @@
 package resources
 
 import (
+	"time"
+
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/resource/meta"
 	"github.com/cosi-project/runtime/pkg/resource/typed"
@@ -38,6 +40,10 @@ type MountStatusSpec struct {
 	Mounted bool `yaml:"mounted"`
 	// Alive is true if the mount answered statfs before the timeout, so its session with the master works.
 	Alive bool `yaml:"alive"`
+	// Hung is true if the mount has failed several checks in a row that the master passed.
+	Hung bool `yaml:"hung,omitempty"`
+	// Restarted is when antlerd last replaced an mfsmount that had exited.
+	Restarted time.Time `yaml:"restarted,omitempty"`
 	// Error describes why the mount is not usable.
 	Error string `yaml:"error,omitempty"`
 }

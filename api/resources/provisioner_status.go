@@ -64,6 +64,8 @@ type ProvisionerStatusSpec struct {
 	SnapshotsError string `yaml:"snapshotsError,omitempty"`
 	// TaintsError describes why the taints of dead nodes could not be reconciled.
 	TaintsError string `yaml:"taintsError,omitempty"`
+	// StalePodsError describes why pods with stale mounts could not be reported or evicted.
+	StalePodsError string `yaml:"stalePodsError,omitempty"`
 }
 
 // ProvisionerCounts counts the provisioner's operations.

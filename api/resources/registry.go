@@ -42,6 +42,7 @@ func All() []Info {
 		{&MooseFSStatus{}, "chunks, copies and chunkservers, as reported by this node's master"},
 		{&ChunkStoreStatus{}, "a chunk store of this node"},
 		{&MountStatus{}, "a MooseFS mount of this node"},
+		{&PodMountStatus{}, "a pod of this node that has volumes mounted"},
 		{&VolumeMountSpec{}, "a volume that should have a dedicated mount on this node"},
 		{&FollowerStatus{}, "the metadata version and the lag of this node's follower"},
 		{&MetaloggerStatus{}, "the metadata version that this node's metalogger has reached"},

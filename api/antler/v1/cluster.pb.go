@@ -810,7 +810,11 @@ type NodeStatus struct {
 	Joining bool `protobuf:"varint,16,opt,name=joining,proto3" json:"joining,omitempty"`
 	// unstable is true if the node has lost contact repeatedly. A failover prefers other nodes until it has
 	// been stable.
-	Unstable      bool `protobuf:"varint,17,opt,name=unstable,proto3" json:"unstable,omitempty"`
+	Unstable bool `protobuf:"varint,17,opt,name=unstable,proto3" json:"unstable,omitempty"`
+	// leaving is true if the node is about to reboot or shut down.
+	Leaving bool `protobuf:"varint,50,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	// stale_pods lists the UIDs of the node's pods whose mfsmount has exited.
+	StalePods     []string `protobuf:"bytes,51,rep,name=stale_pods,json=stalePods,proto3" json:"stale_pods,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +966,20 @@ func (x *NodeStatus) GetUnstable() bool {
 		return x.Unstable
 	}
 	return false
+}
+
+func (x *NodeStatus) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
+func (x *NodeStatus) GetStalePods() []string {
+	if x != nil {
+		return x.StalePods
+	}
+	return nil
 }
 
 // Follower describes a standby node's follower, which holds the metadata in memory for a takeover. antlerd checks
@@ -2752,7 +2770,7 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"up_to_date\x18\x06 \x03(\tR\bupToDate\x12\x16\n" +
 	"\x06voters\x18\a \x01(\rR\x06voters\x12!\n" +
-	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xb5\x04\n" +
+	"\fvoters_alive\x18\b \x01(\rR\vvotersAlive\"\xee\x04\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2776,7 +2794,10 @@ const file_antler_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"not_voting\x18\x0f \x01(\tR\tnotVoting\x12\x18\n" +
 	"\ajoining\x18\x10 \x01(\bR\ajoining\x12\x1a\n" +
-	"\bunstable\x18\x11 \x01(\bR\bunstable\"\xa3\x01\n" +
+	"\bunstable\x18\x11 \x01(\bR\bunstable\x12\x18\n" +
+	"\aleaving\x182 \x01(\bR\aleaving\x12\x1d\n" +
+	"\n" +
+	"stale_pods\x183 \x03(\tR\tstalePods\"\xa3\x01\n" +
 	"\bFollower\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
 	"\fmeta_version\x18\x02 \x01(\x04R\vmetaVersion\x12\x10\n" +

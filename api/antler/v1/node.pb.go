@@ -21,6 +21,476 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PowerAction selects how a node stops.
+type PowerAction int32
+
+const (
+	// POWER_ACTION_UNSPECIFIED is invalid.
+	PowerAction_POWER_ACTION_UNSPECIFIED PowerAction = 0
+	// POWER_ACTION_REBOOT reboots the node.
+	PowerAction_POWER_ACTION_REBOOT PowerAction = 1
+	// POWER_ACTION_SHUTDOWN powers the node off.
+	PowerAction_POWER_ACTION_SHUTDOWN PowerAction = 2
+	// POWER_ACTION_CLUSTER_SHUTDOWN powers the node off once the master has stopped. Only ShutdownCluster
+	// sends it.
+	PowerAction_POWER_ACTION_CLUSTER_SHUTDOWN PowerAction = 3
+)
+
+// Enum value maps for PowerAction.
+var (
+	PowerAction_name = map[int32]string{
+		0: "POWER_ACTION_UNSPECIFIED",
+		1: "POWER_ACTION_REBOOT",
+		2: "POWER_ACTION_SHUTDOWN",
+		3: "POWER_ACTION_CLUSTER_SHUTDOWN",
+	}
+	PowerAction_value = map[string]int32{
+		"POWER_ACTION_UNSPECIFIED":      0,
+		"POWER_ACTION_REBOOT":           1,
+		"POWER_ACTION_SHUTDOWN":         2,
+		"POWER_ACTION_CLUSTER_SHUTDOWN": 3,
+	}
+)
+
+func (x PowerAction) Enum() *PowerAction {
+	p := new(PowerAction)
+	*p = x
+	return p
+}
+
+func (x PowerAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PowerAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_antler_v1_node_proto_enumTypes[0].Descriptor()
+}
+
+func (PowerAction) Type() protoreflect.EnumType {
+	return &file_antler_v1_node_proto_enumTypes[0]
+}
+
+func (x PowerAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PowerAction.Descriptor instead.
+func (PowerAction) EnumDescriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{0}
+}
+
+// ListNodesRequest requests all nodes.
+type ListNodesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListNodesRequest) Reset() {
+	*x = ListNodesRequest{}
+	mi := &file_antler_v1_node_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListNodesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListNodesRequest) ProtoMessage() {}
+
+func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
+func (*ListNodesRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{0}
+}
+
+// ListNodesResponse lists the nodes.
+type ListNodesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// nodes is in the order of the configuration.
+	Nodes         []*ListedNode `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListNodesResponse) Reset() {
+	*x = ListNodesResponse{}
+	mi := &file_antler_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListNodesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListNodesResponse) ProtoMessage() {}
+
+func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
+func (*ListNodesResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ListNodesResponse) GetNodes() []*ListedNode {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+// ListedNode is the state of a node, and what the cluster needs it for.
+type ListedNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// status is the node's part of the cluster status.
+	Status *NodeStatus `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// can_stop is true if the node is reachable and the cluster can spare it.
+	CanStop bool `protobuf:"varint,2,opt,name=can_stop,json=canStop,proto3" json:"can_stop,omitempty"`
+	// blocker explains why can_stop is false.
+	Blocker string `protobuf:"bytes,3,opt,name=blocker,proto3" json:"blocker,omitempty"`
+	// missing describes the health condition that the node does not meet. It is empty for a healthy node.
+	Missing       string `protobuf:"bytes,4,opt,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedNode) Reset() {
+	*x = ListedNode{}
+	mi := &file_antler_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedNode) ProtoMessage() {}
+
+func (x *ListedNode) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedNode.ProtoReflect.Descriptor instead.
+func (*ListedNode) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListedNode) GetStatus() *NodeStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *ListedNode) GetCanStop() bool {
+	if x != nil {
+		return x.CanStop
+	}
+	return false
+}
+
+func (x *ListedNode) GetBlocker() string {
+	if x != nil {
+		return x.Blocker
+	}
+	return ""
+}
+
+func (x *ListedNode) GetMissing() string {
+	if x != nil {
+		return x.Missing
+	}
+	return ""
+}
+
+// PowerRequest requests a reboot or a shutdown.
+type PowerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// action is required.
+	Action PowerAction `protobuf:"varint,1,opt,name=action,proto3,enum=antler.v1.PowerAction" json:"action,omitempty"`
+	// apply performs the action. If false, the call is a dry run, which is refused for the same reasons.
+	Apply bool `protobuf:"varint,2,opt,name=apply,proto3" json:"apply,omitempty"`
+	// force stops the node even if the cluster cannot spare it.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PowerRequest) Reset() {
+	*x = PowerRequest{}
+	mi := &file_antler_v1_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PowerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PowerRequest) ProtoMessage() {}
+
+func (x *PowerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PowerRequest.ProtoReflect.Descriptor instead.
+func (*PowerRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PowerRequest) GetAction() PowerAction {
+	if x != nil {
+		return x.Action
+	}
+	return PowerAction_POWER_ACTION_UNSPECIFIED
+}
+
+func (x *PowerRequest) GetApply() bool {
+	if x != nil {
+		return x.Apply
+	}
+	return false
+}
+
+func (x *PowerRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// PowerResponse describes a reboot or a shutdown, whether planned or begun.
+type PowerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the node that the response describes.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// effects describes what the action interrupts, and the refusal that `force` overrides.
+	Effects []string `protobuf:"bytes,2,rep,name=effects,proto3" json:"effects,omitempty"`
+	// begun is true if the node is stopping.
+	Begun bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`
+	// boot_id identifies the boot that ends.
+	BootId        string `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PowerResponse) Reset() {
+	*x = PowerResponse{}
+	mi := &file_antler_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PowerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PowerResponse) ProtoMessage() {}
+
+func (x *PowerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PowerResponse.ProtoReflect.Descriptor instead.
+func (*PowerResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PowerResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *PowerResponse) GetEffects() []string {
+	if x != nil {
+		return x.Effects
+	}
+	return nil
+}
+
+func (x *PowerResponse) GetBegun() bool {
+	if x != nil {
+		return x.Begun
+	}
+	return false
+}
+
+func (x *PowerResponse) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+// ShutdownClusterRequest requests a shutdown of all nodes.
+type ShutdownClusterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// apply performs the shutdown. If false, the call is a dry run, which is refused for the same reasons.
+	Apply bool `protobuf:"varint,1,opt,name=apply,proto3" json:"apply,omitempty"`
+	// force overrides all refusals, and skips the nodes that cannot take part.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShutdownClusterRequest) Reset() {
+	*x = ShutdownClusterRequest{}
+	mi := &file_antler_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShutdownClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShutdownClusterRequest) ProtoMessage() {}
+
+func (x *ShutdownClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShutdownClusterRequest.ProtoReflect.Descriptor instead.
+func (*ShutdownClusterRequest) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ShutdownClusterRequest) GetApply() bool {
+	if x != nil {
+		return x.Apply
+	}
+	return false
+}
+
+func (x *ShutdownClusterRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// ShutdownClusterResponse describes a shutdown of the cluster, whether planned or begun.
+type ShutdownClusterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// nodes lists the nodes that power off.
+	Nodes []string `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// effects describes what the shutdown interrupts, and the refusals that `force` overrides.
+	Effects []string `protobuf:"bytes,2,rep,name=effects,proto3" json:"effects,omitempty"`
+	// begun is true if the nodes are stopping.
+	Begun         bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShutdownClusterResponse) Reset() {
+	*x = ShutdownClusterResponse{}
+	mi := &file_antler_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShutdownClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShutdownClusterResponse) ProtoMessage() {}
+
+func (x *ShutdownClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_antler_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShutdownClusterResponse.ProtoReflect.Descriptor instead.
+func (*ShutdownClusterResponse) Descriptor() ([]byte, []int) {
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ShutdownClusterResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ShutdownClusterResponse) GetEffects() []string {
+	if x != nil {
+		return x.Effects
+	}
+	return nil
+}
+
+func (x *ShutdownClusterResponse) GetBegun() bool {
+	if x != nil {
+		return x.Begun
+	}
+	return false
+}
+
 // ListServicesRequest requests the node's services.
 type ListServicesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -30,7 +500,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[0]
+	mi := &file_antler_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -42,7 +512,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[0]
+	mi := &file_antler_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -55,7 +525,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{0}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 // ListServicesResponse lists the node's services.
@@ -71,7 +541,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[1]
+	mi := &file_antler_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -83,7 +553,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[1]
+	mi := &file_antler_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -96,7 +566,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListServicesResponse) GetNode() string {
@@ -136,7 +606,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_antler_v1_node_proto_msgTypes[2]
+	mi := &file_antler_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -148,7 +618,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[2]
+	mi := &file_antler_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -161,7 +631,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Service) GetName() string {
@@ -229,7 +699,7 @@ type StreamLogsRequest struct {
 
 func (x *StreamLogsRequest) Reset() {
 	*x = StreamLogsRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[3]
+	mi := &file_antler_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -241,7 +711,7 @@ func (x *StreamLogsRequest) String() string {
 func (*StreamLogsRequest) ProtoMessage() {}
 
 func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[3]
+	mi := &file_antler_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -254,7 +724,7 @@ func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsRequest.ProtoReflect.Descriptor instead.
 func (*StreamLogsRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StreamLogsRequest) GetService() string {
@@ -289,7 +759,7 @@ type StreamLogsResponse struct {
 
 func (x *StreamLogsResponse) Reset() {
 	*x = StreamLogsResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[4]
+	mi := &file_antler_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -301,7 +771,7 @@ func (x *StreamLogsResponse) String() string {
 func (*StreamLogsResponse) ProtoMessage() {}
 
 func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[4]
+	mi := &file_antler_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -314,7 +784,7 @@ func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsResponse.ProtoReflect.Descriptor instead.
 func (*StreamLogsResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StreamLogsResponse) GetLines() []string {
@@ -338,7 +808,7 @@ type GetResourcesRequest struct {
 
 func (x *GetResourcesRequest) Reset() {
 	*x = GetResourcesRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[5]
+	mi := &file_antler_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -350,7 +820,7 @@ func (x *GetResourcesRequest) String() string {
 func (*GetResourcesRequest) ProtoMessage() {}
 
 func (x *GetResourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[5]
+	mi := &file_antler_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -363,7 +833,7 @@ func (x *GetResourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResourcesRequest.ProtoReflect.Descriptor instead.
 func (*GetResourcesRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetResourcesRequest) GetType() string {
@@ -392,7 +862,7 @@ type GetResourcesResponse struct {
 
 func (x *GetResourcesResponse) Reset() {
 	*x = GetResourcesResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[6]
+	mi := &file_antler_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +874,7 @@ func (x *GetResourcesResponse) String() string {
 func (*GetResourcesResponse) ProtoMessage() {}
 
 func (x *GetResourcesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[6]
+	mi := &file_antler_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +887,7 @@ func (x *GetResourcesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResourcesResponse.ProtoReflect.Descriptor instead.
 func (*GetResourcesResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetResourcesResponse) GetNode() string {
@@ -461,7 +931,7 @@ type Resource struct {
 
 func (x *Resource) Reset() {
 	*x = Resource{}
-	mi := &file_antler_v1_node_proto_msgTypes[7]
+	mi := &file_antler_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +943,7 @@ func (x *Resource) String() string {
 func (*Resource) ProtoMessage() {}
 
 func (x *Resource) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[7]
+	mi := &file_antler_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +956,7 @@ func (x *Resource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resource.ProtoReflect.Descriptor instead.
 func (*Resource) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Resource) GetType() string {
@@ -567,7 +1037,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[8]
+	mi := &file_antler_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +1049,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[8]
+	mi := &file_antler_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +1062,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConfigureRequest) GetConfig() []byte {
@@ -642,7 +1112,7 @@ type ConfigureResponse struct {
 
 func (x *ConfigureResponse) Reset() {
 	*x = ConfigureResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[9]
+	mi := &file_antler_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +1124,7 @@ func (x *ConfigureResponse) String() string {
 func (*ConfigureResponse) ProtoMessage() {}
 
 func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[9]
+	mi := &file_antler_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +1137,7 @@ func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConfigureResponse) GetNode() string {
@@ -734,7 +1204,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_antler_v1_node_proto_msgTypes[10]
+	mi := &file_antler_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +1216,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[10]
+	mi := &file_antler_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +1229,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConfigChange) GetPath() string {
@@ -792,7 +1262,7 @@ type GetSystemRequest struct {
 
 func (x *GetSystemRequest) Reset() {
 	*x = GetSystemRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[11]
+	mi := &file_antler_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +1274,7 @@ func (x *GetSystemRequest) String() string {
 func (*GetSystemRequest) ProtoMessage() {}
 
 func (x *GetSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[11]
+	mi := &file_antler_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +1287,7 @@ func (x *GetSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSystemRequest.ProtoReflect.Descriptor instead.
 func (*GetSystemRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 // GetSystemResponse describes the system that the node runs.
@@ -851,7 +1321,7 @@ type GetSystemResponse struct {
 
 func (x *GetSystemResponse) Reset() {
 	*x = GetSystemResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[12]
+	mi := &file_antler_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1333,7 @@ func (x *GetSystemResponse) String() string {
 func (*GetSystemResponse) ProtoMessage() {}
 
 func (x *GetSystemResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[12]
+	mi := &file_antler_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1346,7 @@ func (x *GetSystemResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSystemResponse.ProtoReflect.Descriptor instead.
 func (*GetSystemResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetSystemResponse) GetNode() string {
@@ -963,7 +1433,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[13]
+	mi := &file_antler_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1445,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[13]
+	mi := &file_antler_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1458,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UpgradeRequest) GetPart() isUpgradeRequest_Part {
@@ -1053,7 +1523,7 @@ type UpgradeResponse struct {
 
 func (x *UpgradeResponse) Reset() {
 	*x = UpgradeResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[14]
+	mi := &file_antler_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1535,7 @@ func (x *UpgradeResponse) String() string {
 func (*UpgradeResponse) ProtoMessage() {}
 
 func (x *UpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[14]
+	mi := &file_antler_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1548,7 @@ func (x *UpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *UpgradeResponse) GetStep() string {
@@ -1125,7 +1595,7 @@ type GetKubeconfigRequest struct {
 
 func (x *GetKubeconfigRequest) Reset() {
 	*x = GetKubeconfigRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[15]
+	mi := &file_antler_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1607,7 @@ func (x *GetKubeconfigRequest) String() string {
 func (*GetKubeconfigRequest) ProtoMessage() {}
 
 func (x *GetKubeconfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[15]
+	mi := &file_antler_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1620,7 @@ func (x *GetKubeconfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKubeconfigRequest.ProtoReflect.Descriptor instead.
 func (*GetKubeconfigRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 // GetKubeconfigResponse holds the admin kubeconfig.
@@ -1166,7 +1636,7 @@ type GetKubeconfigResponse struct {
 
 func (x *GetKubeconfigResponse) Reset() {
 	*x = GetKubeconfigResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[16]
+	mi := &file_antler_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1648,7 @@ func (x *GetKubeconfigResponse) String() string {
 func (*GetKubeconfigResponse) ProtoMessage() {}
 
 func (x *GetKubeconfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[16]
+	mi := &file_antler_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1661,7 @@ func (x *GetKubeconfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKubeconfigResponse.ProtoReflect.Descriptor instead.
 func (*GetKubeconfigResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetKubeconfigResponse) GetNode() string {
@@ -1219,7 +1689,7 @@ type SetKubeconfigRequest struct {
 
 func (x *SetKubeconfigRequest) Reset() {
 	*x = SetKubeconfigRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[17]
+	mi := &file_antler_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1701,7 @@ func (x *SetKubeconfigRequest) String() string {
 func (*SetKubeconfigRequest) ProtoMessage() {}
 
 func (x *SetKubeconfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[17]
+	mi := &file_antler_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1714,7 @@ func (x *SetKubeconfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKubeconfigRequest.ProtoReflect.Descriptor instead.
 func (*SetKubeconfigRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetKubeconfigRequest) GetKubeconfig() []byte {
@@ -1269,7 +1739,7 @@ type SetKubeconfigResponse struct {
 
 func (x *SetKubeconfigResponse) Reset() {
 	*x = SetKubeconfigResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[18]
+	mi := &file_antler_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1751,7 @@ func (x *SetKubeconfigResponse) String() string {
 func (*SetKubeconfigResponse) ProtoMessage() {}
 
 func (x *SetKubeconfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[18]
+	mi := &file_antler_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1764,7 @@ func (x *SetKubeconfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKubeconfigResponse.ProtoReflect.Descriptor instead.
 func (*SetKubeconfigResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetKubeconfigResponse) GetNode() string {
@@ -1327,7 +1797,7 @@ type InterruptChunkAccessRequest struct {
 
 func (x *InterruptChunkAccessRequest) Reset() {
 	*x = InterruptChunkAccessRequest{}
-	mi := &file_antler_v1_node_proto_msgTypes[19]
+	mi := &file_antler_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1809,7 @@ func (x *InterruptChunkAccessRequest) String() string {
 func (*InterruptChunkAccessRequest) ProtoMessage() {}
 
 func (x *InterruptChunkAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[19]
+	mi := &file_antler_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1822,7 @@ func (x *InterruptChunkAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterruptChunkAccessRequest.ProtoReflect.Descriptor instead.
 func (*InterruptChunkAccessRequest) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 // InterruptChunkAccessResponse confirms that the connections are closed.
@@ -1366,7 +1836,7 @@ type InterruptChunkAccessResponse struct {
 
 func (x *InterruptChunkAccessResponse) Reset() {
 	*x = InterruptChunkAccessResponse{}
-	mi := &file_antler_v1_node_proto_msgTypes[20]
+	mi := &file_antler_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1848,7 @@ func (x *InterruptChunkAccessResponse) String() string {
 func (*InterruptChunkAccessResponse) ProtoMessage() {}
 
 func (x *InterruptChunkAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[20]
+	mi := &file_antler_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1861,7 @@ func (x *InterruptChunkAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterruptChunkAccessResponse.ProtoReflect.Descriptor instead.
 func (*InterruptChunkAccessResponse) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InterruptChunkAccessResponse) GetConnections() uint32 {
@@ -1422,7 +1892,7 @@ type UpgradeRequest_Begin struct {
 
 func (x *UpgradeRequest_Begin) Reset() {
 	*x = UpgradeRequest_Begin{}
-	mi := &file_antler_v1_node_proto_msgTypes[21]
+	mi := &file_antler_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1904,7 @@ func (x *UpgradeRequest_Begin) String() string {
 func (*UpgradeRequest_Begin) ProtoMessage() {}
 
 func (x *UpgradeRequest_Begin) ProtoReflect() protoreflect.Message {
-	mi := &file_antler_v1_node_proto_msgTypes[21]
+	mi := &file_antler_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1917,7 @@ func (x *UpgradeRequest_Begin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest_Begin.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest_Begin) Descriptor() ([]byte, []int) {
-	return file_antler_v1_node_proto_rawDescGZIP(), []int{13, 0}
+	return file_antler_v1_node_proto_rawDescGZIP(), []int{20, 0}
 }
 
 func (x *UpgradeRequest_Begin) GetArguments() string {
@@ -1496,7 +1966,32 @@ var File_antler_v1_node_proto protoreflect.FileDescriptor
 
 const file_antler_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x14antler/v1/node.proto\x12\tantler.v1\"\x15\n" +
+	"\x14antler/v1/node.proto\x12\tantler.v1\x1a\x17antler/v1/cluster.proto\"\x12\n" +
+	"\x10ListNodesRequest\"@\n" +
+	"\x11ListNodesResponse\x12+\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x15.antler.v1.ListedNodeR\x05nodes\"\x8a\x01\n" +
+	"\n" +
+	"ListedNode\x12-\n" +
+	"\x06status\x18\x01 \x01(\v2\x15.antler.v1.NodeStatusR\x06status\x12\x19\n" +
+	"\bcan_stop\x18\x02 \x01(\bR\acanStop\x12\x18\n" +
+	"\ablocker\x18\x03 \x01(\tR\ablocker\x12\x18\n" +
+	"\amissing\x18\x04 \x01(\tR\amissing\"j\n" +
+	"\fPowerRequest\x12.\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x16.antler.v1.PowerActionR\x06action\x12\x14\n" +
+	"\x05apply\x18\x02 \x01(\bR\x05apply\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"l\n" +
+	"\rPowerResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aeffects\x18\x02 \x03(\tR\aeffects\x12\x14\n" +
+	"\x05begun\x18\x03 \x01(\bR\x05begun\x12\x17\n" +
+	"\aboot_id\x18\x04 \x01(\tR\x06bootId\"D\n" +
+	"\x16ShutdownClusterRequest\x12\x14\n" +
+	"\x05apply\x18\x01 \x01(\bR\x05apply\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"_\n" +
+	"\x17ShutdownClusterResponse\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x18\n" +
+	"\aeffects\x18\x02 \x03(\tR\aeffects\x12\x14\n" +
+	"\x05begun\x18\x03 \x01(\bR\x05begun\"\x15\n" +
 	"\x13ListServicesRequest\"Z\n" +
 	"\x14ListServicesResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12.\n" +
@@ -1597,8 +2092,16 @@ const file_antler_v1_node_proto_rawDesc = "" +
 	"\x04kept\x18\x03 \x01(\bR\x04kept\"\x1d\n" +
 	"\x1bInterruptChunkAccessRequest\"@\n" +
 	"\x1cInterruptChunkAccessResponse\x12 \n" +
-	"\vconnections\x18\x01 \x01(\rR\vconnections2\xe3\x05\n" +
-	"\vNodeService\x12O\n" +
+	"\vconnections\x18\x01 \x01(\rR\vconnections*\x82\x01\n" +
+	"\vPowerAction\x12\x1c\n" +
+	"\x18POWER_ACTION_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13POWER_ACTION_REBOOT\x10\x01\x12\x19\n" +
+	"\x15POWER_ACTION_SHUTDOWN\x10\x02\x12!\n" +
+	"\x1dPOWER_ACTION_CLUSTER_SHUTDOWN\x10\x032\xc1\a\n" +
+	"\vNodeService\x12F\n" +
+	"\tListNodes\x12\x1b.antler.v1.ListNodesRequest\x1a\x1c.antler.v1.ListNodesResponse\x12:\n" +
+	"\x05Power\x12\x17.antler.v1.PowerRequest\x1a\x18.antler.v1.PowerResponse\x12X\n" +
+	"\x0fShutdownCluster\x12!.antler.v1.ShutdownClusterRequest\x1a\".antler.v1.ShutdownClusterResponse\x12O\n" +
 	"\fListServices\x12\x1e.antler.v1.ListServicesRequest\x1a\x1f.antler.v1.ListServicesResponse\x12K\n" +
 	"\n" +
 	"StreamLogs\x12\x1c.antler.v1.StreamLogsRequest\x1a\x1d.antler.v1.StreamLogsResponse0\x01\x12O\n" +
@@ -1622,59 +2125,78 @@ func file_antler_v1_node_proto_rawDescGZIP() []byte {
 	return file_antler_v1_node_proto_rawDescData
 }
 
-var file_antler_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_antler_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_antler_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_antler_v1_node_proto_goTypes = []any{
-	(*ListServicesRequest)(nil),          // 0: antler.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),         // 1: antler.v1.ListServicesResponse
-	(*Service)(nil),                      // 2: antler.v1.Service
-	(*StreamLogsRequest)(nil),            // 3: antler.v1.StreamLogsRequest
-	(*StreamLogsResponse)(nil),           // 4: antler.v1.StreamLogsResponse
-	(*GetResourcesRequest)(nil),          // 5: antler.v1.GetResourcesRequest
-	(*GetResourcesResponse)(nil),         // 6: antler.v1.GetResourcesResponse
-	(*Resource)(nil),                     // 7: antler.v1.Resource
-	(*ConfigureRequest)(nil),             // 8: antler.v1.ConfigureRequest
-	(*ConfigureResponse)(nil),            // 9: antler.v1.ConfigureResponse
-	(*ConfigChange)(nil),                 // 10: antler.v1.ConfigChange
-	(*GetSystemRequest)(nil),             // 11: antler.v1.GetSystemRequest
-	(*GetSystemResponse)(nil),            // 12: antler.v1.GetSystemResponse
-	(*UpgradeRequest)(nil),               // 13: antler.v1.UpgradeRequest
-	(*UpgradeResponse)(nil),              // 14: antler.v1.UpgradeResponse
-	(*GetKubeconfigRequest)(nil),         // 15: antler.v1.GetKubeconfigRequest
-	(*GetKubeconfigResponse)(nil),        // 16: antler.v1.GetKubeconfigResponse
-	(*SetKubeconfigRequest)(nil),         // 17: antler.v1.SetKubeconfigRequest
-	(*SetKubeconfigResponse)(nil),        // 18: antler.v1.SetKubeconfigResponse
-	(*InterruptChunkAccessRequest)(nil),  // 19: antler.v1.InterruptChunkAccessRequest
-	(*InterruptChunkAccessResponse)(nil), // 20: antler.v1.InterruptChunkAccessResponse
-	(*UpgradeRequest_Begin)(nil),         // 21: antler.v1.UpgradeRequest.Begin
+	(PowerAction)(0),                     // 0: antler.v1.PowerAction
+	(*ListNodesRequest)(nil),             // 1: antler.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),            // 2: antler.v1.ListNodesResponse
+	(*ListedNode)(nil),                   // 3: antler.v1.ListedNode
+	(*PowerRequest)(nil),                 // 4: antler.v1.PowerRequest
+	(*PowerResponse)(nil),                // 5: antler.v1.PowerResponse
+	(*ShutdownClusterRequest)(nil),       // 6: antler.v1.ShutdownClusterRequest
+	(*ShutdownClusterResponse)(nil),      // 7: antler.v1.ShutdownClusterResponse
+	(*ListServicesRequest)(nil),          // 8: antler.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),         // 9: antler.v1.ListServicesResponse
+	(*Service)(nil),                      // 10: antler.v1.Service
+	(*StreamLogsRequest)(nil),            // 11: antler.v1.StreamLogsRequest
+	(*StreamLogsResponse)(nil),           // 12: antler.v1.StreamLogsResponse
+	(*GetResourcesRequest)(nil),          // 13: antler.v1.GetResourcesRequest
+	(*GetResourcesResponse)(nil),         // 14: antler.v1.GetResourcesResponse
+	(*Resource)(nil),                     // 15: antler.v1.Resource
+	(*ConfigureRequest)(nil),             // 16: antler.v1.ConfigureRequest
+	(*ConfigureResponse)(nil),            // 17: antler.v1.ConfigureResponse
+	(*ConfigChange)(nil),                 // 18: antler.v1.ConfigChange
+	(*GetSystemRequest)(nil),             // 19: antler.v1.GetSystemRequest
+	(*GetSystemResponse)(nil),            // 20: antler.v1.GetSystemResponse
+	(*UpgradeRequest)(nil),               // 21: antler.v1.UpgradeRequest
+	(*UpgradeResponse)(nil),              // 22: antler.v1.UpgradeResponse
+	(*GetKubeconfigRequest)(nil),         // 23: antler.v1.GetKubeconfigRequest
+	(*GetKubeconfigResponse)(nil),        // 24: antler.v1.GetKubeconfigResponse
+	(*SetKubeconfigRequest)(nil),         // 25: antler.v1.SetKubeconfigRequest
+	(*SetKubeconfigResponse)(nil),        // 26: antler.v1.SetKubeconfigResponse
+	(*InterruptChunkAccessRequest)(nil),  // 27: antler.v1.InterruptChunkAccessRequest
+	(*InterruptChunkAccessResponse)(nil), // 28: antler.v1.InterruptChunkAccessResponse
+	(*UpgradeRequest_Begin)(nil),         // 29: antler.v1.UpgradeRequest.Begin
+	(*NodeStatus)(nil),                   // 30: antler.v1.NodeStatus
 }
 var file_antler_v1_node_proto_depIdxs = []int32{
-	2,  // 0: antler.v1.ListServicesResponse.services:type_name -> antler.v1.Service
-	7,  // 1: antler.v1.GetResourcesResponse.resources:type_name -> antler.v1.Resource
-	10, // 2: antler.v1.ConfigureResponse.changes:type_name -> antler.v1.ConfigChange
-	21, // 3: antler.v1.UpgradeRequest.begin:type_name -> antler.v1.UpgradeRequest.Begin
-	0,  // 4: antler.v1.NodeService.ListServices:input_type -> antler.v1.ListServicesRequest
-	3,  // 5: antler.v1.NodeService.StreamLogs:input_type -> antler.v1.StreamLogsRequest
-	5,  // 6: antler.v1.NodeService.GetResources:input_type -> antler.v1.GetResourcesRequest
-	11, // 7: antler.v1.NodeService.GetSystem:input_type -> antler.v1.GetSystemRequest
-	13, // 8: antler.v1.NodeService.Upgrade:input_type -> antler.v1.UpgradeRequest
-	8,  // 9: antler.v1.NodeService.Configure:input_type -> antler.v1.ConfigureRequest
-	15, // 10: antler.v1.NodeService.GetKubeconfig:input_type -> antler.v1.GetKubeconfigRequest
-	17, // 11: antler.v1.NodeService.SetKubeconfig:input_type -> antler.v1.SetKubeconfigRequest
-	19, // 12: antler.v1.NodeService.InterruptChunkAccess:input_type -> antler.v1.InterruptChunkAccessRequest
-	1,  // 13: antler.v1.NodeService.ListServices:output_type -> antler.v1.ListServicesResponse
-	4,  // 14: antler.v1.NodeService.StreamLogs:output_type -> antler.v1.StreamLogsResponse
-	6,  // 15: antler.v1.NodeService.GetResources:output_type -> antler.v1.GetResourcesResponse
-	12, // 16: antler.v1.NodeService.GetSystem:output_type -> antler.v1.GetSystemResponse
-	14, // 17: antler.v1.NodeService.Upgrade:output_type -> antler.v1.UpgradeResponse
-	9,  // 18: antler.v1.NodeService.Configure:output_type -> antler.v1.ConfigureResponse
-	16, // 19: antler.v1.NodeService.GetKubeconfig:output_type -> antler.v1.GetKubeconfigResponse
-	18, // 20: antler.v1.NodeService.SetKubeconfig:output_type -> antler.v1.SetKubeconfigResponse
-	20, // 21: antler.v1.NodeService.InterruptChunkAccess:output_type -> antler.v1.InterruptChunkAccessResponse
-	13, // [13:22] is the sub-list for method output_type
-	4,  // [4:13] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	3,  // 0: antler.v1.ListNodesResponse.nodes:type_name -> antler.v1.ListedNode
+	30, // 1: antler.v1.ListedNode.status:type_name -> antler.v1.NodeStatus
+	0,  // 2: antler.v1.PowerRequest.action:type_name -> antler.v1.PowerAction
+	10, // 3: antler.v1.ListServicesResponse.services:type_name -> antler.v1.Service
+	15, // 4: antler.v1.GetResourcesResponse.resources:type_name -> antler.v1.Resource
+	18, // 5: antler.v1.ConfigureResponse.changes:type_name -> antler.v1.ConfigChange
+	29, // 6: antler.v1.UpgradeRequest.begin:type_name -> antler.v1.UpgradeRequest.Begin
+	1,  // 7: antler.v1.NodeService.ListNodes:input_type -> antler.v1.ListNodesRequest
+	4,  // 8: antler.v1.NodeService.Power:input_type -> antler.v1.PowerRequest
+	6,  // 9: antler.v1.NodeService.ShutdownCluster:input_type -> antler.v1.ShutdownClusterRequest
+	8,  // 10: antler.v1.NodeService.ListServices:input_type -> antler.v1.ListServicesRequest
+	11, // 11: antler.v1.NodeService.StreamLogs:input_type -> antler.v1.StreamLogsRequest
+	13, // 12: antler.v1.NodeService.GetResources:input_type -> antler.v1.GetResourcesRequest
+	19, // 13: antler.v1.NodeService.GetSystem:input_type -> antler.v1.GetSystemRequest
+	21, // 14: antler.v1.NodeService.Upgrade:input_type -> antler.v1.UpgradeRequest
+	16, // 15: antler.v1.NodeService.Configure:input_type -> antler.v1.ConfigureRequest
+	23, // 16: antler.v1.NodeService.GetKubeconfig:input_type -> antler.v1.GetKubeconfigRequest
+	25, // 17: antler.v1.NodeService.SetKubeconfig:input_type -> antler.v1.SetKubeconfigRequest
+	27, // 18: antler.v1.NodeService.InterruptChunkAccess:input_type -> antler.v1.InterruptChunkAccessRequest
+	2,  // 19: antler.v1.NodeService.ListNodes:output_type -> antler.v1.ListNodesResponse
+	5,  // 20: antler.v1.NodeService.Power:output_type -> antler.v1.PowerResponse
+	7,  // 21: antler.v1.NodeService.ShutdownCluster:output_type -> antler.v1.ShutdownClusterResponse
+	9,  // 22: antler.v1.NodeService.ListServices:output_type -> antler.v1.ListServicesResponse
+	12, // 23: antler.v1.NodeService.StreamLogs:output_type -> antler.v1.StreamLogsResponse
+	14, // 24: antler.v1.NodeService.GetResources:output_type -> antler.v1.GetResourcesResponse
+	20, // 25: antler.v1.NodeService.GetSystem:output_type -> antler.v1.GetSystemResponse
+	22, // 26: antler.v1.NodeService.Upgrade:output_type -> antler.v1.UpgradeResponse
+	17, // 27: antler.v1.NodeService.Configure:output_type -> antler.v1.ConfigureResponse
+	24, // 28: antler.v1.NodeService.GetKubeconfig:output_type -> antler.v1.GetKubeconfigResponse
+	26, // 29: antler.v1.NodeService.SetKubeconfig:output_type -> antler.v1.SetKubeconfigResponse
+	28, // 30: antler.v1.NodeService.InterruptChunkAccess:output_type -> antler.v1.InterruptChunkAccessResponse
+	19, // [19:31] is the sub-list for method output_type
+	7,  // [7:19] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_antler_v1_node_proto_init() }
@@ -1682,7 +2204,8 @@ func file_antler_v1_node_proto_init() {
 	if File_antler_v1_node_proto != nil {
 		return
 	}
-	file_antler_v1_node_proto_msgTypes[13].OneofWrappers = []any{
+	file_antler_v1_cluster_proto_init()
+	file_antler_v1_node_proto_msgTypes[20].OneofWrappers = []any{
 		(*UpgradeRequest_Begin_)(nil),
 		(*UpgradeRequest_Data)(nil),
 	}
@@ -1691,13 +2214,14 @@ func file_antler_v1_node_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_antler_v1_node_proto_rawDesc), len(file_antler_v1_node_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   22,
+			NumEnums:      1,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_antler_v1_node_proto_goTypes,
 		DependencyIndexes: file_antler_v1_node_proto_depIdxs,
+		EnumInfos:         file_antler_v1_node_proto_enumTypes,
 		MessageInfos:      file_antler_v1_node_proto_msgTypes,
 	}.Build()
 	File_antler_v1_node_proto = out.File

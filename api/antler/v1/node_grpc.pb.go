@@ -19,6 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
+	NodeService_ListNodes_FullMethodName            = "/antler.v1.NodeService/ListNodes"
+	NodeService_Power_FullMethodName                = "/antler.v1.NodeService/Power"
+	NodeService_ShutdownCluster_FullMethodName      = "/antler.v1.NodeService/ShutdownCluster"
 	NodeService_ListServices_FullMethodName         = "/antler.v1.NodeService/ListServices"
 	NodeService_StreamLogs_FullMethodName           = "/antler.v1.NodeService/StreamLogs"
 	NodeService_GetResources_FullMethodName         = "/antler.v1.NodeService/GetResources"
@@ -37,6 +40,16 @@ const (
 // NodeService inspects and manages one node: the answering node, or the node named in the request metadata
 // `antler-node`. Calls require the reader role unless stated otherwise.
 type NodeServiceClient interface {
+	// ListNodes returns all nodes, and whether the cluster can spare each of them.
+	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
+	// Power reboots or shuts down the node, and returns when that has begun. An active node hands over first.
+	// Fails with FAILED_PRECONDITION if the cluster cannot spare the node; waiting can help if the reason is
+	// NOT_HEALTHY. On Talos only a dry run is possible. Requires the admin role.
+	Power(ctx context.Context, in *PowerRequest, opts ...grpc.CallOption) (*PowerResponse, error)
+	// ShutdownCluster stops the master without a failover, and then powers off all nodes. It returns when that
+	// has begun, and continues without the caller. Fails with FAILED_PRECONDITION if a node cannot take part,
+	// a replica is not up to date, or pods have volumes mounted. Requires the admin role.
+	ShutdownCluster(ctx context.Context, in *ShutdownClusterRequest, opts ...grpc.CallOption) (*ShutdownClusterResponse, error)
 	// ListServices returns the node's MooseFS processes, each of which runs in a container.
 	ListServices(ctx context.Context, in *ListServicesRequest, opts ...grpc.CallOption) (*ListServicesResponse, error)
 	// StreamLogs streams the log of a service.
@@ -75,6 +88,36 @@ type nodeServiceClient struct {
 
 func NewNodeServiceClient(cc grpc.ClientConnInterface) NodeServiceClient {
 	return &nodeServiceClient{cc}
+}
+
+func (c *nodeServiceClient) ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListNodesResponse)
+	err := c.cc.Invoke(ctx, NodeService_ListNodes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeServiceClient) Power(ctx context.Context, in *PowerRequest, opts ...grpc.CallOption) (*PowerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PowerResponse)
+	err := c.cc.Invoke(ctx, NodeService_Power_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeServiceClient) ShutdownCluster(ctx context.Context, in *ShutdownClusterRequest, opts ...grpc.CallOption) (*ShutdownClusterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShutdownClusterResponse)
+	err := c.cc.Invoke(ctx, NodeService_ShutdownCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *nodeServiceClient) ListServices(ctx context.Context, in *ListServicesRequest, opts ...grpc.CallOption) (*ListServicesResponse, error) {
@@ -186,6 +229,16 @@ func (c *nodeServiceClient) InterruptChunkAccess(ctx context.Context, in *Interr
 // NodeService inspects and manages one node: the answering node, or the node named in the request metadata
 // `antler-node`. Calls require the reader role unless stated otherwise.
 type NodeServiceServer interface {
+	// ListNodes returns all nodes, and whether the cluster can spare each of them.
+	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
+	// Power reboots or shuts down the node, and returns when that has begun. An active node hands over first.
+	// Fails with FAILED_PRECONDITION if the cluster cannot spare the node; waiting can help if the reason is
+	// NOT_HEALTHY. On Talos only a dry run is possible. Requires the admin role.
+	Power(context.Context, *PowerRequest) (*PowerResponse, error)
+	// ShutdownCluster stops the master without a failover, and then powers off all nodes. It returns when that
+	// has begun, and continues without the caller. Fails with FAILED_PRECONDITION if a node cannot take part,
+	// a replica is not up to date, or pods have volumes mounted. Requires the admin role.
+	ShutdownCluster(context.Context, *ShutdownClusterRequest) (*ShutdownClusterResponse, error)
 	// ListServices returns the node's MooseFS processes, each of which runs in a container.
 	ListServices(context.Context, *ListServicesRequest) (*ListServicesResponse, error)
 	// StreamLogs streams the log of a service.
@@ -226,6 +279,15 @@ type NodeServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedNodeServiceServer struct{}
 
+func (UnimplementedNodeServiceServer) ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListNodes not implemented")
+}
+func (UnimplementedNodeServiceServer) Power(context.Context, *PowerRequest) (*PowerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Power not implemented")
+}
+func (UnimplementedNodeServiceServer) ShutdownCluster(context.Context, *ShutdownClusterRequest) (*ShutdownClusterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShutdownCluster not implemented")
+}
 func (UnimplementedNodeServiceServer) ListServices(context.Context, *ListServicesRequest) (*ListServicesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListServices not implemented")
 }
@@ -272,6 +334,60 @@ func RegisterNodeServiceServer(s grpc.ServiceRegistrar, srv NodeServiceServer) {
 		t.testEmbeddedByValue()
 	}
 	s.RegisterService(&NodeService_ServiceDesc, srv)
+}
+
+func _NodeService_ListNodes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListNodesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).ListNodes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_ListNodes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).ListNodes(ctx, req.(*ListNodesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeService_Power_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PowerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).Power(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_Power_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).Power(ctx, req.(*PowerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeService_ShutdownCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShutdownClusterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).ShutdownCluster(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_ShutdownCluster_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).ShutdownCluster(ctx, req.(*ShutdownClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _NodeService_ListServices_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -425,6 +541,18 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "antler.v1.NodeService",
 	HandlerType: (*NodeServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ListNodes",
+			Handler:    _NodeService_ListNodes_Handler,
+		},
+		{
+			MethodName: "Power",
+			Handler:    _NodeService_Power_Handler,
+		},
+		{
+			MethodName: "ShutdownCluster",
+			Handler:    _NodeService_ShutdownCluster_Handler,
+		},
 		{
 			MethodName: "ListServices",
 			Handler:    _NodeService_ListServices_Handler,
