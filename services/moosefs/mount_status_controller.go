@@ -38,6 +38,8 @@ type MountStatusController struct {
 	Paths map[string]string
 	// VolumeDir holds the per-volume mounts: constants.VolumeMountDir.
 	VolumeDir string
+	// Healer, if set, restarts hung mounts.
+	Healer *MountHealer
 }
 
 // Name implements controller.Controller.
@@ -94,7 +96,12 @@ func (c *MountStatusController) reconcile(ctx context.Context, r controller.Runt
 
 	next := mountInterval
 
-	for name, spec := range c.probeAll(ctx, mounts) {
+	statuses := c.probeAll(ctx, mounts)
+	if c.Healer != nil {
+		c.Healer.heal(ctx, mounts, statuses)
+	}
+
+	for name, spec := range statuses {
 		if !spec.Alive && mounts[name].container.Running {
 			next = mountStartInterval
 		}

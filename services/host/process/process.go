@@ -29,6 +29,21 @@ func CanAnswer(pid int) bool {
 	return err == nil && !killPending(string(status)) && !exiting(stat)
 }
 
+// Busy reports whether any thread of the process runs, or waits for a CPU, a disk or memory.
+func Busy(pid int) bool {
+	// A process that has exited has no threads.
+	threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+
+	for _, thread := range threads {
+		id, err := strconv.Atoi(thread.Name())
+		if err == nil && (Activity{State: processState(id)}).waitsForResource() {
+			return true
+		}
+	}
+
+	return false
+}
+
 // exiting reports whether the process flags include PF_EXITING (linux/sched.h). By then SIGKILL is no longer pending.
 func exiting(stat []string) bool {
 	const flags, pfExiting = 6, 0x4
