@@ -26,6 +26,13 @@ rules:
     resources: [nodes]
     # patch taints dead nodes when cluster.kubernetes.deadNode.taint is set.
     verbs: [get, list, watch, patch]
+  # Finds pods with stale mounts, and evicts them when cluster.kubernetes.restartStalePods is set.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
   - apiGroups: ["", events.k8s.io]
     resources: [events]
     verbs: [create, patch]

@@ -57,7 +57,7 @@ func (n *node) deadNodes() []string {
 }
 
 // startNode starts an active node for the volumes below root.
-func startNode(t *testing.T, root, kubeconfig, name string, epoch uint64) *node {
+func startNode(t *testing.T, root, kubeconfig, name string, epoch uint64, edits ...func(*provisioner.Runner)) *node {
 	t.Helper()
 
 	n := &node{}
@@ -70,12 +70,18 @@ func startNode(t *testing.T, root, kubeconfig, name string, epoch uint64) *node 
 
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
-	n.instance = provisioner.Start(ctx, &provisioner.Runner{
+	runner := &provisioner.Runner{
 		Driver:     &csidriver.ControllerServer{Volumes: n.store, Cluster: clusterID, Nodes: []string{"n1", "n2"}, CheckLease: n.checkLease, DefaultCopies: 2},
 		CheckLease: n.checkLease, Cluster: clusterID, Node: name, Version: "test", Epoch: epoch, Kubeconfig: kubeconfig,
 		Counts: &n.counts, Backoff: provisioner.DefaultBackoff(), Interval: 500 * time.Millisecond, Now: time.Now,
 		Logger: zaptest.NewLogger(t), DeadNodes: n.deadNodes, Emit: func(events.Kind, string) {},
-	})
+	}
+
+	for _, edit := range edits {
+		edit(runner)
+	}
+
+	n.instance = provisioner.Start(ctx, runner)
 
 	t.Cleanup(n.shutdown)
 

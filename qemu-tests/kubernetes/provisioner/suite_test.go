@@ -77,6 +77,7 @@ func TestProvisioner(t *testing.T) {
 		{"ControllerRetained", "a retained content that the snapshot-controller created is deleted, and its snapshot imported", withController((*testCase).controllerRetained)},
 		{"ControllerOnly", "a VolumeSnapshot that only the snapshot-controller has acted on can be deleted", withController((*testCase).controllerOnly)},
 		{"DeadNode", "a dead node gets the out-of-service taint once Kubernetes reports it as not ready, and loses it when it recovers", (*testCase).deadNode},
+		{"StalePods", "pods with stale mounts get an event, and are evicted only with the policy and a controller", (*testCase).stalePods},
 		{"Kubeconfig", "a missing or invalid kubeconfig is reported, and a corrected one is used immediately", (*testCase).lateKubeconfig},
 		{"APIServer", "an unreachable API server is reported, and provisioning resumes when it is back", (*testCase).apiServerRestarted},
 		{"Storm", "with a failover during a storm of 500 claims, every claim is bound to exactly one volume", (*testCase).storm},

@@ -26,6 +26,7 @@ type Clients struct {
 	AttributesClasses AttributesClasses
 	Nodes             Nodes
 	CSINodes          CSINodes
+	Pods              Pods
 	Snapshots         Snapshots
 	SnapshotList      MetadataList
 	ContentList       MetadataList
@@ -149,6 +150,7 @@ func newClients(config *rest.Config) (Clients, error) {
 			newObject[corev1.Node], newObject[corev1.NodeList]),
 		CSINodes: gentype.NewClientWithList("csinodes", storage, parameters, "",
 			newObject[storagev1.CSINode], newObject[storagev1.CSINodeList]),
+		Pods:         podClient{list.Resource(corev1.SchemeGroupVersion.WithResource("pods")), core},
 		Snapshots:    snapshotClient{snapshot},
 		SnapshotList: list.Resource(snapshotVersion().WithResource(resourceSnapshots)),
 		ContentList:  list.Resource(snapshotVersion().WithResource(resourceContents)),

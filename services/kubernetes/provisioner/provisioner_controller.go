@@ -130,6 +130,10 @@ func (c *Controller) updateStatus(ctx context.Context, r controller.Writer, curr
 			spec.TaintsError = connection.TaintsErr.Error()
 		}
 
+		if connection.StalePodsErr != nil {
+			spec.StalePodsError = connection.StalePodsErr.Error()
+		}
+
 		if connection.SnapshotsErr != nil {
 			spec.SnapshotsError = connection.SnapshotsErr.Error()
 		}

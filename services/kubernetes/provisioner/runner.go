@@ -18,7 +18,7 @@ import (
 )
 
 // Runner runs the provisioner for one epoch. It connects to the API server, reconnects as needed, and reconciles while
-// it is connected. All fields except DeadNodes must be set.
+// it is connected. All fields except DeadNodes and StalePods must be set.
 type Runner struct {
 	Driver     Driver
 	CheckLease func() error
@@ -38,6 +38,9 @@ type Runner struct {
 	// DeadNodes returns the nodes whose pods Kubernetes should delete, in a stable order. It is nil if the policy
 	// disables tainting; the Runner then only removes the taints that antlerd added earlier.
 	DeadNodes func() []string
+	// StalePods returns the UIDs of the pods whose mfsmount has exited. RestartStalePods allows evicting them.
+	StalePods        func(ctx context.Context) ([]string, error)
+	RestartStalePods bool
 	// Emit writes an event to the cluster's event log.
 	Emit func(kind events.Kind, message string)
 
@@ -56,6 +59,8 @@ type Connection struct {
 	SnapshotsErr error
 	// TaintsErr is the reason why the taints of dead nodes could not be updated.
 	TaintsErr error
+	// StalePodsErr is the reason why pods with stale mounts could not be reported or evicted.
+	StalePodsErr error
 }
 
 // DefaultInterval is the usual value of Runner.Interval.
@@ -160,6 +165,11 @@ func (w *Runner) runSession(ctx context.Context) error {
 		defer stop()
 
 		return p.Run(ctx)
+	})
+	group.Go(func() error {
+		w.runStalePods(ctx, p)
+
+		return nil
 	})
 	group.Go(func() error {
 		w.runTaints(ctx, p)
