@@ -18,6 +18,7 @@ import (
 	"antler/services/metadata"
 	"antler/services/mfs/files"
 	"antler/services/moosefs"
+	"antler/services/operations"
 	"antler/services/platform/appliance"
 	"antler/services/server"
 	"antler/services/traffic"
@@ -40,11 +41,16 @@ func (d *antlerd) newServer() (*server.Server, error) {
 			return containers.TailLog(ctx, logs, service, lines, follow, each)
 		},
 		Systems: appliance.System{Upgrader: appliance.NewUpgrader(), Leave: d.authority.BeginShutdown}, Configuration: d.platform.configuration, Kubeconfigs: d.kubeconfigs(),
-		Interrupt: func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
+		Redundancy: operations.MasterRedundancy(d.config.Cluster),
+		Interrupt:  func() (int, error) { return traffic.HostSockets{}.AbortInbound(constants.ChunkserverPort) },
 		Register: []func(grpc.ServiceRegistrar){func(registrar grpc.ServiceRegistrar) {
 			antlerv1.RegisterPeerServiceServer(registrar, d.authority.PeerServer(peerCaller))
 		}, d.registerCSI},
 		Now: time.Now,
+	}
+
+	if d.platform.controlsPower {
+		options.Power = appliance.Power{Announce: d.authority.BeginShutdown}
 	}
 
 	if d.journal != nil {

@@ -35,7 +35,7 @@ func (d *antlerd) newRuntime() (*runtime.Runtime, error) {
 		return nil, fmt.Errorf("set up the controllers: %w", err)
 	}
 
-	list := append(d.nodeControllers(), d.storageControllers()...)
+	list := slices.Concat(d.nodeControllers(), d.storageControllers(), d.podControllers())
 	if d.config.Self().Has(config.RoleMetadata) {
 		list = slices.Concat(list, d.engine.controllers(), d.metadataControllers(), d.provisionerControllers(), d.releaseControllers())
 
@@ -159,7 +159,9 @@ func (d *antlerd) storageControllers() []controller.Controller {
 		&moosefs.VolumeMountController{Dir: constants.VolumeMountDir},
 		&moosefs.MountStatusController{Prober: &moosefs.HostMounts{}, Paths: map[string]string{
 			moosefs.ClientMountContainer: constants.MountPath, moosefs.AdminMountContainer: constants.AdminMountPath,
-		}, VolumeDir: constants.VolumeMountDir},
+		}, VolumeDir: constants.VolumeMountDir, Healer: &moosefs.MountHealer{
+			Connected: moosefs.ConnectedMounts(d.config), Busy: process.Busy, Kill: d.tasks.Kill, Events: d.events, Now: time.Now,
+		}},
 		&moosefs.SessionController{
 			Master:    func(at string) (moosefs.Sessions, func()) { return moosefs.Client{Address: at}.Persistent() },
 			VolumeDir: constants.VolumeMountDir, Events: d.events,

@@ -81,6 +81,19 @@ func (d *antlerd) releaseControllers() []controller.Controller {
 	}}
 }
 
+// podControllers returns the controller that watches the mounts of this node's pods, if they can have volumes.
+func (d *antlerd) podControllers() []controller.Controller {
+	if !d.servesKubelet() {
+		return nil
+	}
+
+	dir := d.config.Cluster.Kubernetes.KubeletRoot()
+
+	return []controller.Controller{&csidriver.PodMountController{
+		KubeletDir: dir, List: csidriver.NewHostMounter(dir, constants.MountPath, constants.VolumeMountDir).List,
+	}}
+}
+
 // nodesToTaint returns a function that lists the nodes that need Kubernetes's out-of-service taint, or nil if tainting
 // is disabled.
 func (d *antlerd) nodesToTaint() func() []string {
@@ -129,6 +142,7 @@ func (d *antlerd) provisionerControllers() []controller.Controller {
 				Kubeconfig: kubeconfig, Counts: counts, Backoff: provisioner.DefaultBackoff(),
 				Interval: provisioner.DefaultInterval, Now: time.Now, Logger: logger,
 				DeadNodes: d.nodesToTaint(), Emit: func(kind events.Kind, message string) { d.events.Emit(kind, epoch, message) },
+				StalePods: d.server.StalePods, RestartStalePods: d.config.Cluster.Kubernetes.RestartStalePods,
 			})
 		},
 	}}

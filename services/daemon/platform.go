@@ -32,6 +32,8 @@ type Platform struct {
 	journal func(*zap.Logger) *journal.Journal
 	// configuration replaces the node's configuration; nil if the platform manages it.
 	configuration server.Configuration
+	// controlsPower is set if antlerd may reboot and power off the machine.
+	controlsPower bool
 	// taken returns the host's use of a device that it reserves; nil if no such devices are known.
 	taken func(path string) string
 	// talosPartitions is set if partitions with Talos's names must not be wiped, even if taken does not know them.
@@ -67,7 +69,7 @@ func NewPlatform(name, configPath string) (Platform, error) {
 	case Appliance:
 		return Platform{
 			helper: "/usr/bin/antler-fence", containerPaths: containers.DefaultPaths(constants.RunDir), loader: node.Modprobe{}, journal: appliance.NewJournal,
-			configuration: appliance.Configuration{Path: configPath},
+			configuration: appliance.Configuration{Path: configPath}, controlsPower: true,
 			// antlerd.service allows 45 s in total.
 			timeouts: shutdownTimeouts{handOver: timing.Default().SwitchoverDeadline, containers: 20 * time.Second, container: 5 * time.Second},
 		}, nil

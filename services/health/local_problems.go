@@ -81,6 +81,8 @@ func (v View) kubernetesProblems(list *problemList) {
 		list.addWarning(reasons.ProvisionerFailed, v.Self, "cannot provision Kubernetes claims: "+p.Error, advice)
 	case p.TaintsError != "":
 		list.addWarning(reasons.TaintFailed, v.Self, "cannot update the Kubernetes taints of dead nodes: "+p.TaintsError, advice)
+	case p.StalePodsError != "":
+		list.addWarning(reasons.StalePodsFailed, v.Self, "cannot handle the pods with stale mounts: "+p.StalePodsError, advice)
 	case p.SnapshotsError != "":
 		list.addWarning(reasons.SnapshotsFailed, v.Self, "cannot process Kubernetes VolumeSnapshots: "+p.SnapshotsError, advice)
 	}

@@ -49,6 +49,7 @@ func mergePeer(into, peer *antlerv1.ClusterStatus) {
 			node.Error, node.K3S = peer.Nodes[i].Error, K3sOf(peer, name)
 			// While the cluster grows, this node's configuration may not have the peer's new role yet.
 			node.Joining = node.Joining || peer.Nodes[i].Joining
+			node.Leaving, node.StalePods = node.Leaving || peer.Nodes[i].Leaving, peer.Nodes[i].StalePods
 		}
 	}
 

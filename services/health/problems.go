@@ -55,6 +55,7 @@ func (v View) Problems() []*antlerv1.Problem {
 	v.storageProblems(&list)
 	v.localProblems(&list)
 	v.k3sProblems(&list)
+	v.mountProblems(&list)
 	v.configProblems(&list)
 	v.clusterSectionProblem(&list)
 

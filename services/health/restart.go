@@ -49,7 +49,7 @@ func RestartBlocker(status *antlerv1.ClusterStatus, name string) string {
 	}
 
 	for _, node := range status.GetNodes() {
-		if problem := cmp.Or(checkMember(node), checkReplica(node), checkVerified(node, name)); problem != "" {
+		if problem := cmp.Or(checkMember(node), checkReplica(node), checkVerified(node, name), checkStays(node, name)); problem != "" {
 			return problem
 		}
 	}
@@ -72,6 +72,16 @@ func checkMember(node *antlerv1.NodeStatus) string {
 	default:
 		return ""
 	}
+}
+
+// checkStays requires that a node other than the restarting one is not shutting down. Such a node is still reachable,
+// and two nodes must not restart together.
+func checkStays(node *antlerv1.NodeStatus, restarting string) string {
+	if node.GetLeaving() && node.GetName() != restarting {
+		return node.GetName() + " is shutting down or restarting"
+	}
+
+	return ""
 }
 
 // checkReplica requires that the node's replica, if it has one, has every acknowledged write and accepts I/O.

@@ -133,6 +133,7 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 		NotVoting:    v.notVoting(member),
 		Joining:      v.Joining(member),
 		Unstable:     report.Alive && report.Report.Unstable,
+		Leaving:      report.Alive && report.Report.Leaving,
 	}
 
 	if !report.Alive {
@@ -145,6 +146,7 @@ func (v View) NodeStatus(member config.Member) *antlerv1.NodeStatus {
 
 	if member.Name == v.Self {
 		out.Error = v.Authority.Error
+		out.Leaving, out.StalePods = out.Leaving || v.Authority.Leaving, v.stalePods()
 	}
 
 	if member.Has(config.RoleMetalogger) {

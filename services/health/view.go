@@ -36,6 +36,9 @@ type View struct {
 	Storage resources.MooseFSStatusSpec
 	Stores  map[string]resources.ChunkStoreStatusSpec
 	Modules map[string]resources.ModuleStatusSpec
+	Mounts  map[string]resources.MountStatusSpec
+	// Pods has the pods with mounted volumes, by UID.
+	Pods map[string]resources.PodMountStatusSpec
 	// Provisioner and K3s are nil unless they are configured.
 	Provisioner *resources.ProvisionerStatusSpec
 	K3s         *resources.K3sStatusSpec
@@ -108,6 +111,16 @@ func (v *View) readLocal(ctx context.Context, st state.State) error {
 	v.Stores, err = specsByID[*resources.ChunkStoreStatus](ctx, st)
 	if err != nil {
 		return fmt.Errorf("list chunk stores: %w", err)
+	}
+
+	v.Mounts, err = specsByID[*resources.MountStatus](ctx, st)
+	if err != nil {
+		return fmt.Errorf("list mounts: %w", err)
+	}
+
+	v.Pods, err = specsByID[*resources.PodMountStatus](ctx, st)
+	if err != nil {
+		return fmt.Errorf("list pod mounts: %w", err)
 	}
 
 	v.Modules, err = specsByID[*resources.ModuleStatus](ctx, st)

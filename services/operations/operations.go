@@ -122,6 +122,8 @@ type Options struct {
 	Disks       Disks
 	Drains      Drains
 	Placement   Placement
+	// Redundancy is nil only in tests without chunks.
+	Redundancy Redundancy
 	// StagePath is the directory to which a restore copies its source.
 	StagePath string
 	// Now is the wall clock.

@@ -92,8 +92,17 @@ func (n *nodeService) Configure(ctx context.Context, request *antlerv1.Configure
 // after a rollback, the previous system would not start with a stored key that it does not know.
 func (s *Server) checkConfigChange(ctx context.Context, next *config.Config, force bool) error {
 	err := s.operations.CheckConfigChange(ctx, next, force)
-	if err != nil || s.options.Systems == nil {
+	if err != nil {
 		return err
+	}
+
+	return s.checkNoTrial()
+}
+
+// checkNoTrial returns an error during the trial boot of an upgrade.
+func (s *Server) checkNoTrial() error {
+	if s.options.Systems == nil {
+		return nil
 	}
 
 	// Outside a trial boot the state of the slots does not matter, so neither does a failure to read it.

@@ -101,6 +101,10 @@ func methodPolicies() map[string]policy {
 		antlerv1.NodeService_GetKubeconfig_FullMethodName: {RoleAdmin, anyNode},
 		antlerv1.NodeService_SetKubeconfig_FullMethodName: {RoleAdmin, anyNode},
 
+		antlerv1.NodeService_ListNodes_FullMethodName:       {RoleReader, anyNode},
+		antlerv1.NodeService_Power_FullMethodName:           {RoleAdmin, anyNode},
+		antlerv1.NodeService_ShutdownCluster_FullMethodName: {RoleAdmin, anyNode},
+
 		antlerv1.NodeService_InterruptChunkAccess_FullMethodName: {RoleNode, anyNode},
 	}
 }

@@ -21,6 +21,23 @@ type nodeService struct {
 	server *Server
 }
 
+// ListNodes implements antlerv1.NodeServiceServer.
+func (n *nodeService) ListNodes(ctx context.Context, _ *antlerv1.ListNodesRequest) (*antlerv1.ListNodesResponse, error) {
+	return n.server.operations.ListNodes(ctx)
+}
+
+// StalePods returns the UIDs of the pods with stale mounts on all reachable nodes.
+func (s *Server) StalePods(ctx context.Context) ([]string, error) {
+	status, err := s.observer.Status(ctx)
+
+	var pods []string
+	for _, node := range status.GetNodes() {
+		pods = append(pods, node.GetStalePods()...)
+	}
+
+	return pods, err
+}
+
 // ListServices implements antlerv1.NodeServiceServer.
 func (n *nodeService) ListServices(ctx context.Context, _ *antlerv1.ListServicesRequest) (*antlerv1.ListServicesResponse, error) {
 	found, err := n.services(ctx)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -26,6 +27,8 @@ type observer struct {
 	options           Options
 	peers             *peers
 	certificateExpiry time.Time
+	// leaving shows the other nodes that this one intends to stop.
+	leaving atomic.Bool
 }
 
 // View returns this node's current view of the cluster.
@@ -34,6 +37,8 @@ func (o *observer) View(ctx context.Context) (health.View, error) {
 	if err != nil {
 		return health.View{}, fmt.Errorf("read the node's state: %w", err)
 	}
+
+	report.Leaving = o.leaving.Load()
 
 	return health.Read(ctx, o.options.State, health.Local{
 		Config: o.options.Config, Report: report, Events: o.options.Events, Now: o.options.Now(), CertificateExpiry: o.certificateExpiry,

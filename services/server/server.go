@@ -56,6 +56,9 @@ type Options struct {
 	Logs        Logs
 	Journal     Journal
 	Systems     Systems
+	// Power is nil if only the host system can stop the machine.
+	Power      Power
+	Redundancy operations.Redundancy
 	// Configuration is nil if the host system manages the configuration.
 	Configuration Configuration
 	Kubeconfigs   Kubeconfigs
@@ -92,6 +95,7 @@ type Server struct {
 	operations *operations.Runner
 	// configuring serializes concurrent writes of the configuration.
 	configuring sync.Mutex
+	stopping    stopping
 }
 
 // New returns a server. It accepts no connections until Run is called.
@@ -122,7 +126,8 @@ func New(options Options) (*Server, error) {
 		Drains: options.Drains, Placement: options.Placement, Imports: options.Imports,
 		Exports:   options.Exports,
 		Authority: options.Authority, Voters: options.Voters, Metadata: options.Metadata, StagePath: options.StagePath,
-		Volumes: options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
+		Redundancy: options.Redundancy,
+		Volumes:    options.Volumes, EndSessions: options.EndSessions, Disks: options.Disks,
 	})
 
 	s.grpc = grpc.NewServer(
