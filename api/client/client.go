@@ -5,8 +5,8 @@
 // accepts any call, and forwards the calls that another node must handle. [DecodeError] extracts the reason code and
 // the hints from an error.
 //
-// The package also implements the two operations that span several nodes: the rolling upgrade ([Client.Upgrade]) and
-// the rolling configuration change ([Client.Configure]). They print nothing, and report progress through callbacks.
+// The package also implements the rolling operations: upgrade ([Client.Upgrade]), reboot ([Client.Reboot]) and
+// configuration change ([Client.Configure]). They print nothing, and report progress through callbacks.
 package client
 
 import (

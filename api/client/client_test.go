@@ -54,8 +54,13 @@ func (f fakeCluster) GetStatus(ctx context.Context, _ *antlerv1.GetStatusRequest
 func serve(t *testing.T, listener net.Listener, name string, node antlerv1.NodeServiceServer, options ...grpc.ServerOption) {
 	t.Helper()
 
+	cluster, custom := node.(antlerv1.ClusterServiceServer)
+	if !custom {
+		cluster = fakeCluster{self: name}
+	}
+
 	server := grpc.NewServer(options...)
-	antlerv1.RegisterClusterServiceServer(server, fakeCluster{self: name})
+	antlerv1.RegisterClusterServiceServer(server, cluster)
 	antlerv1.RegisterNodeServiceServer(server, node)
 	healthv1.RegisterHealthServer(server, health.NewServer())
 

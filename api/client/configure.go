@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,6 +101,15 @@ func (c *Client) configureWhenHealthy(ctx context.Context, content []byte, optio
 
 // configure sends the configuration to c's node and waits until the node has applied it.
 func (c *Client) configure(ctx context.Context, content []byte, options ConfigureOptions) error {
+	if !options.Force {
+		if refusal := c.checkChunksForOldNode(ctx); refusal != nil {
+			plan, err := c.callConfigure(ctx, &antlerv1.ConfigureRequest{Config: content, Check: true})
+			if err != nil || plan.GetRestartsMachine() {
+				return cmp.Or(err, refusal)
+			}
+		}
+	}
+
 	reply, err := c.callConfigure(ctx, &antlerv1.ConfigureRequest{Config: content, Force: options.Force})
 	if err != nil {
 		return err
@@ -125,16 +135,7 @@ func (c *Client) configure(ctx context.Context, content []byte, options Configur
 }
 
 func (c *Client) callConfigure(ctx context.Context, request *antlerv1.ConfigureRequest) (*antlerv1.ConfigureResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-
-	conn, err := c.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close() }()
-
-	return antlerv1.NewNodeServiceClient(conn).Configure(ctx, request)
+	return callNode(ctx, c, antlerv1.NodeServiceClient.Configure, request)
 }
 
 // awaitApplied polls the node until it runs with the configuration, and is healthy or has had healthyTimeout to be so.

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -21,13 +22,17 @@ const (
 	// StageTransferring means that the node is writing or verifying the image. Detail is the step ("writing" or
 	// "verifying"), and DoneBytes and TotalBytes measure it.
 	StageTransferring
-	// StageRebooting means that the node has stored the image or the configuration, and reboots. An upgrade sets Slot.
+	// StageRebooting means that the node reboots. An upgrade sets Slot, and a plain reboot sets Detail to its effects.
 	StageRebooting
 	// StageTrial means that the node runs the new system from Slot, and has not committed it yet. Detail is the unmet
 	// health condition. It is empty once the node is healthy and only has to remain so.
 	StageTrial
 	// StageRestartingDaemon means that the node has stored the configuration, and restarts antlerd only.
 	StageRestartingDaemon
+	// StageRejoining means that the node has rebooted. Detail is the unmet health condition.
+	StageRejoining
+	// StageShuttingDown means that the node has begun to power off.
+	StageShuttingDown
 )
 
 // Progress is a progress report of a rolling operation.
@@ -100,7 +105,7 @@ func (c *Client) retryWhileUnhealthy(ctx context.Context, report func(Progress),
 
 		err = sleep(ctx, c.restartPoll)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w while waiting: %s", err, reported)
 		}
 	}
 }

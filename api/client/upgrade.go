@@ -128,6 +128,11 @@ func (c *Client) upgrade(ctx context.Context, open OpenImage, options UpgradeOpt
 		return options.result(UpgradeResult{Node: c.node, Version: before.GetVersion(), Slot: before.GetSlot()})
 	}
 
+	err = c.checkChunksForOldNode(ctx)
+	if err != nil {
+		return err
+	}
+
 	slot, err := c.upload(ctx, image, options.progress)
 	if err != nil {
 		return err
@@ -148,16 +153,7 @@ func (c *Client) upgrade(ctx context.Context, open OpenImage, options UpgradeOpt
 }
 
 func (c *Client) system(ctx context.Context) (*antlerv1.GetSystemResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-
-	conn, err := c.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close() }()
-
-	return antlerv1.NewNodeServiceClient(conn).GetSystem(ctx, &antlerv1.GetSystemRequest{})
+	return callNode(ctx, c, antlerv1.NodeServiceClient.GetSystem, &antlerv1.GetSystemRequest{})
 }
 
 // upload streams the image, and returns the slot to which the node wrote it.

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 
 	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
@@ -37,25 +36,11 @@ func (c *Client) k3sServersFirst(ctx context.Context, cluster *antlerv1.ClusterS
 // k3sRole reads the role from the K3sStatus resource of c's node, because older versions omit k3s from the cluster
 // status. It returns "" if the node has no k3s or does not respond.
 func (c *Client) k3sRole(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-
-	conn, err := c.Connect(ctx)
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = conn.Close() }()
-
-	reply, err := antlerv1.NewNodeServiceClient(conn).GetResources(ctx, &antlerv1.GetResourcesRequest{Type: "k3s"})
-	if err != nil || len(reply.GetResources()) == 0 {
-		return ""
-	}
-
 	var spec struct {
 		Role string `json:"role"`
 	}
 
-	if json.Unmarshal([]byte(reply.GetResources()[0].GetJson()), &spec) != nil {
+	if c.readResource(ctx, "k3s", &spec) != nil {
 		return ""
 	}
 

@@ -13,10 +13,10 @@ import (
 func (a *app) nodeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
-		Short:   "Configure, upgrade or replace a node",
-		Example: "  antlerctl node configure home/n3.yaml\n  antlerctl node upgrade antler-v2-arm64.img.xz -n n3\n  antlerctl node replace n3                  # dry run: show what would be lost",
+		Short:   "List, reboot, shut down, configure, upgrade or replace nodes",
+		Example: "  antlerctl node list\n  antlerctl node reboot n2\n  antlerctl node configure home/n3.yaml\n  antlerctl node upgrade antler-v2-arm64.img.xz -n n3\n  antlerctl node replace n3                  # dry run: show what would be lost",
 	}
-	cmd.AddCommand(a.nodeConfigure(), a.nodeReplace(), a.nodeUpgrade())
+	cmd.AddCommand(a.nodeList(), a.nodeReboot(), a.nodeShutdown(), a.nodeConfigure(), a.nodeReplace(), a.nodeUpgrade())
 
 	return cmd
 }

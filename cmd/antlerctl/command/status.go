@@ -225,6 +225,10 @@ func nodeState(node *antlerv1.NodeStatus) string {
 		state += ",not-voting"
 	}
 
+	if node.GetLeaving() {
+		state += ",leaving"
+	}
+
 	if node.GetUnstable() {
 		state += ",unstable"
 	}

@@ -19,7 +19,8 @@ once the cluster finds the node healthy (quorum, replica, chunkservers, k3s). If
 does not become healthy, or does not boot, it rolls back to the current system automatically.
 
 The upgrade is refused unless the cluster is healthy and can tolerate the node's
-absence. On the active node it is also refused until an online verify of the replicas
+absence: every chunk that should have several copies must have at least two.
+On the active node it is also refused until an online verify of the replicas
 has completed since they last connected ("antlerctl upgrade" waits for that). These
 conditions are checked before writing and again before the reboot. If the second check
 fails, the new system is not booted; run the command again to rewrite it.
@@ -31,7 +32,8 @@ const upgradeHelp = `Perform a rolling upgrade: run "antlerctl node upgrade" on 
 active node last. k3s servers go before all other nodes, even if one of them is active.
 
 A node is upgraded only when the previous one has committed its new system and the
-cluster is healthy again, so two replicas are never down together. The upgrade stops
+cluster is healthy again, so two replicas are never down together. Chunks that were
+written during that reboot get their second copy first. The upgrade stops
 at the first node that rolls back. Nodes that already run the image's system are
 skipped, so the command is safe to repeat. --timeout applies to each node (default 45m).`
 
