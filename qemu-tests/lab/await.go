@@ -80,6 +80,9 @@ func (c *Cluster) unexpected(p *antlerv1.Problem) bool {
 		return len(c.MetadataNodes()) > 1
 	case "ONE_COPY":
 		return slices.ContainsFunc(c.file.Nodes[1:], func(n gen.Node) bool { return len(n.Chunks) > 0 })
+	case "MOUNT_RESTARTED":
+		// It stays for ten minutes after the mount has recovered.
+		return false
 	case "NODE_UNSTABLE":
 		return !c.Image.Native()
 	}
@@ -116,6 +119,10 @@ func (c *Cluster) AwaitNodeHealthy(ctx context.Context, name string) error {
 // AwaitUpgradable waits until the node would accept an upgrade.
 func (c *Cluster) AwaitUpgradable(ctx context.Context, name string) error {
 	return c.await(ctx, name+" to be allowed to restart", func(status *antlerv1.ClusterStatus) string {
+		if status.GetSpace().GetChunkservers() > 1 && HasProblem(status, chunksEndangered, AnyNode) {
+			return describeProblems(status)
+		}
+
 		return health.RestartBlocker(status, name)
 	})
 }

@@ -76,7 +76,8 @@ func supervise(units []native.Unit) error {
 
 	go s.reap(children)
 
-	s.rebootOnSignal()
+	s.haltOnSignal(4, 0)
+	s.haltOnSignal(5, rebootCode)
 
 	s.log("init", "booting")
 	s.spawn(shell, true)
@@ -103,14 +104,14 @@ func supervise(units []native.Unit) error {
 	return nil
 }
 
-// rebootOnSignal makes SIGRTMIN+5 reboot the machine, as with systemd. antlerd sends it.
-func (s *system) rebootOnSignal() {
+// haltOnSignal makes SIGRTMIN+offset halt the machine with the code. antlerd sends these signals, as it does to systemd.
+func (s *system) haltOnSignal(offset, code int) {
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.Signal(34+5))
+	signal.Notify(signals, syscall.Signal(34+offset))
 
 	go func() {
 		<-signals
-		s.halt <- rebootCode
+		s.halt <- code
 	}()
 }
 
