@@ -29,7 +29,7 @@ func (b *bench) bootAntler(files int) antler {
 	image, err := lab.SelectedImage(root)
 	require.NoError(b, err)
 
-	booted, err := lab.Boot(ctx, options(image))
+	booted, err := lab.Boot(ctx, b.options(image))
 	if booted != nil {
 		b.Cleanup(booted.Close)
 	}
@@ -44,8 +44,8 @@ func (b *bench) bootAntler(files int) antler {
 }
 
 // options are the same for every system.
-func options(image lab.Image) lab.Options {
-	return lab.Options{Dir: root + "lab/peers", Image: image, Seed: 1, Progress: os.Stdout}
+func (b *bench) options(image lab.Image) lab.Options {
+	return lab.Options{Dir: root + "lab/peers", Image: image, Seed: 1, Progress: os.Stdout, DiskFaults: b.flushTime > 0}
 }
 
 func (a antler) nodes() *lab.Cluster { return a.Cluster }

@@ -34,6 +34,8 @@ type bench struct {
 	// rounds, files and duration are ROUNDS, FILES and DURATION.
 	rounds, files int
 	duration      time.Duration
+	// flushTime is the duration of each disk flush in the running part, or 0 for that of the host's disk.
+	flushTime time.Duration
 	// powerCuts is Antler's series without files, once a part has measured it.
 	powerCuts *Series
 }
@@ -101,6 +103,7 @@ var parts = []struct {
 	{"MasterKilled", "the gap after mfsmaster is killed is at most 1/2 of that of a power cut", (*bench).masterKilled},
 	{"AllNodes", "after a power cut of all nodes, the cluster starts by itself with every acknowledged operation", (*bench).allNodes},
 	{"Namespace", "16 clients change names at least twice as fast as with one stock mfsmaster that flushes each change", (*bench).namespace},
+	{"SlowDisks", "that also holds on disks that take 2 ms for a flush", (*bench).slowDisks},
 	{"Saturation", "busy processors and a busy disk cause no failover", (*bench).saturation},
 	{"Memory", "with many files, antlerd stays below 100 MB, during a snapshot transfer too", (*bench).memory},
 }

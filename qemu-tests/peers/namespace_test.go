@@ -45,6 +45,16 @@ func (b *bench) namespace(v *Verdict) {
 	v.Require(ratio >= 2, "ratio_to_stock_safe is %.2f; the target is at least 2", ratio)
 }
 
+// slowDisks repeats namespace on emulated disks. A virtual host's disk can flush so quickly that the processors, which
+// all nodes share, limit the rate.
+func (b *bench) slowDisks(v *Verdict) {
+	b.flushTime = 2 * time.Millisecond
+
+	defer func() { b.flushTime = 0 }()
+
+	b.namespace(v)
+}
+
 // antlerRate measures from a node that is not active.
 func (b *bench) antlerRate() float64 {
 	ctx, cancel := context.WithTimeout(b.ctx, timeout)
@@ -84,6 +94,12 @@ func (b *bench) stockRate(saveMode int) float64 {
 
 // rate returns how many directories the clients create, rename and remove in a second. They share the machine's mount.
 func (b *bench) rate(c *lab.Cluster, m *lab.Machine, dir string) float64 {
+	for _, node := range c.Machines {
+		if b.flushTime > 0 && node.On() {
+			require.NoError(b, node.SlowFlushes(b.flushTime))
+		}
+	}
+
 	rates := make([]float64, rateRuns)
 
 	for i := range rates {

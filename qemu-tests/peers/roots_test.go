@@ -76,7 +76,7 @@ func (b *bench) newPeer(ctx context.Context, p peer, files map[string]string) *l
 		require.NoError(b, native.Put(dir+path, []byte(content), 0o755))
 	}
 
-	c, err := lab.New(ctx, options(lab.PlainImage(dir)))
+	c, err := lab.New(ctx, b.options(lab.PlainImage(dir)))
 	require.NoError(b, err)
 	b.Cleanup(c.Close)
 

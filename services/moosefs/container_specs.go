@@ -234,7 +234,7 @@ func mountSpec(cfg *config.Config, path, password string) (resources.ContainerSp
 		"mfsrlimitnofile=65536",
 		writeCacheOption(writeCache),
 		"mfsallowoomkiller",
-		// Mount immediately; accesses block until the master is reachable.
+		// Mount immediately; accesses fail with EIO until the first session.
 		"mfsdelayedinit",
 	}
 
