@@ -91,6 +91,17 @@ func (h HostStores) isAdopted(dir string) bool {
 	return h.checkOwner(dir, dir) == nil && unix.Stat(filepath.Join(dir, ownerFile), &stat) == nil && stat.Uid == constants.MFSUser
 }
 
+// checkNotImported rejects a device that is still mounted as an imported store. With chunks in its root, it has the
+// owner file where a formatted store has it, and would pass for an empty one.
+func checkNotImported(device, point string) error {
+	id, err := chunks.MetadataID(point)
+	if id != 0 {
+		return fmt.Errorf("chunk store %s is refused: it holds imported chunks; set `import: true` again", device)
+	}
+
+	return err
+}
+
 // checkServed returns an error unless the chunks belong to the cluster's file system.
 func (h HostStores) checkServed(ctx context.Context, dir string) error {
 	id, err := chunks.MetadataID(dir)

@@ -75,3 +75,11 @@ func TestImportedDeviceIsNeverFormatted(t *testing.T) {
 		require.Empty(t, run.ran)
 	}
 }
+
+func TestImportedDeviceIsNotTakenForAnEmptyStore(t *testing.T) {
+	point := t.TempDir()
+	require.NoError(t, checkNotImported("/dev/vdb", point))
+
+	require.NoError(t, os.WriteFile(filepath.Join(point, ".metaid"), []byte{7: 42}, 0o600))
+	require.ErrorContains(t, checkNotImported("/dev/vdb", point), "import: true")
+}

@@ -142,7 +142,7 @@ func (h HostStores) prepareDevice(ctx context.Context, index int, device string,
 		}
 	}
 
-	err = h.checkOwner(device, point)
+	err = errors.Join(h.checkOwner(device, point), checkNotImported(device, point))
 	if err != nil {
 		return Store{}, errors.Join(err, detach(point))
 	}

@@ -22,12 +22,17 @@ func (r *Runner) checkKeepsChunks(ctx context.Context, next *config.Config, forc
 		return err
 	}
 
-	for _, store := range stores {
-		if slices.ContainsFunc(next.Node.Chunks, func(c config.ChunkStore) bool { return sameLocation(c.Location(), store.Configured) }) {
-			continue
+	for i, store := range stores {
+		kept := slices.IndexFunc(next.Node.Chunks, func(c config.ChunkStore) bool { return sameLocation(c.Location(), store.Configured) })
+
+		switch {
+		case kept < 0:
+			err = r.checkStoreRemovable(ctx, store, force)
+		case r.options.Config.Node.Chunks[i].Import && !next.Node.Chunks[kept].Import:
+			err = checkImportRemovable(store)
 		}
 
-		if err := r.checkStoreRemovable(ctx, store, force); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -63,6 +68,17 @@ func (r *Runner) checkStoreRemovable(ctx context.Context, store chunkStore, forc
 	return apierror.Precondition(reasons.NotDrained,
 		fmt.Sprintf("this configuration removes %s from %s, but it is not drained (chunks: %d)", store.Configured, node, store.Chunks),
 		fmt.Sprintf("first run `antlerctl disk drain -n %s %s`; nothing was changed", node, store.Configured))
+}
+
+// checkImportRemovable keeps the key `import` on a store that serves chunks, which are not found without it.
+func checkImportRemovable(store chunkStore) error {
+	if store.State == resources.StoreDrained || store.State == resources.StoreFailed {
+		return nil
+	}
+
+	return apierror.Precondition(reasons.NotDrained,
+		"this configuration removes `import: true` from "+store.Configured+", which needs that key to serve its chunks",
+		"keep the key, or drain the store first; nothing was changed")
 }
 
 // checkChunkserverRemovable checks another node, which loses the role or, unless it stays, leaves the cluster.

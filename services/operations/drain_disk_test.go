@@ -92,3 +92,17 @@ func TestDrainRejectsUnclearSelection(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"/srv/a"}, selected)
 }
+
+func TestImportedStoreKeepsItsKey(t *testing.T) {
+	for state, want := range map[resources.StoreState]string{resources.StoreActive: "NOT_DRAINED", resources.StoreFailed: ""} {
+		view := healthtest.RaftView(3)
+		view.Stores = map[string]chunkStore{"0": {State: state}}
+
+		runner := runnerOf(view, config.Node{Chunks: []config.ChunkStore{{Path: "/srv/a", Import: true}}})
+		runner.options.Drains = memoryDrains{}
+
+		next := *runner.options.Config
+		next.Node.Chunks = []config.ChunkStore{{Path: "/srv/a"}}
+		require.Equal(t, want, reasonOf(runner.CheckConfigChange(t.Context(), &next, true)), state)
+	}
+}
