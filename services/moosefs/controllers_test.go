@@ -136,7 +136,11 @@ func TestChunkserverUsesReadyStores(t *testing.T) {
 		assert.False(s.TypedSpec().Ready)
 		assert.Contains(s.TypedSpec().Error, "photos")
 	})
-	assert.Contains(t, events.text(), "chunkstore.refused: refused: holds photos")
+
+	// The event follows the status.
+	assert.EventuallyWithT(t, func(c *assert.CollectT) {
+		assert.Contains(c, events.text(), "chunkstore.refused: refused: holds photos")
+	}, 30*time.Second, time.Millisecond)
 }
 
 func TestMetaloggerStatusReportsProgress(t *testing.T) {
