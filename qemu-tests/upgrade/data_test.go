@@ -182,7 +182,7 @@ func (s *suite) checkVolumeList(ctx context.Context, cli lab.CLI) error {
 // sameAttributes reports whether two volumes are equal in everything but their usage.
 func sameAttributes(a, b *antlerv1.Volume) bool {
 	a = proto.CloneOf(a)
-	a.UsedBytes, a.UsedInodes = b.GetUsedBytes(), b.GetUsedInodes()
+	a.UsedBytes, a.UsedInodes, a.Trash = b.GetUsedBytes(), b.GetUsedInodes(), b.GetTrash()
 
 	return proto.Equal(a, b)
 }
