@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	antlerv1 "antler/api/antler/v1"
 	"antler/api/config"
 	"antler/api/config/gen"
 	"antler/api/reasons"
@@ -165,16 +164,20 @@ func TestOperationsExportScope(t *testing.T) {
 	s.expectRefused(reasons.ExportNotFound, "export", "delete", "absent", "--yes")
 	s.checkReader()
 
-	// The export follows its volume through the archive, and does not pass to another of the same name.
-	var deleted antlerv1.VolumeServiceDeleteResponse
+	s.expectOutput("", "volume", "snapshot", "create", "scope", "scope-1")
+	s.expectRefused(reasons.VolumeState, "volume", "restore", "scope", "--from-snapshot", "scope-1", "--yes")
+	s.expectRefused(reasons.VolumeState, "volume", "delete", "scope")
+	s.expectRefused(reasons.VolumeState, "volume", "adopt", "films", "--from", odd, "--size", "1GiB")
 
-	s.runJSON(&deleted, "volume", "delete", "scope")
+	// A node of the first release would move the volume away regardless. The export must not pass to another of its name.
+	s.expect("cd "+lab.MountPath+" && mv volumes/scope scope-away", "exit=0")
+	volumeCase(s).expireNames()
 	s.expectOutput("", "volume", "create", "scope", "--size", "1GiB")
 	s.expectOutput("(missing)", "export", "list")
 	s.expect("mkdir scope/too-late", "Input/output error")
 	s.expect("umount -l scope && "+scope, "Permission denied")
 	s.expectOutput("", "volume", "delete", "scope")
-	s.expectOutput("", "volume", "undelete", "scope", "--archive-id", deleted.GetArchived().GetArchiveId())
+	s.expect("cd "+lab.MountPath+" && mv scope-away volumes/scope", "exit=0")
 	s.expect(scope+" && cat scope/f && umount -l scope", "kept exit=0")
 
 	for _, name := range []string{"films", "inside", "scope"} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"antler/api/events"
@@ -73,6 +74,10 @@ func (s *Store) matchAdopted(ctx context.Context, t *tree, have record, spec Spe
 func (s *Store) adopt(ctx context.Context, t *tree, spec Spec, from string, components []string) (record, error) {
 	parent, source, err := t.walk(components)
 	if err != nil {
+		return record{}, err
+	}
+
+	if err := t.checkUnexported(func(e Export) bool { return strings.HasPrefix(e.Path+"/", from+"/") }); err != nil {
 		return record{}, err
 	}
 

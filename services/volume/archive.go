@@ -16,8 +16,8 @@ import (
 
 // Delete moves a volume to the archive, from which Undelete can restore it for the duration keep (DefaultKeep if 0).
 // It is idempotent: for a volume that is already deleted, it returns the archive entry. It returns ErrNotFound for an
-// unknown volume and ErrInUse for an attached one. A mount follows the directory rather than its name, so data written
-// through it would be purged when the archive entry expires.
+// unknown volume and ErrInUse for an attached or exported one. A mount follows the directory rather than its name, so
+// data written through it would be purged when the archive entry expires.
 //
 // Repeating it with a longer keep extends the retention. A shorter one returns ErrPrecondition.
 func (s *Store) Delete(ctx context.Context, name string, keep time.Duration) (Archived, error) {
@@ -105,6 +105,10 @@ func (s *Store) delete(ctx context.Context, name string, keep time.Duration, che
 
 		if err == nil {
 			err = check(r)
+		}
+
+		if err == nil {
+			err = t.checkUnexported(func(e Export) bool { return e.volumeID == r.ID })
 		}
 
 		if err != nil {

@@ -21,7 +21,7 @@ var (
 	ErrPrecondition = errors.New("volume precondition failed")
 	// ErrTooSmall means that a clone would be smaller than its source.
 	ErrTooSmall = errors.New("volume too small")
-	// ErrInUse means that an attachment conflicts with the operation.
+	// ErrInUse means that an attachment, a mount or an export conflicts with the operation.
 	ErrInUse = errors.New("volume in use")
 	// ErrUnavailable means that MooseFS is not mounted or does not respond. The caller should retry. A change may or
 	// may not have been applied.

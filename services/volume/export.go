@@ -117,6 +117,29 @@ func (s *Store) DeleteExport(ctx context.Context, e Export, operator string) err
 	return err
 }
 
+// checkUnexported returns ErrInUse if any export is affected. mfsmaster ends the sessions of an export whose directory
+// has moved, and their unflushed writes are lost.
+func (t *tree) checkUnexported(affected func(Export) bool) error {
+	all, err := t.exports()
+	if err != nil {
+		return err
+	}
+
+	var names []string
+
+	for _, e := range all {
+		if affected(e) {
+			names = append(names, e.Name)
+		}
+	}
+
+	if len(names) == 0 {
+		return nil
+	}
+
+	return failf(ErrInUse, "it is exported as %s: unmount it on the clients, and run \"antlerctl export delete\" first", strings.Join(names, ", "))
+}
+
 // exportTarget checks that the export's directory exists, and returns the ID of its volume, if any.
 func (t *tree) exportTarget(e Export) (string, error) {
 	if e.Volume != "" {

@@ -37,17 +37,59 @@ func TestExportLifecycle(t *testing.T) {
 		require.Equal(t, []Export{e}, b.listExports(t))
 	}
 
-	_, err = b.Delete(t.Context(), "photos", 0)
-	require.NoError(t, err)
+	// A node of the first release deletes a volume whatever its exports.
+	require.NoError(t, os.RemoveAll(b.path("photos")))
 	require.True(t, b.listExports(t)[0].Missing)
 
 	b.create(t, "photos")
 	require.True(t, b.listExports(t)[0].Missing, "another volume has the name")
 
+	_, err = b.Delete(t.Context(), "photos", 0)
+	require.NoError(t, err, "the export is not this volume's")
+
 	for range 2 {
 		require.NoError(t, b.DeleteExport(t.Context(), e, "bob"))
 		require.Empty(t, b.listExports(t))
 	}
+}
+
+func TestExportedVolumeIsNotDeleted(t *testing.T) {
+	b := newFixture(t)
+	v := b.create(t, "photos")
+
+	e, err := b.CreateExport(t.Context(), laptopExport(), "bob")
+	require.NoError(t, err)
+
+	_, err = b.Delete(t.Context(), "photos", 0)
+	require.ErrorContains(t, err, "exported as laptop")
+
+	_, err = b.DeleteDetached(t.Context(), "photos", v.ID, 0)
+	require.ErrorIs(t, err, ErrInUse)
+	require.True(t, b.exists("photos"))
+	require.NoError(t, b.DeleteExport(t.Context(), e, "bob"))
+
+	_, err = b.Delete(t.Context(), "photos", 0)
+	require.NoError(t, err)
+}
+
+func TestExportedDirectoryIsNotAdopted(t *testing.T) {
+	b := newFixture(t)
+	require.NoError(t, os.MkdirAll(filepath.Join(b.root, "films", "old"), 0o755))
+	require.NoError(t, os.Mkdir(filepath.Join(b.root, "film"), 0o755))
+
+	spec := laptopExport()
+	spec.Volume, spec.Path = "", "/films/old"
+
+	_, err := b.CreateExport(t.Context(), spec, "bob")
+	require.NoError(t, err)
+
+	for _, from := range []string{"/films", "/films/old"} {
+		_, err = b.Adopt(t.Context(), Spec{Name: "films", Size: 10 << 20}, from)
+		require.ErrorIs(t, err, ErrInUse, from)
+	}
+
+	_, err = b.Adopt(t.Context(), Spec{Name: "films", Size: 10 << 20}, "/film")
+	require.NoError(t, err)
 }
 
 func TestExportRefusals(t *testing.T) {

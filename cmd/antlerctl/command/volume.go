@@ -199,7 +199,8 @@ func (a *app) volumeDelete() *cobra.Command {
 		Short:   "Delete a volume (recoverable for a limited time)",
 		Long: `Move a volume with all its files to the archive, from which "antlerctl volume undelete"
 can restore it. Its space is freed an hour or two after the retention period (--keep-for)
-expires, or by "antlerctl volume purge". Its snapshots stay.
+expires, or by "antlerctl volume purge". Its snapshots stay. A volume that is attached for
+a pod, or has an export, is refused.
 
 Repeating the command with a longer --keep-for extends the period; a shorter one is refused.`,
 		Example: "  antlerctl volume delete photos\n  antlerctl volume delete photos --keep-for 720h",
