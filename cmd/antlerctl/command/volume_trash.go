@@ -155,12 +155,14 @@ func (a *app) trashPurge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge VOLUME [PATH...] [--yes]",
 		Short: "Permanently remove deleted files now",
-		Long: `Remove files from the trash before they expire. MooseFS frees their disk space in about a
-minute, unless a snapshot or clone shares it.
+		Long: `Remove files from the trash before they expire. MooseFS frees their disk space in the
+background, unless a snapshot or clone shares it. That takes a minute or two, and longer for
+many files.
 
 A file keeps its space while it is open, and for about 15 minutes after its last use.
 --truncate frees that space too, but a program that still has a deleted file open, such as
-a database's temporary file, then loses its content.` + volumeLossHelp,
+a database's temporary file, then loses its content. It cannot be applied afterwards to files
+that were purged without it.` + volumeLossHelp,
 		Example: "  antlerctl volume trash purge db\n  antlerctl volume trash purge --all --until 6h --yes     # all that was deleted over 6 hours ago",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, argv []string) error {
@@ -174,7 +176,7 @@ a database's temporary file, then loses its content.` + volumeLossHelp,
 	}
 	flags.addWithAllTo(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the loss of the files")
-	cmd.Flags().BoolVar(&truncate, "truncate", false, "also free the space of files that are open or were used recently")
+	cmd.Flags().BoolVar(&truncate, "truncate", false, "also free the space of recently used files; empties those that a program still has open")
 
 	return cmd
 }
