@@ -33,15 +33,25 @@ func (m volumeMaster) Clients(ctx context.Context, path string) ([]string, error
 
 	sessions, err := protocol.Client{Address: address}.SessionRoots(ctx)
 
+	return clientsOf(sessions, path), unavailable(err)
+}
+
+// clientsOf includes the disconnected clients of exports: unlike nodes, they have no attachment. After a failover, a
+// session that will resume can look closed, so each counts until the master removes it.
+func clientsOf(sessions []protocol.SessionRoot, path string) []string {
 	var clients []string
 
 	for _, session := range sessions {
-		if session.Connected && strings.HasPrefix(session.Root+"/", path+"/") {
+		switch {
+		case !strings.HasPrefix(session.Root+"/", path+"/"):
+		case session.Connected:
 			clients = append(clients, session.Address.String())
+		case session.Export != 0:
+			clients = append(clients, session.Address.String()+" (disconnected: wait if it has just unmounted, or delete its export if it is gone)")
 		}
 	}
 
-	return clients, unavailable(err)
+	return clients
 }
 
 // DialTrash implements volume.Master.

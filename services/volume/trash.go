@@ -20,7 +20,7 @@ type Master interface {
 	TrashTotal(ctx context.Context) (trash Amount, held uint64, err error)
 	// DialTrash connects through the mount whose .masterinfo file has the given content.
 	DialTrash(ctx context.Context, masterInfo []byte) (TrashConn, error)
-	// Clients returns the addresses of the connected clients that mount path or a directory below it.
+	// Clients describes the clients that mount path or a directory below it.
 	Clients(ctx context.Context, path string) ([]string, error)
 }
 
