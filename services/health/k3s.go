@@ -110,6 +110,10 @@ func etcdBlocker(status *antlerv1.ClusterStatus, name string) string {
 		if k3s.GetRole() == string(config.K3sServer) && !k3s.GetReady() && !notInstalled {
 			return fmt.Sprintf("the k3s server on %s is not ready, so etcd needs %s", node.GetName(), name)
 		}
+
+		if stops := checkStays(node, name); stops != "" && k3s.GetRole() == string(config.K3sServer) {
+			return stops + ", so etcd needs " + name
+		}
 	}
 
 	return ""

@@ -74,6 +74,18 @@ func TestEtcdServersRestartInTurn(t *testing.T) {
 	}
 }
 
+func TestEtcdServersWithoutStorageStopInTurn(t *testing.T) {
+	status := k3sStatus(etcdMember(), etcdMember(), etcdMember())
+	n2, n3 := status.GetNodes()[1], status.GetNodes()[2]
+	n3.Roles, n3.Replica, n3.Leaving = []string{string(config.RoleClient)}, nil, true
+
+	require.Empty(t, health.StopBlocker(status, "n3"))
+
+	n2.Leaving = true
+
+	require.Contains(t, health.StopBlocker(status, "n3"), "etcd needs n3")
+}
+
 func TestK3sVersionSkew(t *testing.T) {
 	for _, tc := range []struct {
 		role               config.K3sRole
