@@ -134,7 +134,8 @@ func (s *Server) planPower(ctx context.Context, request *antlerv1.PowerRequest) 
 		}
 	}
 
-	return effects, nil
+	// Force must not override the caller's Ctrl-C or timeout. An upgrade in progress delays the checks by minutes.
+	return effects, apierror.Wrap(ctx.Err(), "check the "+actionNames[request.GetAction()])
 }
 
 // beginPower begins the action. The node shows its intent and then checks the cluster again, so of two nodes that are

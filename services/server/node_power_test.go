@@ -84,6 +84,21 @@ func TestShutdownClusterStopsTheMasterFirst(t *testing.T) {
 	require.ElementsMatch(t, []string{"n1 off", "n2 off", "n3 off"}, []string{<-calls, <-calls, <-calls})
 }
 
+func TestCanceledForcedRequestsStopNothing(t *testing.T) {
+	c, calls := newPoweredCluster(t)
+	node := &nodeService{server: c.node("n2").server}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	_, err := node.Power(ctx, &antlerv1.PowerRequest{Action: actionReboot, Apply: true, Force: true})
+	require.Error(t, err)
+
+	_, err = node.ShutdownCluster(ctx, &antlerv1.ShutdownClusterRequest{Apply: true, Force: true})
+	require.Error(t, err)
+	require.Empty(t, calls)
+}
+
 func TestUpgradeWaitsForChunks(t *testing.T) {
 	c := newClusterWith(t, func(o *Options) {
 		o.Systems = fakeSystems{}

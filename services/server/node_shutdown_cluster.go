@@ -99,7 +99,8 @@ func (s *Server) planClusterShutdown(ctx context.Context, force bool) (*antlerv1
 		}
 	}
 
-	return plan, nil
+	// After a cancellation, a forced plan would omit the nodes that had yet to respond.
+	return plan, apierror.Wrap(ctx.Err(), "check the nodes")
 }
 
 type powerResult struct {
