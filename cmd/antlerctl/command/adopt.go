@@ -38,7 +38,7 @@ An interruption loses nothing: run the command again.`,
 				request.TrashTime = durationpb.New(trash)
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Adopt, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Adopt, request)
 			if err != nil {
 				return err
 			}

@@ -9,11 +9,8 @@ import (
 	"os"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	antlerv1 "antler/api/antler/v1"
 )
@@ -64,7 +61,7 @@ settings, and fails if they differ.`,
 				}
 			}
 
-			reply, err := a.createExport(cmd.Context(), request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.CreateExport, request)
 			if err != nil {
 				return err
 			}
@@ -101,33 +98,6 @@ func readExportPassword(name string) (string, error) {
 	return password, nil
 }
 
-// createExport retries during a failover. The export may exist by then, with a password that only this process knows.
-func (a *app) createExport(ctx context.Context, request *antlerv1.CreateExportRequest) (*antlerv1.CreateExportResponse, error) {
-	// An attempt that reached a node just before its power cut gets no answer.
-	const attemptTimeout = 10 * time.Second
-
-	ctx, cancel := a.withTimeout(ctx, time.Minute)
-	defer cancel()
-
-	for {
-		attempt, stop := context.WithTimeout(ctx, attemptTimeout)
-		reply, err := call(attempt, a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.CreateExport, request)
-
-		stop()
-
-		if code := status.Code(err); code != codes.Unavailable && code != codes.DeadlineExceeded {
-			return reply, err
-		}
-
-		select {
-		case <-ctx.Done():
-			return nil, err
-		case <-time.After(time.Second):
-			a.note("retrying: %s", status.Convert(err).Message())
-		}
-	}
-}
-
 func exportAccess(export *antlerv1.Export) string {
 	if export.GetReadOnly() {
 		return "read-only"
@@ -161,7 +131,7 @@ func (a *app) exportList() *cobra.Command {
 		Example: "  antlerctl export list\n  antlerctl export list -o yaml     # with the mount commands",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reply, err := call(cmd.Context(), a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.ListExports, &antlerv1.ListExportsRequest{})
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.ListExports, &antlerv1.ListExportsRequest{})
 			if err != nil {
 				return err
 			}
@@ -193,7 +163,7 @@ func showExports(w io.Writer, exports []*antlerv1.Export) error {
 }
 
 func (a *app) exportDelete() *cobra.Command {
-	request := &antlerv1.DeleteExportRequest{}
+	var yes bool
 
 	cmd := &cobra.Command{
 		Use:   "delete NAME [--yes]",
@@ -206,48 +176,62 @@ The command first shows the clients. On a terminal it then asks. Elsewhere, and 
 		Example: "  antlerctl export delete laptop     # shows the clients, and asks\n  antlerctl export delete laptop --yes",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
-			request.Name = argv[0]
-
-			return a.deleteExport(cmd.Context(), request)
+			return a.deleteExport(cmd.Context(), argv[0], yes)
 		},
 	}
-	cmd.Flags().BoolVar(&request.Confirm, "yes", false, "confirm that the clients lose their access")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the clients lose their access")
 
 	return cmd
 }
 
-func (a *app) deleteExport(ctx context.Context, request *antlerv1.DeleteExportRequest) error {
-	reply, err := call(ctx, a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.DeleteExport, request)
+// deleteExport always begins with a dry run, so that a retry cannot take a mistyped name for a completed deletion.
+func (a *app) deleteExport(ctx context.Context, name string, yes bool) error {
+	request := &antlerv1.DeleteExportRequest{Name: name}
+
+	reply, err := retryCall(ctx, a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.DeleteExport, request)
 	if err != nil {
 		return err
 	}
 
-	export := reply.GetExport()
-
-	if reply.GetDone() || a.Terminal == nil || a.output != formatTable {
-		return a.show(reply, func(w io.Writer) (err error) {
-			if reply.GetDone() {
-				_, err = fmt.Fprintf(w, "export %s was deleted; disconnected clients: %d\n", export.GetName(), len(export.GetClients()))
-			} else {
-				_, err = fmt.Fprintf(w, "%s\nNothing was changed. To proceed:\n  antlerctl export delete %s --yes\n", describeExportLoss(export), export.GetName())
-			}
-
-			return err
-		})
+	if request.Confirm, err = a.confirmExportLoss(ctx, reply, yes); !request.GetConfirm() {
+		return err
 	}
 
-	answer, err := a.ask(ctx, fmt.Sprintf("%s\nType %q to delete it: ", describeExportLoss(export), export.GetName()))
+	err = a.removeAcrossFailover(ctx, func(ctx context.Context) error {
+		deleted, err := call(ctx, a, antlerv1.NewExportServiceClient, antlerv1.ExportServiceClient.DeleteExport, request)
+		if err == nil {
+			reply = deleted
+		}
+
+		return err
+	})
 	if err != nil {
 		return err
 	}
 
-	if strings.Trim(answer, `"`) != export.GetName() {
-		return errors.New("the deletion was not confirmed; nothing was changed")
+	reply.Done = true
+
+	return a.showSentence(reply, "export %s was deleted; disconnected clients: %d", name, len(reply.GetExport().GetClients()))
+}
+
+// confirmExportLoss is like confirmVolumeLoss, but asks for the export's name.
+func (a *app) confirmExportLoss(ctx context.Context, plan *antlerv1.DeleteExportResponse, yes bool) (bool, error) {
+	if yes {
+		return true, nil
 	}
 
-	request.Confirm = true
+	name, loss := plan.GetExport().GetName(), describeExportLoss(plan.GetExport())
 
-	return a.deleteExport(ctx, request)
+	if a.Terminal == nil || a.output != formatTable {
+		return false, a.showSentence(plan, "%s\nNothing was changed. To proceed:\n  antlerctl export delete %s --yes", loss, name)
+	}
+
+	answer, err := a.ask(ctx, fmt.Sprintf("%s\nType %q to delete it: ", loss, name))
+	if err == nil && strings.Trim(answer, `"`) != name {
+		err = errors.New("the deletion was not confirmed; nothing was changed")
+	}
+
+	return err == nil, err
 }
 
 func describeExportLoss(export *antlerv1.Export) string {

@@ -70,7 +70,7 @@ fails if the settings differ.` + quotaHelp,
 				request.TrashTime = durationpb.New(trash)
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Create, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Create, request)
 			if err != nil {
 				return err
 			}
@@ -175,7 +175,7 @@ the data.`,
 		Example: "  antlerctl volume expand photos --size 400GiB      # the new size, not the increment",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, argv []string) error {
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Expand,
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Expand,
 				&antlerv1.VolumeServiceExpandRequest{Name: argv[0], SizeBytes: uint64(size)})
 			if err != nil {
 				return err
@@ -211,7 +211,7 @@ Repeating the command with a longer --keep-for extends the period; a shorter one
 				request.KeepFor = durationpb.New(keep)
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Delete, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Delete, request)
 			if err != nil {
 				return err
 			}
@@ -243,7 +243,7 @@ expiry times and the IDs for --archive-id.`,
 		RunE: func(cmd *cobra.Command, argv []string) error {
 			request.Name = argv[0]
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
 			if err != nil {
 				return err
 			}

@@ -76,7 +76,7 @@ Fewer copies, and a change to or from a custom storage class, need a confirmatio
 }
 
 func (a *app) modifyVolume(ctx context.Context, request *antlerv1.VolumeServiceModifyRequest, yes bool) error {
-	reply, err := volumeCall(ctx, a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Modify, request)
+	reply, err := retryCall(ctx, a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Modify, request)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ they differ, the command fails.`,
 
 			request.Name, request.SizeBytes, request.TrashTime = argv[0], uint64(size), givenDuration(cmd, "trash-time", trash)
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Clone, &request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Clone, &request)
 			if err != nil {
 				return err
 			}
@@ -177,7 +177,7 @@ background and bypass the trash; "antlerctl status" shows how much is left.` + v
 }
 
 func (a *app) purgeVolume(ctx context.Context, request *antlerv1.VolumeServicePurgeRequest, yes bool) error {
-	plan, err := volumeCall(ctx, a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Purge, request)
+	plan, err := retryCall(ctx, a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Purge, request)
 	if err != nil {
 		return err
 	}

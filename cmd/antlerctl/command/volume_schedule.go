@@ -59,7 +59,7 @@ Keeping fewer snapshots than exist needs a confirmation.` + volumeLossHelp,
 }
 
 func (a *app) setSchedule(ctx context.Context, request *antlerv1.SetScheduleRequest, yes bool) error {
-	reply, err := volumeCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.SetSchedule, request)
+	reply, err := retryCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.SetSchedule, request)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ snapshots fail; "antlerctl events" then shows the cause.`,
 				request.Volume = argv[0]
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.ListSchedules, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.ListSchedules, request)
 			if err != nil {
 				return err
 			}

@@ -46,7 +46,7 @@ already has a snapshot of that name, the command keeps it, with a warning.`,
 				request.Name = argv[1]
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.CreateSnapshot, request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.CreateSnapshot, request)
 			if err != nil {
 				return err
 			}
@@ -75,7 +75,7 @@ func (a *app) snapshotList() *cobra.Command {
 			}
 
 			for more := true; more; more = request.GetPageToken() != "" {
-				page, err := volumeCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.ListSnapshots, request)
+				page, err := retryCall(cmd.Context(), a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.ListSnapshots, request)
 				if err != nil {
 					return err
 				}
@@ -114,7 +114,7 @@ func (a *app) snapshotDelete() *cobra.Command {
 }
 
 func (a *app) deleteSnapshot(ctx context.Context, request *antlerv1.DeleteSnapshotRequest, yes bool) error {
-	reply, err := volumeCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.DeleteSnapshot, request)
+	reply, err := retryCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.DeleteSnapshot, request)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ whole file system. What those write to their open files from then on is lost.` +
 }
 
 func (a *app) restoreVolume(ctx context.Context, request *antlerv1.RestoreSnapshotRequest, yes bool) error {
-	reply, err := volumeCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.RestoreSnapshot, request)
+	reply, err := retryCall(ctx, a, antlerv1.NewSnapshotServiceClient, antlerv1.SnapshotServiceClient.RestoreSnapshot, request)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func (a *app) trashList() *cobra.Command {
 				return err
 			}
 
-			reply, err := volumeCall(cmd.Context(), a, antlerv1.NewTrashServiceClient, antlerv1.TrashServiceClient.ListTrash, &request)
+			reply, err := retryCall(cmd.Context(), a, antlerv1.NewTrashServiceClient, antlerv1.TrashServiceClient.ListTrash, &request)
 			if err != nil {
 				return err
 			}
