@@ -229,33 +229,6 @@ Repeating the command with a longer --keep-for extends the period; a shorter one
 	return cmd
 }
 
-func (a *app) volumeUndelete() *cobra.Command {
-	request := &antlerv1.VolumeServiceUndeleteRequest{}
-
-	cmd := &cobra.Command{
-		Use:   "undelete NAME",
-		Short: "Restore a deleted volume",
-		Long: `Restore a deleted volume under its old name. If several have that name, the most recently
-deleted one is restored. "antlerctl volume list --archived" lists them all, with their
-expiry times and the IDs for --archive-id.`,
-		Example: "  antlerctl volume undelete photos\n  antlerctl volume list --archived\n  antlerctl volume undelete photos --archive-id ARCHIVE-ID",
-		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, argv []string) error {
-			request.Name = argv[0]
-
-			reply, err := retryCall(cmd.Context(), a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Undelete, request)
-			if err != nil {
-				return err
-			}
-
-			return a.show(reply, func(w io.Writer) error { return showVolumes(w, reply.GetVolume()) })
-		},
-	}
-	cmd.Flags().StringVar(&request.ArchiveId, "archive-id", "", "archive ID, from antlerctl volume list --archived (default: the most recently deleted)")
-
-	return cmd
-}
-
 func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {
 	rows := [][]string{{"NAME", "SIZE", "USED", "USE%", "INODES", "CLASS", "TRASH", "CREATED", "PATH", "IN-TRASH", "CLAIM"}}
 
