@@ -112,7 +112,7 @@ func (s *snapshotService) RestoreSnapshot(ctx context.Context, r *antlerv1.Resto
 	}
 
 	return &antlerv1.RestoreSnapshotResponse{
-		Volume: volumeToAPI(plan.Volume), Snapshot: snapshotToAPI(plan.Snapshot), Backup: plan.Backup, Done: r.GetConfirm(),
+		Volume: volumeToAPI(plan.Volume), Snapshot: snapshotToAPI(plan.Snapshot), Backup: plan.KeptIn(), Done: r.GetConfirm(),
 	}, nil
 }
 

@@ -49,6 +49,7 @@ func requestedLabels(labels map[string]string) map[string]string {
 	delete(out, labelClaimNamespace)
 	delete(out, labelClaimName)
 	delete(out, labelRestore)
+	delete(out, labelRestoreBackup)
 
 	return out
 }

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,18 +12,33 @@ import (
 	"antler/api/events"
 )
 
-// labelRestore identifies a restore, on the restored volume and on the backup of its former content.
-const labelRestore = "antler/restore"
+const (
+	// labelRestore identifies a restore, on the restored volume and on the backup of its former content.
+	labelRestore = "antler/restore"
+	// labelRestoreBackup names that backup on the restored volume.
+	labelRestoreBackup = "antler/restore-backup"
+	// maxRestoreAttempts limits the backups of a restore that keeps failing, because each takes memory in the master.
+	maxRestoreAttempts = 5
+)
 
 // Restore describes the replacement of a volume's content by one of its snapshots.
 type Restore struct {
 	Volume   Volume
 	Snapshot Snapshot
-	// Backup names the snapshot that keeps the replaced content.
+	// Backup is the requested name of the snapshot that keeps the replaced content.
 	Backup string
 }
 
 func (r Restore) id() string { return r.Snapshot.ID + "/" + r.Backup }
+
+// KeptIn names the snapshot that keeps the replaced content. It differs from Backup if an attempt was interrupted.
+func (r Restore) KeptIn() string {
+	if r.Volume.Labels[labelRestore] != r.id() {
+		return r.Backup
+	}
+
+	return cmp.Or(r.Volume.Labels[labelRestoreBackup], r.Backup)
+}
 
 func (r Restore) op() string {
 	return fmt.Sprintf("restore volume %s from snapshot %s", r.Volume.Name, r.Snapshot.Name)
@@ -74,13 +90,8 @@ func (s *Store) RestoreSnapshot(ctx context.Context, plan Restore) (Volume, erro
 		return plan.Volume, nil
 	}
 
-	labels := map[string]string{labelRestore: plan.id()}
-
-	// The backup also records which restore came before. A delayed repetition after a later restore then conflicts
-	// with it, instead of replacing content that it does not hold.
-	before := map[string]string{labelRestore: plan.id() + " after " + plan.Volume.Labels[labelRestore]}
-
-	if _, err := s.CreateSnapshot(ctx, plan.Backup, plan.Volume.Name, plan.Volume.ID, before); err != nil {
+	backup, err := s.backUpContent(ctx, plan)
+	if err != nil {
 		return Volume{}, err
 	}
 
@@ -96,8 +107,9 @@ func (s *Store) RestoreSnapshot(ctx context.Context, plan Restore) (Volume, erro
 			return s.withUsage(ctx, t, r)
 		}
 
-		delete(r.Labels, labelRestore)
+		labels := map[string]string{}
 		maps.Copy(labels, r.Labels)
+		labels[labelRestore], labels[labelRestoreBackup] = plan.id(), backup
 		r.Labels = labels
 
 		err = s.replaceContent(ctx, t, r, Source{Snapshot: plan.Snapshot.Name, ID: plan.Snapshot.ID})
@@ -105,10 +117,36 @@ func (s *Store) RestoreSnapshot(ctx context.Context, plan Restore) (Volume, erro
 			return Volume{}, err
 		}
 
-		s.opts.Emit(events.VolumeRestored, fmt.Sprintf("volume %s was restored from snapshot %s; snapshot %s keeps its former content", r.Name, plan.Snapshot.Name, plan.Backup))
+		s.opts.Emit(events.VolumeRestored, fmt.Sprintf("volume %s was restored from snapshot %s; snapshot %s keeps its former content", r.Name, plan.Snapshot.Name, backup))
 
 		return s.withUsage(ctx, t, r)
 	})
+}
+
+// backUpContent takes a new snapshot of the volume, and returns its name. It does not reuse the backup of an interrupted
+// attempt, which lacks later writes. Nor does it replace it: a formerly active node may have just completed that attempt.
+func (s *Store) backUpContent(ctx context.Context, plan Restore) (string, error) {
+	// The backup also records which restore came before. A delayed repetition after a later restore then conflicts
+	// with it, instead of restoring a second time.
+	labels := map[string]string{labelRestore: plan.id() + " after " + plan.Volume.Labels[labelRestore]}
+	name := plan.Backup
+
+	for attempt := 1; attempt <= maxRestoreAttempts; attempt++ {
+		existing, err := s.GetSnapshot(ctx, name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return "", err
+		}
+
+		if !maps.Equal(existing.Labels, labels) {
+			_, err = s.CreateSnapshot(ctx, name, plan.Volume.Name, plan.Volume.ID, labels)
+
+			return name, err
+		}
+
+		name = fmt.Sprintf("%.*s-%d", MaxName-2, plan.Backup, attempt+1)
+	}
+
+	return "", classify(plan.op(), failf(ErrPrecondition, "%d attempts were interrupted: check \"antlerctl status\", and start a new restore", maxRestoreAttempts))
 }
 
 // replaceContent builds a volume with the record r and the content of source, and exchanges it with the existing one.

@@ -39,9 +39,20 @@ func TestRestoreIsAtomicAndHappensOnce(t *testing.T) {
 	require.ErrorContains(t, restore("first"), "interrupted")
 	require.True(t, b.exists("db", "data", "before"))
 
+	for range maxRestoreAttempts {
+		require.ErrorContains(t, restore("hopeless"), "interrupted")
+	}
+
+	require.ErrorIs(t, restore("hopeless"), ErrPrecondition)
+
 	b.tools.fail = func(string) error { return nil }
 
+	write("between")
 	require.NoError(t, restore("first"))
+
+	done, err := b.PlanRestore(t.Context(), "db", "empty", "first")
+	require.NoError(t, err)
+	require.True(t, b.exists(".snapshots", done.KeptIn(), "data", "between"))
 	require.False(t, b.exists("db", "data", "before"))
 	require.True(t, b.exists(".snapshots", "first", "data", "before"))
 	require.Equal(t, v.ID, b.create(t, "db").ID, "the volume still matches its spec")
