@@ -19,6 +19,7 @@ import (
 	"antler/api/config"
 	"antler/api/events"
 	"antler/api/resources"
+	"antler/services/mfs/protocol"
 )
 
 const (
@@ -70,6 +71,8 @@ type chunkserverRun struct {
 	logger   *zap.Logger
 	began    time.Time
 	watchers []*storeWatcher
+	// damaged are the damaged disks in the chunkserver's last answer. They count as damaged until it answers again.
+	damaged []protocol.Disk
 }
 
 // Run implements controller.Controller.
@@ -141,7 +144,7 @@ func (c *chunkserverRun) reconcile(ctx context.Context, r controller.Runtime) (t
 		conditions[i].store.Drain = drains[watcher.configured.Location()]
 	}
 
-	var view chunkView
+	view := chunkView{disks: c.damaged}
 
 	current, err := c.runContainer(ctx, r, conditions)
 	if current {
@@ -217,8 +220,12 @@ func (c *chunkserverRun) query(ctx context.Context, draining bool) chunkView {
 	ctx, cancel := context.WithTimeout(ctx, progressInterval)
 	defer cancel()
 
-	view := chunkView{self: c.cfg.Self().Address}
-	view.disks, _ = c.Queries.Disks(ctx)
+	view := chunkView{self: c.cfg.Self().Address, disks: c.damaged}
+
+	if disks, err := c.Queries.Disks(ctx); err == nil {
+		view.disks = disks
+		c.damaged = slices.DeleteFunc(slices.Clone(disks), func(d protocol.Disk) bool { return !d.Damaged })
+	}
 
 	if draining {
 		view.placement, _ = c.Queries.Placement(ctx)

@@ -40,7 +40,7 @@ func (q NodeQueries) Placement(ctx context.Context) (protocol.Placement, error) 
 	return master.Placement(ctx)
 }
 
-// chunkView holds the answers to ChunkQueries. Each is zero if there was none.
+// chunkView holds the answers to ChunkQueries. Without an answer, it has only the disks known to be damaged.
 type chunkView struct {
 	self      netip.Addr
 	disks     []protocol.Disk

@@ -1,6 +1,7 @@
 package moosefs
 
 import (
+	"context"
 	"maps"
 	"net/netip"
 	"os"
@@ -40,6 +41,33 @@ func TestStoreIsDrainedOnlyOnEvidence(t *testing.T) {
 		tc.change(&view)
 		require.Equal(t, tc.want, view.status(condition).State, name)
 	}
+}
+
+// diskAnswer is a chunkserver with a fixed answer.
+type diskAnswer struct {
+	ChunkQueries
+
+	disks []protocol.Disk
+	err   error
+}
+
+func (a diskAnswer) Disks(context.Context) ([]protocol.Disk, error) { return a.disks, a.err }
+
+func TestDamagedStoreRecoversOnlyOnEvidence(t *testing.T) {
+	run := &chunkserverRun{ChunkserverController: &ChunkserverController{}, cfg: testConfig()}
+	store := Store{Path: "/srv"}
+
+	status := func(err error, disks ...protocol.Disk) resources.ChunkStoreStatusSpec {
+		run.Queries = diskAnswer{disks: disks, err: err}
+
+		return run.query(t.Context(), false).status(storeCondition{store: store})
+	}
+
+	failed := status(nil, protocol.Disk{Path: store.inside() + "/", Damaged: true})
+	require.Equal(t, resources.StoreFailed, failed.State)
+	require.Equal(t, failed, status(context.DeadlineExceeded))
+	require.Equal(t, resources.StoreActive, status(nil, protocol.Disk{Path: store.inside() + "/", Total: 1}).State)
+	require.Equal(t, resources.StoreStarting, status(context.DeadlineExceeded).State)
 }
 
 func TestDrainsKeepTheirFormat(t *testing.T) {
