@@ -29,6 +29,18 @@ var foreignFormats = []struct{ signature, name string }{
 	{"\x00\x00\xfe\xff", "encoded in UTF-32"},
 }
 
+// ReadText reads a small text file in any encoding that a configuration may have, and returns it with Unix line ends.
+func ReadText(path string) (string, error) {
+	raw, err := ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+
+	text, _, err := toText(raw)
+
+	return text, err
+}
+
 // toText converts a file to UTF-8 with Unix line ends. guessed is true if the file was in neither UTF-8 nor UTF-16 and
 // was read as Windows-1252.
 func toText(raw []byte) (text string, guessed bool, err error) {

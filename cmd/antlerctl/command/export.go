@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
 	antlerv1 "antler/api/antler/v1"
+	"antler/api/config"
 )
 
 func (a *app) exportCommand() *cobra.Command {
@@ -79,20 +80,20 @@ settings, and fails if they differ.`,
 }
 
 func readExportPassword(name string) (string, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return "", fmt.Errorf("--password-file: %w", err)
-	}
-	defer func() { _ = file.Close() }()
-
-	raw, err := io.ReadAll(io.LimitReader(file, 1024))
+	text, err := config.ReadText(name)
 	if err != nil {
 		return "", fmt.Errorf("--password-file: %w", err)
 	}
 
-	password := strings.ToValidUTF8(strings.TrimSpace(string(raw)), "?")
-	if password == "" {
+	password := strings.TrimSpace(text)
+
+	switch {
+	case password == "":
 		return "", fmt.Errorf("--password-file: %s is empty", name)
+	case strings.Contains(password, "\n"):
+		return "", fmt.Errorf("--password-file: %s has several lines: it must contain only the password", name)
+	case strings.ContainsFunc(password, func(r rune) bool { return !unicode.IsPrint(r) }):
+		return "", fmt.Errorf("--password-file: %s contains an invisible character: type the password again", name)
 	}
 
 	return password, nil
