@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -30,7 +31,11 @@ func newPoweredCluster(t *testing.T) (*testCluster, chan string) {
 	t.Helper()
 
 	calls := make(chan string, 20)
-	c := newClusterWith(t, func(o *Options) { o.Power = fakePower{o.Config.Node.Name, calls} })
+	c := newClusterWith(t, func(o *Options) {
+		o.Power = fakePower{o.Config.Node.Name, calls}
+		// The refusals depend on every peer's answer, however busy the host is.
+		o.PeerStatusTimeout = time.Hour
+	})
 	c.serve("n1", 5)
 
 	return c, calls

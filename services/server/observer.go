@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"antler/services/operations/apierror"
 )
 
-// peerStatusTimeout is the time that another node has to return its status.
+// peerStatusTimeout is the default of Options.PeerStatusTimeout.
 const peerStatusTimeout = time.Second
 
 // observer collects the state and the events of this node and its peers. It implements operations.Cluster.
@@ -67,7 +68,7 @@ func (o *observer) Status(ctx context.Context) (*antlerv1.ClusterStatus, error) 
 // peerStatuses returns the local status of each peer, in the order of the configuration. It skips peers that are known to
 // be down, fail to respond in time, or are configured with another number of nodes.
 func (o *observer) peerStatuses(ctx context.Context, local *antlerv1.ClusterStatus) []*antlerv1.ClusterStatus {
-	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(o.options.PeerStatusTimeout, peerStatusTimeout))
 	defer cancel()
 
 	statuses := make([]*antlerv1.ClusterStatus, len(local.Nodes))

@@ -77,6 +77,8 @@ type Options struct {
 	DialOptions []grpc.DialOption
 	// RetryInterval is the pause between attempts to follow another node's events. The default is 1 s.
 	RetryInterval time.Duration
+	// PeerStatusTimeout is the time that another node has to return its status. 0 selects the default.
+	PeerStatusTimeout time.Duration
 }
 
 // windowSize is the HTTP/2 flow-control window in bytes. Files are streamed in chunks of 256 KiB.
