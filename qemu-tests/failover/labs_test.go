@@ -41,6 +41,15 @@ func onlyNative(t *testing.T) {
 	}
 }
 
+// parallelIfNative marks a test with a cluster of its own as parallel. Emulated clusters would starve each other of CPU.
+func parallelIfNative(t *testing.T) {
+	t.Helper()
+
+	if lab.Native() {
+		t.Parallel()
+	}
+}
+
 // scaled converts a waiting time for emulated machines to one for the selected lab.
 func scaled(emulated time.Duration) time.Duration {
 	if lab.Native() {

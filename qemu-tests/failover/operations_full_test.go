@@ -15,6 +15,8 @@ import (
 )
 
 func TestOperationsFullWithNodeDown(t *testing.T) {
+	parallelIfNative(t)
+
 	s := beginAlone(t, lab.Options{}, "with one node down and the others nearly full, writes fail with ENOSPC, and succeed once there is space")
 
 	const disk = constants.ChunksDir + "/0"

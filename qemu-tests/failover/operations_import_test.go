@@ -48,6 +48,8 @@ func TestOperationsImportMooseFS4(t *testing.T) {
 
 // The native lab has no DRBD, so there the old cluster also has the raft engine.
 func TestOperationsImportChangesEngine(t *testing.T) {
+	parallelIfNative(t)
+
 	s := beginAlone(t, lab.Options{}, fmt.Sprintf("a %s cluster becomes a new raft cluster with all its volumes", lab.Engine()))
 	early, final := filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "final")
 

@@ -18,6 +18,8 @@ import (
 )
 
 func TestOperationsMountHeals(t *testing.T) {
+	parallelIfNative(t)
+
 	s := beginAlone(t, lab.Options{Kubernetes: config.Kubernetes{Enabled: true}},
 		"a dead and a hung mfsmount are reported and restarted, their pods are reported, and a new pod finds the data")
 	m := s.cluster.Machine("n2")

@@ -17,6 +17,7 @@ import (
 
 func TestOperationsNodeShutdown(t *testing.T) {
 	onlyRaft(t)
+	parallelIfNative(t)
 
 	// With a third chunkserver, MooseFS would copy each chunk there before changing it.
 	twoChunkservers := func(file *gen.ClusterFile) {
@@ -136,6 +137,8 @@ func (s *scenario) rebootInTurn(standby, active *lab.Machine) {
 }
 
 func TestOperationsClusterShutdown(t *testing.T) {
+	parallelIfNative(t)
+
 	s := beginAlone(t, lab.Options{}, "the cluster shuts down under load without a failover, and starts again with all data")
 	s.awaitHealthy()
 
