@@ -303,6 +303,18 @@ func cluster(t *testing.T) string {
 func clusterWith(t *testing.T, node *fakeNode) string {
 	t.Helper()
 
+	return clusterServing(t, func(server *grpc.Server) {
+		antlerv1.RegisterClusterServiceServer(server, node)
+		antlerv1.RegisterNodeServiceServer(server, node)
+		antlerv1.RegisterVolumeServiceServer(server, node)
+		antlerv1.RegisterMetadataServiceServer(server, fakeSources{})
+		antlerv1.RegisterDiskServiceServer(server, fakeDisks{})
+	})
+}
+
+func clusterServing(t *testing.T, register func(*grpc.Server)) string {
+	t.Helper()
+
 	dir := generateConfig(t)
 
 	cfg, err := config.LoadFile(filepath.Join(dir, "n2.yaml"), time.Now())
@@ -316,11 +328,7 @@ func clusterWith(t *testing.T, node *fakeNode) string {
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
 	})))
-	antlerv1.RegisterClusterServiceServer(server, node)
-	antlerv1.RegisterNodeServiceServer(server, node)
-	antlerv1.RegisterVolumeServiceServer(server, node)
-	antlerv1.RegisterMetadataServiceServer(server, fakeSources{})
-	antlerv1.RegisterDiskServiceServer(server, fakeDisks{})
+	register(server)
 	healthv1.RegisterHealthServer(server, health.NewServer())
 
 	go func() { _ = server.Serve(listener) }()

@@ -42,7 +42,7 @@ expiry times and the IDs for --archive-id.`,
 // or the name taken. Only the volume's ID distinguishes that from an expired entry or another volume.
 func (a *app) undeleteVolume(ctx context.Context, request *antlerv1.VolumeServiceUndeleteRequest) (reply *antlerv1.VolumeServiceUndeleteResponse, err error) {
 	id, err := a.archivedVolumeID(ctx, request)
-	if err != nil {
+	if err != nil && status.Code(err) != codes.ResourceExhausted { // an archive too large to list must not block an undelete
 		return nil, err
 	}
 
