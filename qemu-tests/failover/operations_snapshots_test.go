@@ -147,7 +147,13 @@ func TestOperationsVolumesAcrossFailover(t *testing.T) {
 
 		return len(now) == 1 && now[0] > scheduled[len(scheduled)-1]
 	})
-	require.Len(s, s.snapshots("shop", "restore"), 1)
+
+	// Each attempt of the restore takes a backup, and the power cut can interrupt one.
+	backups := s.snapshots("shop", "restore")
+	require.Contains(s, []int{1, 2}, len(backups))
+	s.do("clone replaced --from-snapshot "+backups[len(backups)-1], "replaced")
+	s.in("replaced", "grep bad state")
+
 	require.Len(s, s.snapshots("shop", "manual"), 1)
 	s.do("schedule list", "shop")
 	s.do("schedule delete shop", "removed")
