@@ -128,6 +128,7 @@ The password is shown only once. On the client, install moosefs-client and run a
 func (a *app) exportList() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
+		Aliases: []string{"ls"},
 		Short:   "List the exports and their clients",
 		Example: "  antlerctl export list\n  antlerctl export list -o yaml     # with the mount commands",
 		Args:    noArgs,
@@ -167,8 +168,9 @@ func (a *app) exportDelete() *cobra.Command {
 	var yes bool
 
 	cmd := &cobra.Command{
-		Use:   "delete NAME [--yes]",
-		Short: "Delete an export, and end its sessions",
+		Use:     "delete NAME [--yes]",
+		Aliases: []string{"rm"},
+		Short:   "Delete an export, and end its sessions",
 		Long: `Delete an export. Its clients get I/O errors, and lose their locks and any writes that they
 have not flushed. No file is deleted.
 

@@ -80,7 +80,25 @@ func configureParents(cmd *cobra.Command) {
 }
 
 func unknownCommand(cmd *cobra.Command, name string) error {
-	return usageErrorf(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), didYouMean(cmd.SuggestionsFor(name)))
+	similar := nestedCommands(cmd, name)
+	if len(similar) == 0 {
+		similar = cmd.SuggestionsFor(name)
+	}
+
+	return usageErrorf(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), didYouMean(similar))
+}
+
+// nestedCommands returns the commands of that name one level further down, such as "volume trash" for "trash".
+func nestedCommands(cmd *cobra.Command, name string) (found []string) {
+	for _, group := range cmd.Commands() {
+		for _, child := range group.Commands() {
+			if child.IsAvailableCommand() && (child.Name() == name || child.HasAlias(name)) {
+				found = append(found, group.Name()+" "+child.Name())
+			}
+		}
+	}
+
+	return found
 }
 
 func didYouMean(names []string) string {

@@ -25,6 +25,7 @@ func TestUsageErrors(t *testing.T) {
 		"events --folow":                   "unknown flag: --folow: did you mean --follow?: see `antlerctl events --help`",
 		"statsu":                           "unknown command \"statsu\" for \"antlerctl\": did you mean status?: see `antlerctl --help`",
 		"volume crate v --size 1GiB":       "unknown command \"crate\" for \"antlerctl volume\": did you mean create?: see `antlerctl volume --help`",
+		"trash list v":                     "unknown command \"trash\" for \"antlerctl\": did you mean volume trash?: see `antlerctl --help`",
 		"node frobnicate":                  "unknown command \"frobnicate\" for \"antlerctl node\": see `antlerctl node --help`",
 		"completion fihs":                  "unknown command \"fihs\" for \"antlerctl completion\": did you mean fish?: see `antlerctl completion --help`",
 		"help volme":                       "unknown command \"volme\" for \"antlerctl\": did you mean volume?: see `antlerctl --help`",
