@@ -95,7 +95,7 @@ func (a *app) wipeDisk(ctx context.Context, request *antlerv1.WipeDiskRequest) e
 		return err
 	}
 
-	if strings.Trim(answer, `"`) != confirmation {
+	if answer != confirmation {
 		return errors.New("the wipe was not confirmed; nothing was changed")
 	}
 
@@ -116,7 +116,7 @@ func (a *app) ask(ctx context.Context, question string) (string, error) {
 	go func() {
 		lines := bufio.NewScanner(a.Terminal)
 		lines.Scan()
-		answer <- strings.TrimSpace(lines.Text())
+		answer <- strings.Trim(strings.TrimSpace(lines.Text()), `"`)
 	}()
 
 	select {

@@ -230,7 +230,7 @@ func (a *app) confirmExportLoss(ctx context.Context, plan *antlerv1.DeleteExport
 	}
 
 	answer, err := a.ask(ctx, fmt.Sprintf("%s\nType %q to delete it: ", loss, name))
-	if err == nil && strings.Trim(answer, `"`) != name {
+	if err == nil && answer != name {
 		err = errors.New("the deletion was not confirmed; nothing was changed")
 	}
 

@@ -131,7 +131,7 @@ func (a *app) importMetadata(ctx context.Context, request *antlerv1.ImportReques
 		return err
 	}
 
-	if strings.Trim(answer, `"`) != "import" {
+	if answer != "import" {
 		return errors.New("the import was not confirmed; nothing was imported")
 	}
 

@@ -250,7 +250,7 @@ func (a *app) confirmShutdown(ctx context.Context, plan proto.Message, text, wor
 	}
 
 	answer, err := a.ask(ctx, fmt.Sprintf("%s\n\nType %q to proceed: ", text, word))
-	if err == nil && strings.Trim(answer, `"`) != word {
+	if err == nil && answer != word {
 		err = errors.New("the shutdown was not confirmed; nothing was changed")
 	}
 

@@ -24,7 +24,7 @@ func (a *app) confirmVolumeLoss(ctx context.Context, plan proto.Message, loss st
 
 	answer, err := a.ask(ctx, loss+"\n\nType \"yes\" to proceed: ")
 	if err == nil && answer != "yes" {
-		err = errors.New("not confirmed; nothing was changed")
+		err = errors.New(`the answer was not "yes"; nothing was changed`)
 	}
 
 	return err == nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOnlyYesConfirmsVolumeLoss(t *testing.T) {
-	for typed, want := range map[string]bool{"yes\n": true, "y\n": false, "\n": false, "": false} {
+	for typed, want := range map[string]bool{"yes\n": true, `"yes"`: true, "y\n": false, "\n": false, "": false} {
 		a := &app{Environment: Environment{Err: io.Discard, Terminal: strings.NewReader(typed)}, output: formatTable}
 
 		got, err := a.confirmVolumeLoss(t.Context(), &antlerv1.PurgeTrashResponse{}, "all", false)
