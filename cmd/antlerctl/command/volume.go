@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"time"
@@ -227,6 +228,17 @@ Repeating the command with a longer --keep-for extends the period; a shorter one
 	cmd.Flags().DurationVar(&keep, "keep-for", 0, "retention period, during which the volume can be undeleted (default 168h)")
 
 	return cmd
+}
+
+// checkListedVolume rejects a mistyped volume name. Snapshots outlive their volume, so a name with results is valid.
+func (a *app) checkListedVolume(ctx context.Context, name string, results int) error {
+	if name == "" || results > 0 {
+		return nil
+	}
+
+	_, err := retryCall(ctx, a, antlerv1.NewVolumeServiceClient, antlerv1.VolumeServiceClient.Get, &antlerv1.VolumeServiceGetRequest{Name: name})
+
+	return err
 }
 
 func showVolumes(w io.Writer, volumes ...*antlerv1.Volume) error {

@@ -96,6 +96,10 @@ snapshots fail; "antlerctl events" then shows the cause.`,
 				return err
 			}
 
+			if err := a.checkListedVolume(cmd.Context(), request.GetVolume(), len(reply.GetSchedules())); err != nil {
+				return err
+			}
+
 			return a.show(reply, func(w io.Writer) error { return a.showSchedules(w, reply.GetSchedules()...) })
 		},
 	}

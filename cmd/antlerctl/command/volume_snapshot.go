@@ -83,6 +83,10 @@ func (a *app) snapshotList() *cobra.Command {
 				all.Snapshots, request.PageToken = append(all.Snapshots, page.GetSnapshots()...), page.GetNextPageToken()
 			}
 
+			if err := a.checkListedVolume(cmd.Context(), request.GetVolume(), len(all.GetSnapshots())); err != nil {
+				return err
+			}
+
 			return a.show(all, func(w io.Writer) error { return showSnapshots(w, all.GetSnapshots()...) })
 		},
 	}
