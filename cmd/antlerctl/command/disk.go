@@ -121,6 +121,8 @@ func (a *app) ask(ctx context.Context, question string) (string, error) {
 
 	select {
 	case <-ctx.Done():
+		_, _ = fmt.Fprintln(a.Err)
+
 		return "", ctx.Err()
 	case line := <-answer:
 		return line, nil
@@ -136,7 +138,7 @@ func describeWipe(plan *antlerv1.WipeDiskResponse) string {
 		facts = append(facts, "configured as "+disk.GetConfiguredAs())
 	}
 
-	return fmt.Sprintf("%s on %s: %s\n\nPermanently destroyed:\n  - %s\n",
+	return fmt.Sprintf("%s on %s: %s\n\nThis permanently destroys:\n  - %s\n",
 		disk.GetDevice(), plan.GetNode(), strings.Join(facts, ", "), strings.Join(plan.GetDestroyed(), "\n  - "))
 }
 

@@ -54,7 +54,7 @@ func TestDiskWipeWithoutTerminalIsDryRun(t *testing.T) {
 	require.Equal(t, exitOK, code, errs)
 	require.Contains(t, out, `/dev/disk/by-id/usb-A, configured as chunks
 
-Permanently destroyed:
+This permanently destroys:
   - ext4 on /dev/sdb
 
 Nothing was changed. To proceed:

@@ -182,7 +182,7 @@ func (a *app) purgeVolume(ctx context.Context, request *antlerv1.VolumeServicePu
 		return err
 	}
 
-	loss := []string{"Permanently destroyed:"}
+	loss := []string{"This permanently destroys:"}
 	request.ArchiveIds = nil
 
 	for _, one := range plan.GetArchived() {

@@ -68,7 +68,7 @@ func (a *app) setSchedule(ctx context.Context, request *antlerv1.SetScheduleRequ
 		return a.show(reply, func(w io.Writer) error { return a.showSchedules(w, reply.GetSchedule()) })
 	}
 
-	loss := "Permanently destroyed snapshots:\n  - " + strings.Join(reply.GetSurplus(), "\n  - ")
+	loss := "This permanently destroys these snapshots:\n  - " + strings.Join(reply.GetSurplus(), "\n  - ")
 	if request.Confirm, err = a.confirmVolumeLoss(ctx, reply, loss, yes); !request.GetConfirm() {
 		return err
 	}

@@ -129,7 +129,7 @@ func (a *app) deleteSnapshot(ctx context.Context, request *antlerv1.DeleteSnapsh
 
 	request.Id = reply.GetSnapshot().GetId()
 
-	if request.Confirm, err = a.confirmVolumeLoss(ctx, reply, "Permanently destroyed: "+describeSnapshot(reply.GetSnapshot()), yes); !request.GetConfirm() {
+	if request.Confirm, err = a.confirmVolumeLoss(ctx, reply, "This permanently destroys: "+describeSnapshot(reply.GetSnapshot()), yes); !request.GetConfirm() {
 		return err
 	}
 

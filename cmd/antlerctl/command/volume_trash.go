@@ -204,7 +204,7 @@ func (a *app) purgeTrash(ctx context.Context, request *antlerv1.PurgeTrashReques
 
 	// Spare the files that are deleted while the operator decides.
 	request.Selection.Until = plan.GetLatest()[0].GetDeleted()
-	loss := fmt.Sprintf("Permanently destroyed: %s. The most recently deleted:\n%s", formatFileCount(plan.GetTotal()), trashTable(plan.GetLatest()))
+	loss := fmt.Sprintf("This permanently destroys: %s. The most recently deleted:\n%s", formatFileCount(plan.GetTotal()), trashTable(plan.GetLatest()))
 
 	if request.GetTruncate() {
 		loss += "\nA program that still has one of these files open loses its content."
