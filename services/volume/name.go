@@ -15,22 +15,22 @@ const MaxName = 91
 func CheckName(name string) error {
 	switch {
 	case name == "":
-		return failf(ErrInvalid, "volume name is required")
+		return failf(ErrInvalid, "a name is required")
 	case len(name) > MaxName:
-		return failf(ErrInvalid, "volume name %.20q... is %d bytes long: use at most %d", name, len(name), MaxName)
+		return failf(ErrInvalid, "name %.20q... is %d bytes long: use at most %d", name, len(name), MaxName)
 	}
 
 	for i := range len(name) {
 		if c := name[i]; !alphanumeric(c) && c != '-' && c != '.' {
-			return failf(ErrInvalid, "volume name %q: byte %d is not a lower-case letter, digit, '-' or '.'", name, i)
+			return failf(ErrInvalid, "name %q: byte %d is not a lower-case letter, digit, '-' or '.'", name, i)
 		}
 	}
 
 	switch {
 	case !alphanumeric(name[0]) || !alphanumeric(name[len(name)-1]):
-		return failf(ErrInvalid, "volume name %q must begin and end with a letter or digit", name)
+		return failf(ErrInvalid, "name %q must begin and end with a letter or digit", name)
 	case strings.Contains(name, ".."):
-		return failf(ErrInvalid, "volume name %q must not contain consecutive dots", name)
+		return failf(ErrInvalid, "name %q must not contain consecutive dots", name)
 	}
 
 	return nil
@@ -63,7 +63,7 @@ func parseArchiveID(text string) (archiveID, error) {
 
 	deleted, err := time.Parse(archiveTime, from)
 	if err != nil {
-		return archiveID{}, failf(ErrInvalid, "archive ID %.200q has no valid deletion time", text)
+		return archiveID{}, failf(ErrInvalid, "archive ID %.200q has no valid deletion time: copy it from \"antlerctl volume list --archived\"", text)
 	}
 
 	expires, err := time.Parse(archiveTime, to)

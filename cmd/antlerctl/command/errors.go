@@ -101,6 +101,8 @@ func commandLineName(cmd *cobra.Command, field string) string {
 		return strings.ToUpper(field)
 	case cmd.Flags().Lookup(flag) != nil:
 		return "--" + usedFlagName(cmd, flag)
+	case field == "stores":
+		return "DISK"
 	case field == "target":
 		return "NODE"
 	case strings.Contains(cmd.Use, strings.ToUpper(field)):
