@@ -39,6 +39,10 @@ JSON output.`,
 				return err
 			}
 
+			if c := reply.GetCluster(); a.node == "" && len(c.GetNodes()) > 1 && !c.GetAuthority().GetQuorum() {
+				defer a.note("If only %s is cut off, the other nodes still serve: select one of them with --node.", c.GetAnsweredBy())
+			}
+
 			return a.show(reply, func(w io.Writer) error { return showStatus(w, reply.GetCluster()) })
 		},
 	}
