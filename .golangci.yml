@@ -60,4 +60,4 @@ linters:
       - linters: [revive]
         text: "type name will be used as .* by other packages, and that stutters"
 run:
-  timeout: 10m
+  timeout: 20m
