@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	antlerv1 "antler/api/antler/v1"
 	"antler/api/constants"
 	"antler/qemu-tests/lab"
 )
@@ -45,8 +46,11 @@ func (b *bench) memory(v *Verdict) {
 	require.NoError(b, err)
 	require.NoError(b, a.PowerOn(ctx, blank))
 
-	_, err = a.AwaitSettledReplacing(ctx, blank)
-	require.NoError(b, err)
+	// The node reboots so quickly that the status can still be healthy.
+	require.NoError(b, a.AwaitStatus(ctx, "the advice to replace "+blank.Name, func(status *antlerv1.ClusterStatus) bool {
+		return lab.NeedsReplacement(status, blank.Name)
+	}))
+	require.NoError(b, a.ReplaceNode(ctx, blank))
 	require.NoError(b, a.awaitReady(ctx))
 
 	received := b.number(blank, `awk '$1 == "eth0:" { print $2 }' /proc/net/dev`)
