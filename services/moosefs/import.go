@@ -175,7 +175,7 @@ func (h HostStores) mountReadOnly(ctx context.Context, index int, device string)
 	return point, nil
 }
 
-// mountWritable mounts the store's device anew, unless it is writable and has the flags. A remount would not do: XFS
+// mountWritable mounts the store's device again, unless it is writable and has the flags. A remount would not do: XFS
 // makes directory changes synchronous only if the first mount asks for it (xfs_init_fs_context in Linux).
 func (h HostStores) mountWritable(ctx context.Context, store Store, flags uintptr) error {
 	if store.Device == "" {

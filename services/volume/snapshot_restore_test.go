@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// noClients is a master that nobody mounts.
+// noClients is a master without sessions.
 type noClients struct{ Master }
 
 func (noClients) Clients(context.Context, string) ([]string, error) { return nil, nil }
